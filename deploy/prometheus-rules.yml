@@ -378,6 +378,7 @@ groups:
           )
           unless on (job, group, topic) trilog_jobs_paused == 1
           unless on (job, group, topic) trilog_jobs_held_back > 0
+          unless on (job, group, topic) trilog_jobs_unthrottled_seconds < 300
         for: 1m
         labels:
           severity: warning

@@ -281,6 +281,10 @@ const JOB_METRICS = {
     "Partitions from which the group accepts no new jobs, because its table of jobs is full.",
     ...QUEUE,
   ),
+  trilog_jobs_unthrottled_seconds: gauge(
+    "Wait of the oldest ready job since only jobs at their keys' limits were left. It needs `perKey`.",
+    ...QUEUE,
+  ),
   trilog_jobs_full_lines: gauge(
     "Partitions with due jobs that found no room in the lines of their keys. It needs `perKey`.",
     ...QUEUE,

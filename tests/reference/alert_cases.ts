@@ -243,6 +243,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     silent: [
       waiting(299, 1),
       waiting(300, 0),
+      { ...waiting(300, 1), trilog_jobs_unthrottled_seconds: always(299) },
       { ...waiting(300, 1), ...heldBack("records_large") },
       { ...waiting(0, 1), trilog_jobs_oldest_ready_seconds: justNow(299, 300) },
     ],

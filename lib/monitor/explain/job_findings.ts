@@ -205,22 +205,15 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
   }
   // More workers would not help a group that is held back, which has its own finding.
   if (queue.isHeldBack) return null;
-  if (oldestReadyMs < FINDINGS.jobs_behind.threshold * 1_000) return null;
+  if ((queue.unthrottledMs ?? oldestReadyMs) < FINDINGS.jobs_behind.threshold * 1_000) return null;
   return {
     ...codeAndLevel("jobs_behind"),
     text: `Group ${group} is ${roundedDuration(oldestReadyMs)} behind, and ${jobs}${
       inTopic(queue)
     }`,
-    ...typeof queue.fullLines === "number"
-      ? {
-        advice: "One key may be waiting for its limit while the others are served. To see the keys",
-        command: command(`group keys ${group}`),
-      }
-      : {
-        advice: `Add workers${group === topic ? "" : " for this topic"}, or check the group's ` +
-          "rate and concurrency limits",
-        command: command(`group describe ${group}`),
-      },
+    advice: `Add workers${group === topic ? "" : " for this topic"}, or check the group's ` +
+      "rate and concurrency limits",
+    command: command(`group describe ${group}`),
   };
 }
 

@@ -39,6 +39,10 @@ export interface QueueReport {
   };
   /** The age of the oldest ready job, or 0 if no job is ready. */
   readonly oldestReadyMs: number;
+  /** The part of that age which the limits for each key do not explain. It is null without them. */
+  readonly unthrottledMs: number | null;
+  /** The number of stored results of the whole group. */
+  readonly results: number;
   /**
    * How long the same job has been the blocked job with the lowest offset in its partition, or 0 if
    * no job is blocked. A blocked job waits for an earlier job with the same key.
@@ -139,6 +143,7 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
       topic: labelOf(labels, "topic"),
       workers,
       isHeldBack: heldBack.has(labelOf(labels, "group")),
+      results: valueOf("_results", ["group", labelOf(labels, "group")]) ?? 0,
       ...queueValues((name, ...more) => valueOf(name, [...labels, ...more])),
     })),
     unclaimed: samples("_without_group").map(({ labels, value: messages }) => ({
@@ -178,6 +183,7 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
 }
 
 function queueValues(valueOf: (name: string, ...labels: string[]) => number | undefined) {
+  const unthrottled = valueOf("_unthrottled_seconds");
   const inState = (state: string) => valueOf("", "state", state) ?? 0;
   return {
     isPaused: valueOf("_paused") === 1,
@@ -194,6 +200,7 @@ function queueValues(valueOf: (name: string, ...labels: string[]) => number | un
     fullPartitions: valueOf("_full_partitions") ?? 0,
     fullLines: valueOf("_full_lines") ?? null,
     oldestReadyMs: (valueOf("_oldest_ready_seconds") ?? 0) * 1_000,
+    unthrottledMs: unthrottled === undefined ? null : unthrottled * 1_000,
     stuckKeyMs: (valueOf("_stuck_key_seconds") ?? 0) * 1_000,
     sinceDeathMs: (valueOf("_since_death_seconds") ?? Infinity) * 1_000,
     sinceRequestMs: (valueOf("_since_request_seconds") ?? Infinity) * 1_000,

@@ -4,6 +4,7 @@
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { labelOf } from "../../../lib/base/metrics.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
@@ -274,4 +275,31 @@ Deno.test("a dead letter that is refused or delayed is reported with the reason"
   await world.settle((await world.settle(worker.next()))!.reject());
   await world.cluster.run(61_000);
   assertEquals(await codes(), ["dead_letters_behind", "jobs_died"]);
+});
+
+Deno.test("a throttled key puts no queue behind, whereas too few workers do", async () => {
+  const world = await World.start(1, {
+    managers: 1,
+    brokers: 1,
+    heartbeatMs: 200,
+    electionTimeoutMs: 1_000,
+  });
+  const { client } = world;
+  const cases = [
+    ["rated", { rate: { limit: 1, periodMs: 3_600_000 } }, () => "big"],
+    ["serial", { concurrency: 1 }, () => "big"],
+    ["understaffed", { concurrency: 1 }, (at) => `tenant-${at % 10}`],
+  ];
+  for (const [name, perKey, keyOf] of cases) {
+    const jobs = client.queue(name, { perKey });
+    await world.settle(
+      jobs.addMany(Array.from({ length: 90 }, (_, at) => ({ data: at, key: keyOf(at) }))),
+    );
+    jobs.process(() => sleep(client.clock, 10_000), { concurrency: 2 });
+  }
+  await world.cluster.run(320_000);
+  assertEquals((await findings(world)).map(({ code, subject }) => [code, subject]), [[
+    "jobs_behind",
+    "understaffed",
+  ]]);
 });

@@ -35,7 +35,8 @@ export const JOB_FINDINGS = {
   },
   jobs_behind: {
     level: "busy",
-    meaning: `A job has been ready for ${BACKLOG_SECONDS} s although its queue has workers.`,
+    meaning: `A job has been ready for ${BACKLOG_SECONDS} s although its queue has workers, ` +
+      "and the limits for each key are not the reason.",
     label: "behind",
     threshold: BACKLOG_SECONDS,
     alert: {
@@ -45,6 +46,7 @@ export const JOB_FINDINGS = {
         `and on ${QUEUE} ${IS_ATTENDED}`,
         UNLESS_PAUSED,
         `unless on ${QUEUE} trilog_jobs_held_back > 0`,
+        `unless on ${QUEUE} trilog_jobs_unthrottled_seconds < ${BACKLOG_SECONDS}`,
       ],
       duration: "1m",
       severity: "warning",

@@ -405,6 +405,11 @@ export class WorkGroupCoordinator {
       .filter((sharePartition) => this.thirdLevelSupply.hasFullLines(sharePartition));
   }
 
+  /** Returns the last log time at which all due jobs waited for the limits of their keys. */
+  throttledAtMs(sharePartition: SharePartition): number {
+    return this.thirdLevelSupply.throttledAtMs(sharePartition);
+  }
+
   /** Returns the waiting and running jobs of each key of a group. Rejects with `no_such_group`. */
   async countKeys(name: string): Promise<CountedKeys> {
     const { machine, messages, logTimeMs } = this.options;

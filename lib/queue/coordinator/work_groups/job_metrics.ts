@@ -45,6 +45,7 @@ export interface CoordinatedGroup {
   readonly letters: readonly LetterLag[];
   /** The share partitions with due jobs that have found no room in the lines of their keys. */
   readonly fullLines: readonly SharePartition[];
+  readonly throttledAtMs: (sharePartition: SharePartition) => number;
 }
 
 type QueueLabels = readonly [group: string, topic: string];
@@ -59,6 +60,7 @@ interface Queue {
   readonly fullPartitions: number;
   readonly fullLines: number | null;
   readonly oldest: number;
+  readonly unthrottled: number | null;
   readonly stuck: number;
   readonly sinceDeath: number | null;
   readonly sinceLoss: number | null;
@@ -73,6 +75,7 @@ interface Queue {
 /** The value of each metric of a queue, apart from the number of jobs in each state. */
 const VALUES: readonly (readonly [MetricWith<QueueLabels>, (queue: Queue) => number | null])[] = [
   ["trilog_jobs_oldest_ready_seconds", (queue) => queue.oldest],
+  ["trilog_jobs_unthrottled_seconds", (queue) => queue.unthrottled],
   ["trilog_jobs_completed_total", (queue) => queue.sum("completed")],
   ["trilog_jobs_failed_attempts_total", (queue) => queue.sum("failedAttempts")],
   ["trilog_jobs_cancelled_total", (queue) => queue.sum("cancelled")],
@@ -141,10 +144,12 @@ export class JobMetrics {
   }
 
   private queueOf(
-    { group, workers, logTimeMs, sinceRequestMs, letters: allLetters, fullLines }: CoordinatedGroup,
+    coordinated: CoordinatedGroup,
     topic: string,
     partitions: GroupJobCounts["partitions"],
   ): Queue {
+    const { group, workers, logTimeMs, sinceRequestMs, letters: allLetters, fullLines } =
+      coordinated;
     const tables = [...group.sharePartitions.values()]
       .filter((sharePartition) => sharePartition.topic === topic).map(({ table }) => table);
     const secondsSince = (timeMs: number) =>
@@ -163,6 +168,9 @@ export class JobMetrics {
         ? fullLines.filter((one) => one.topic === topic).length
         : null,
       oldest: highest(partitions, ({ counts }) => counts.oldestReadyAgeMs ?? 0) / 1_000,
+      unthrottled: group.settings.perKey
+        ? unthrottledMs(coordinated, topic, partitions) / 1_000
+        : null,
       stuck: Math.round(highest(tables, (table) => this.stuckMs(table))) / 1_000,
       sinceDeath: secondsSince(highest(tables, (table) => table.dueAt(DEAD, Infinity).latestMs)),
       sinceLoss: secondsSince(highest(tables, ({ totals }) => totals.lastLossMs)),
@@ -198,6 +206,22 @@ export class JobMetrics {
     this.firstBlocked.set(table, { offset, sinceMs: nowMs });
     return 0;
   }
+}
+
+/**
+ * Returns how long jobs have waited for something other than the limits of their keys. Whenever only
+ * throttled jobs are left, the workers have caught up, however old those jobs are.
+ */
+function unthrottledMs(
+  { group, logTimeMs, throttledAtMs }: CoordinatedGroup,
+  topic: string,
+  partitions: GroupJobCounts["partitions"],
+): number {
+  const agesMs = new Map(partitions.map((one) => [one.partition, one.counts.oldestReadyAgeMs]));
+  return Math.round(highest(
+    [...group.sharePartitions.values()].filter((one) => one.topic === topic),
+    (one) => Math.min(agesMs.get(one.partition) ?? 0, logTimeMs - throttledAtMs(one)),
+  ));
 }
 
 function highest<Item>(items: readonly Item[], valueOf: (item: Item) => number): number {

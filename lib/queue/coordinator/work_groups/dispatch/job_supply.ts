@@ -287,6 +287,10 @@ export class JobSupply implements JobSource {
     return this.partitions.get(number)?.lines?.isFull ?? false;
   }
 
+  throttledAtMs({ number }: SharePartition): number {
+    return this.partitions.get(number)?.lines?.throttledAtMs ?? -Infinity;
+  }
+
   /** See {@link checkLines}. */
   checkLines(): number {
     const byKeys = Map.groupBy(this.partitions.values(), ({ lines }) => lines?.keys);

@@ -52,6 +52,8 @@ export class PartitionLines implements LineOwner, ReadLines {
   nowMs = 0;
   /** The jobs that become due by this time are upcoming. */
   horizonMs = 0;
+  /** The last log time at which all due jobs waited for the limits of their keys. */
+  throttledAtMs = -Infinity;
   private readonly table: WorkTable;
   private readonly dueTimes = new BinaryHeap<JobRange>((left, right) =>
     left.dueAtMs - right.dueAtMs
@@ -96,6 +98,7 @@ export class PartitionLines implements LineOwner, ReadLines {
   /** Follows the table and the time, and reads missing keys. It waits while a round is in flight. */
   advance(nowMs: number): void {
     if (this.isAhead || this.table.onTouched !== this.onTouched) return;
+    this.recordThrottling(nowMs);
     this.followTime(nowMs);
     if (this.touched.length > 0) {
       for (const { from, to } of this.touched) this.follow(from, to);
@@ -176,6 +179,13 @@ export class PartitionLines implements LineOwner, ReadLines {
 
   queueOf(job: JobRange): FairJobs {
     return this.queues[queueNumber(job.isSuspended ? "retry" : queueKindOf(job), job.priority)];
+  }
+
+  /** It precedes the reports of an entry, whose free slots the next round may fill at once. */
+  private recordThrottling(nowMs: number): void {
+    const { queues } = this;
+    if (queues.some(({ nextLine }) => nextLine !== null)) return;
+    if (queues.some(({ jobCount }) => jobCount > 0)) this.throttledAtMs = nowMs;
   }
 
   /** Searches the table for the jobs that have come within the horizon. */
