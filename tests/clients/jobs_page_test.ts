@@ -145,6 +145,30 @@ async function sendJob(page: Page, api: RetryingClient): Promise<void> {
   assertEquals([message, key, headers.trace, id, priority], [body, "ann", "7", "w-1", "high"]);
 }
 
+async function sendToOneSubscription(page: Page, api: RetryingClient, url: string): Promise<void> {
+  await api.sendWithRetries("POST /topics", { name: "paid", until_done: true });
+  const groups = ["paid.hook", "paid.ship"];
+  for (const group of groups) {
+    await api.sendWithRetries(`PUT /groups/${group}`, { topics: ["paid"] });
+  }
+  await page.goto(`${url}/jobs/paid.hook`);
+  await page.click(".queue-heading:has-text('paid.hook') >> text=Send a job");
+  await page.fill("dialog [name=key]", "acme");
+  await page.click(CONFIRM);
+  await page.waitForSelector(".job:has-text('key acme'):has-text('waits for a worker to connect')");
+  assertEquals((await api.sendWithRetries("GET /groups/paid.ship/jobs")).jobs, []);
+}
+
+async function runDeadJobAgain(page: Page, api: RetryingClient): Promise<void> {
+  const worker = "POST /topics/paid/groups/paid.hook";
+  const { jobs: [{ job }] } = await api.sendWithRetries(`${worker}/take`, { wait_seconds: 5 });
+  await api.sendWithRetries(`${worker}/reject`, { job });
+  await page.click(".tabs .dead");
+  await page.click("button:text-is('Run again')");
+  await page.click(CONFIRM);
+  await page.waitForSelector(".notice:has-text('Removed 1 job from the dead ones')");
+}
+
 async function manageSchedules(page: Page, api: RetryingClient): Promise<void> {
   await page.click(".tabs .schedules");
   await page.click("text=Add a schedule");
@@ -210,6 +234,8 @@ inBrowser.test("the Jobs page shows jobs as text, and retries, cancels, sends, p
     ".job-chart svg[aria-label^='1 completed jobs and 1 failed attempts']",
   );
   await followDeadLetter(page, api, url);
+  await sendToOneSubscription(page, api, url);
+  await runDeadJobAgain(page, api);
   assertEquals(errors, []);
 });
 

@@ -40,8 +40,8 @@ export const dashboardMutants: readonly Mutant[] = [
   {
     name: "dashboard-reruns-later-jobs",
     file: "lib/monitor/dashboard/page/search_pages.js",
-    find: ", until: new Date(newestMs).toISOString() }",
-    put: " }",
+    find: "until: new Date(newestMs).toISOString(),",
+    put: "",
     breaks: "Running all found jobs again includes those that have finished after the search.",
     killers: [JOBS_PAGE],
   },

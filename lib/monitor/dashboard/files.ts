@@ -55,6 +55,10 @@ import search from "./page/search.js" with { type: "text" };
 import search_form from "./page/search_form.js" with { type: "text" };
 import search_pages from "./page/search_pages.js" with { type: "text" };
 import searchStyle from "./page/search.css" with { type: "text" };
+import job_repair from "./page/job_repair.js" with { type: "text" };
+import wait_reasons from "./page/wait_reasons.js" with { type: "text" };
+import finding_links from "./page/finding_links.js" with { type: "text" };
+import history_topics from "./page/history_topics.js" with { type: "text" };
 import dialog from "./page/dialog.js" with { type: "text" };
 import jobsStyle from "./page/jobs.css" with { type: "text" };
 import type { Route } from "../../queue/http/exchange.ts";
@@ -63,10 +67,20 @@ import { SHARED_FILES } from "../web/files.ts";
 /** The browser modules by file name: the application shell, the views, and shared components. */
 const SHELL = { app, group_app, frame, feed_worker, store };
 const VIEWS = { overview, server, topics, groups, work, messages, raft, history, operations };
-const PARTS = { parts, table, findings, past, timeline, topic_bars, dialog };
+const PARTS = {
+  parts,
+  table,
+  findings,
+  past,
+  timeline,
+  topic_bars,
+  dialog,
+  finding_links,
+  history_topics,
+};
 const QUEUES = { queues, queue_health, queue_list, queue_settings, queue_statistics, schedules };
 const JOBS = { jobs, job_list, job_pages, job_lookup, job_card, job_chart, job_forms, job_text };
-const QUEUE_PARTS = { queue_actions, queue_forms, queue_keys };
+const QUEUE_PARTS = { queue_actions, queue_forms, queue_keys, job_repair, wait_reasons };
 const RESULTS = { result_list, result_card, job_log, rerun_forms };
 const SEARCH = { search, search_form, search_pages };
 const STEPS = { job_timeline, timeline_entries, signal_form };

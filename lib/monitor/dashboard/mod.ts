@@ -7,6 +7,7 @@ import { delegatedPartitions } from "../../queue/access/delegation.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { groupProgress } from "../../queue/client/consumer/group_offsets.ts";
 import { ownHistoryTopics } from "../../queue/client/jobs/group_configuration.ts";
+import { publicSettingsOf } from "../../queue/client/jobs/job_group_options.ts";
 import { EVENT_STREAM_HEADERS } from "../../queue/http/event_stream.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import {
@@ -132,7 +133,14 @@ function queueRoute(client: Client): Route {
     ];
     const mayConsume = topics.every((topic) => exchange.may("consume", topic));
     const mayDelete = mayConsume && ownTopics.every((topic) => exchange.may("admin", topic));
+    const { concurrency, rate, debounce } = publicSettingsOf(settings);
     return {
+      limits: {
+        concurrency,
+        rate: rate && { ...rate },
+        perKey: settings.perKey,
+        isDebounced: Boolean(debounce),
+      },
       hasSteps: settings.steps,
       hasLogs: Boolean(settings.history?.logTopic),
       mayConsume,

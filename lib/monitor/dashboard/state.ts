@@ -55,6 +55,8 @@ export interface Observation {
 const MAX_FINDINGS = 12;
 /** The findings about queues have their own limit, so that they cannot displace the others. */
 const MAX_QUEUE_FINDINGS = 36;
+/** A queue counts as throttled if all its ready jobs were at the limits of their keys this recently. */
+const THROTTLED_WITHIN_MS = 3_000;
 
 /**
  * Builds the dashboard's state. `servedBy` is the manager that serves the page, and `operations` is
@@ -70,6 +72,7 @@ export function dashboardStateOf(
   const dashboardState = new Map<string, Json>();
   addFindings(dashboardState, observation, servedBy, operations);
   addServers(dashboardState, observation);
+  addActivity(dashboardState, evidence);
   const storeUsage = storeUsageOf(evidence);
   if (storeUsage !== null) dashboardState.set("store", { text: usageText(storeUsage) });
   const behind = replicasBehind(observation);
@@ -151,6 +154,22 @@ function addFindings(
     ...ofQueues.length > 0 && { healthy: entryOf(healthyFinding(evidence)) },
     more: findings.length - shown.size,
   });
+}
+
+/** Adds what the metrics know about each queue, and `GET /groups` does not. */
+function addActivity(dashboardState: Map<string, Json>, { jobs }: Evidence): void {
+  for (const [group, reports] of Map.groupBy(jobs?.queues ?? [], ({ group }) => group)) {
+    const [{ results, isHeldBack }] = reports;
+    const isThrottled = reports.every(({ ready, unthrottledMs, oldestReadyMs }) =>
+      ready === 0 || (unthrottledMs ?? Infinity) < Math.min(oldestReadyMs, THROTTLED_WITHIN_MS)
+    );
+    const hasReadyJobs = reports.some(({ ready }) => ready > 0);
+    dashboardState.set(`activity/${group}`, {
+      results,
+      isHeldBack,
+      isThrottled: hasReadyJobs && isThrottled,
+    });
+  }
 }
 
 function addServers(dashboardState: Map<string, Json>, observation: Observation): void {

@@ -117,6 +117,9 @@ crash() { _signal KILL "$*"; }
 # printed TEXT: prints the output so far of the terminal whose command contains the text.
 printed() { _find "$*" && cat "$_logs/terminal$_found"; }
 
+# in_browser FILE: runs a script of this folder that follows a page's instructions in Chromium.
+in_browser() { (cd "$REPOSITORY" && deno run -A --no-check "tests/clients/docs/$1"); }
+
 # practice_cluster FLAG...: starts the cluster with which docs/operations/README.md lets the reader
 # rehearse, and gives it its messages.
 practice_cluster() {

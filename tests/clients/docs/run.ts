@@ -11,7 +11,13 @@ import { ENTRY_POINTS, FORMATS, LIBRARY } from "../../../tools/package/entry_poi
 import { makeModule } from "../../../tools/package_client.ts";
 import { binary } from "../../e2e/harness.ts";
 import { linkCommand } from "../../e2e/launcher.ts";
-import { execute, findProgram, findPython, outputOf } from "../../support/programs.ts";
+import {
+  execute,
+  findChromium,
+  findProgram,
+  findPython,
+  outputOf,
+} from "../../support/programs.ts";
 import { WORKSPACE_VARIABLE } from "../../runner/processes.ts";
 import { sharedFolder } from "../../runner/shared_folders.ts";
 import { currentWorkspace } from "../../runner/workspace.ts";
@@ -31,6 +37,7 @@ import { scriptOf } from "./script.ts";
 const NAMESPACES = ["-rn", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const PAGE_TIMEOUT_MS = 300_000;
 const TSX = "node --import tsx";
+const BROWSER = "in_browser ";
 const PYTHON_PACKAGE = /python3 -m (trilog|pytest)|\btrilog\.Client\(/;
 const PYTHON_FRAMEWORKS = /python3 manage\.py/;
 
@@ -59,6 +66,7 @@ export function canRun(script: string): boolean {
       .map(([name, probe]) => findProgram(name, [name], probe)),
     ...script.includes(TSX) ? [findProgram("npm")] : [],
     ...PYTHON_PACKAGE.test(script) ? [findModernPython()] : [],
+    ...script.includes(BROWSER) ? [findChromium()] : [],
     ...pythonsFor(script),
   ];
   return !found.includes(null);
@@ -118,6 +126,8 @@ async function prepare(folder: string, script: string): Promise<Record<string, s
   Deno.symlinkSync(Deno.execPath(), join(bin, "deno"));
   if (/["']trilog(\/\w+)?["']|REPOSITORY/.test(script)) await installLibrary(folder);
   if (script.includes(TSX)) await linkPackages(folder);
+  // The page has no network from which to fetch the packages that drive a browser.
+  if (script.includes(BROWSER)) await import("../browser.ts");
   const inherited = Deno.env.toObject();
   const pythons = pythonsFor(script).map((python) => dirname(python!));
   const usesPackage = PYTHON_PACKAGE.test(script);

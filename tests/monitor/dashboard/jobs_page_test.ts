@@ -2,7 +2,11 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { JobActivity } from "../../../lib/monitor/dashboard/job_activity.ts";
-import { barsOf, recordedIntervals } from "../../../lib/monitor/dashboard/page/job_chart.js";
+import {
+  barsOf,
+  recentCompletions,
+  recordedIntervals,
+} from "../../../lib/monitor/dashboard/page/job_chart.js";
 import {
   formatElapsed,
   formatSeconds,
@@ -21,6 +25,9 @@ import {
   continueSearch,
   NOTHING_FOUND,
 } from "../../../lib/monitor/dashboard/page/search_pages.js";
+import { linkOfFinding } from "../../../lib/monitor/dashboard/page/finding_links.js";
+import { foldHistories } from "../../../lib/monitor/dashboard/page/history_topics.js";
+import { waitReason } from "../../../lib/monitor/dashboard/page/wait_reasons.js";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { dashboardStateOf } from "../../../lib/monitor/dashboard/state.ts";
 import { allJobReports, jobReportsIn } from "../../../lib/monitor/explain/job_reports.ts";
@@ -257,5 +264,47 @@ Deno.test("running all found jobs again needs a condition, and excludes the jobs
     counts: new Map([["a", 2], ["b", 1]]),
     filter: { text: "42", until: late },
   });
+  const byEnd = bulkRerunOf({ ended_since: early }, { ...found, startedMs: Date.parse(late) });
+  assertEquals(byEnd.filter, { ended_since: early, ended_until: late, until: late });
   assertEquals(bulkRerunOf({ group: "a" }, found), null);
+});
+
+Deno.test("a ready job names what holds it up, and no limit that cannot apply to it", () => {
+  const limits = { concurrency: 5, rate: null, perKey: { concurrency: 2, rate: null } };
+  const reason = (one, isThrottled = false, key = "acme") =>
+    waitReason({ state: "ready", key }, { ...one, activity: { isThrottled } }, limits);
+  assertEquals(reason(queue(1, {}, true), true), "waits for the queue to be resumed");
+  assertEquals(reason(queue(0)), "waits for a worker to connect");
+  assertEquals(reason(queue(1), true), "waits for its key's limit of 2 at a time");
+  assertEquals(reason(queue(1, { running: 5 })), "waits for the queue's limit of 5 at a time");
+  assertEquals(reason(queue(1), true, null), "waits for a free worker");
+});
+
+Deno.test("a finding links to a view only if that view does what its command does", () => {
+  const pathOf = (code, words) =>
+    linkOfFinding({ code, command: `trilog ${words} --bootstrap a:1`, queue: {} }, { queues: [] })
+      ?.path.join("/");
+  assertEquals(pathOf("jobs_failing", "job list mail --state delayed"), "jobs/mail/delayed");
+  assertEquals(pathOf("jobs_behind", "group describe mail"), "jobs/mail/settings");
+  assertEquals(pathOf("dead_letters_refused", "group describe mail"), undefined);
+  assertEquals(pathOf("results_evicted", "group set mail --keep-results DURATION"), undefined);
+});
+
+Deno.test("the topics of a history join their queue or event, and similar names stay apart", () => {
+  const queues = [["a", "a"], ["a.history", "a.history"], ["paid.ship", "paid"]]
+    .map(([id, topic]) => ({ id, topics: [topic] }));
+  const topics = ["a", "a.history", "b.history", "paid", "paid.ship.history.logs"];
+  assertEquals([...foldHistories(topics, String, queues).keys()], topics.slice(0, 4));
+});
+
+Deno.test("recent completions come from the records, or else from the results of completed jobs", () => {
+  const counts = { completed: 900, cancelled: 2, expired: 0, lost: 0 };
+  const mail = { group: "mail", counts, activity: { results: 61 }, samples: [], atMs: 2 };
+  const moments = [0, 1].map((timeMs) => ({
+    timeMs,
+    behind: {},
+    rate: 0,
+    jobs: { mail: [70, 0] },
+  }));
+  assertEquals([recentCompletions([], mail), recentCompletions(moments, mail)], [59, 70]);
 });

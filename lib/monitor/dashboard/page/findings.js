@@ -2,8 +2,9 @@
 // remedy.
 
 import { html } from "./preact.js";
-import { store } from "./store.js";
-import { ago, Badge, Command } from "./parts.js";
+import { store, workGroups } from "./store.js";
+import { ago, Badge, Command, linkTo } from "./parts.js";
+import { linkOfFinding } from "./finding_links.js";
 
 export const SEVERITY_LABELS = {
   warning: "Warning",
@@ -50,16 +51,23 @@ export function Findings({ findings: [first, ...otherFindings], level = first.le
  * Shows the observation that supports a finding (`fact`), and the finding's advice. `seenMs` is the
  * time of the observation, and is omitted if the observation is current.
  */
-export function Reason({ fact, seenMs, advice, command }) {
+export function Reason({ fact, seenMs, ...finding }) {
   return html`
     <p class="soft small">Because ${fact}${seenMs === undefined
       ? ""
       : ` (seen ${ago(seenMs)})`}.</p>
-    <${Advice} advice=${advice} command=${command} />
+    <${Advice} ...${finding} />
   `;
 }
 
-export function Advice({ advice, command }) {
+export function Advice(finding) {
+  const { advice, command } = finding;
+  const allowsOperations = store.entries.get("cluster")?.operations;
+  const link = linkOfFinding(finding, { queues: workGroups(), allowsOperations });
+  if (link !== null) {
+    const anchor = html`<a href=${linkTo(...link.path)}>${link.label}</a>`;
+    return html`<p class="small">${withCode(link.advice)}: ${anchor}</p>`;
+  }
   return advice !== null &&
     html`<p class="small">${withCode(advice)}${command === null ? "." : ": "}${
       command !== null && html`<${Command} text=${command} />`

@@ -7,9 +7,12 @@ import { Body, bodyOf, formatInteger, linkTo, previewOf, RelativeTime } from "./
 import { CancelDialog, RETRY_LABELS, retryJob } from "./job_forms.js";
 import { UnfinishedJobLog } from "./job_log.js";
 import { printable, progressParts } from "./job_text.js";
-import { JobTimeline } from "./job_timeline.js";
+import { DeadChildren, repairEffects } from "./job_repair.js";
+import { TimelineView, useTimeline } from "./job_timeline.js";
 import { STATES } from "./queue_list.js";
+import { RerunDialog } from "./rerun_forms.js";
 import { SignalDialog } from "./signal_form.js";
+import { suspensionReason } from "./wait_reasons.js";
 
 /** The timeline shows the link in this header. */
 const PARENT_HEADER = "trilog-parent";
@@ -17,28 +20,45 @@ const PARENT_HEADER = "trilog-parent";
 /** Shows a job. `toggle` expands or collapses it, and is omitted if the job is always expanded. */
 export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
   const { state, priority, progress = null, errors } = job;
-  const { hasSteps, hasLogs, mayConsume, sendableTopics, revision } = actions;
-  const button = (label, act) => html`<button type="button" onClick=${act}>${label}</button>`;
+  const { hasSteps, hasLogs, mayConsume, sendableTopics, limits } = actions;
+  const { answer: timeline, failure } = useTimeline(group, job, isOpen, actions);
+  const wait = state === "suspended" ? timeline && suspensionReason(timeline) : actions.waitOf(job);
+  const maySend = sendableTopics.includes(job.address.split("/")[0]);
+  const mayRepair = state === "dead" && mayConsume;
+  const mayRerun = mayRepair && maySend && !limits?.isDebounced;
+  const effects = repairEffects({ hasSteps, isChild: PARENT_HEADER in (job.headers ?? {}) });
+  const sentenceOn = (label) => label in effects ? `${label} ${effects[label]}` : undefined;
+  const button = (label, act) =>
+    html`<button type="button" title=${sentenceOn(label)} onClick=${act}>${label}</button>`;
+  const effect = (label) =>
+    html`<p class="small soft effect-of"><strong>${label}</strong>${` ${effects[label]}`}</p>`;
+  const rerun = () =>
+    actions.open(RerunDialog, { group, address: job.address, state, effect: effects["Run again"] });
   return html`
     <li class="job ${state}">
       <div class="row">
         <${Identity} job=${job} group=${group} stateTitle=${showsState && STATES[state]} />
         ${priority !== "normal" && html`<span class="tag">${priority} priority</span>`}
-        <${Facts} facts=${factsOf(job)} />
+        <${Facts} facts=${[wait, ...factsOf(job)]} />
         <span class="row push job-actions">
           ${toggle &&
             html`<button type="button" aria-expanded=${isOpen} onClick=${toggle}>Details</button>`}
-          ${hasSteps && sendableTopics.includes(job.address.split("/")[0]) &&
+          ${hasSteps && maySend &&
             button("Signal", () => actions.open(SignalDialog, { group, job }))}
           ${mayConsume && state in RETRY_LABELS &&
             button(RETRY_LABELS[state], () => actions.attempt(() => retryJob(group, job)))}
+          ${mayRerun && button("Run again", rerun)}
           ${mayConsume && button("Cancel", () => actions.open(CancelDialog, { group, job }))}
         </span>
       </div>
+      ${isOpen && mayRepair && effect("Retry")}
+      ${isOpen && mayRerun && effect("Run again")}
+      ${timeline !== null &&
+        html`<${DeadChildren} timeline=${timeline} isListed=${!isOpen} actions=${actions} />`}
       ${progress !== null &&
         html`<${Progress} progress=${progress} address=${job.address} isOpen=${isOpen} />`}
       ${isOpen && hasSteps &&
-        html`<${JobTimeline} group=${group} job=${job} revision=${revision} />`}
+        html`<${TimelineView} timeline=${timeline} job=${job} failure=${failure} />`}
       ${isOpen ? html`<${Details} job=${job} />` : html`
         <p class="preview mono">${previewOf(bodyOf(job))}</p>
         ${errors.length > 0 &&
@@ -49,13 +69,14 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
   `;
 }
 
-/** Shows a job's address and id, and its state if `stateTitle` is given. */
-export function Identity({ job: { address, id }, group, stateTitle }) {
+/** Shows a job's address, id and key, and its state if `stateTitle` is given. */
+export function Identity({ job: { address, id, key = null }, group, stateTitle }) {
   const link = linkTo("jobs", group, "job", ...address.split("/"));
   return html`
     <a class="mono address" href=${link}>${address}</a>
     ${stateTitle && html`<span class="badge"><i class="dot"></i> ${stateTitle}</span>`}
     ${id !== null && html`<span class="tag">id ${printable(id)}</span>`}
+    ${key !== null && html`<span class="tag key-tag">key ${previewOf({ text: key })}</span>`}
   `;
 }
 

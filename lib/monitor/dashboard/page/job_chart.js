@@ -71,6 +71,18 @@ export function recordedIntervals(moments, { group, samples }) {
   return [...recorded, ...sampledIntervals(samples.filter(({ atMs }) => atMs >= lastMs))];
 }
 
+/**
+ * Returns a lower bound of the jobs that a queue has completed recently. The records of the last day
+ * omit the newest minute and all but the busiest queues, whose stored results may show more.
+ */
+export function recentCompletions(moments, queue) {
+  const { counts: { completed, cancelled, expired, lost }, activity: { results = 0 } } = queue;
+  const recorded = recordedIntervals(moments, queue)
+    .filter(({ untilMs }) => untilMs > queue.atMs - RANGES.day.lengthMs)
+    .reduce((sum, interval) => sum + interval.completed, 0);
+  return Math.min(completed, Math.max(recorded, results - cancelled - expired - lost));
+}
+
 export function JobChart({ queue }) {
   const [name, setName] = useState(localStorage.getItem("chart") ?? "hour");
   const range = RANGES[name] ?? RANGES.hour;

@@ -14,7 +14,7 @@ export const RETRY_LABELS = { dead: "Retry", delayed: "Run now", suspended: "Run
 export const countJobs = (count) => `${formatInteger(count)} job${count === 1 ? "" : "s"}`;
 
 /** Retries or cancels the selected jobs, and returns the response. */
-const changeJobs = (group, verb, selection) =>
+export const changeJobs = (group, verb, selection) =>
   callApi(`${groupPath(group)}/jobs/${verb}`, selection);
 
 const withWarnings = (text, { warnings = [] }) =>
@@ -149,11 +149,22 @@ export function requestIdFor(last, fields) {
   return last.current.id;
 }
 
+/** Returns the header that makes the other groups of a topic, such as subscriptions, skip a job. */
+function reservationFor(group, topic) {
+  // A receiver of SQS would get the header as an attribute.
+  const ownsTopic = group === topic || group === `sqs.${topic}`;
+  return ownsTopic ? null : { "trilog-only-group": `${topic}/${group}` };
+}
+
 export function SendDialog({ group, topics, perform, close }) {
+  const isReserved = topics.every((topic) => reservationFor(group, topic) !== null);
+  const note = `Only ${group} runs this job. Its id counts for the whole topic.`;
   const last = useRef(null);
   const send = async ({ topic, id, delay, ...values }) => {
+    const { headers, ...content } = messageOf(values);
     const message = {
-      ...messageOf(values),
+      ...content,
+      headers: { ...headers, ...reservationFor(group, topic) },
       ...(id === "" ? {} : { id }),
       ...(delay.trim() === "" ? {} : { delay_seconds: parseSeconds(delay, "delay") }),
     };
@@ -171,6 +182,7 @@ export function SendDialog({ group, topics, perform, close }) {
     <${Dialog} title="Send a job" action="Send" close=${close}
       submit=${(values) => perform(() => send(values))}>
       <div class="controls-grid">
+        ${isReserved && html`<p class="whole small">${note}</p>`}
         <${TopicField} topics=${topics} />
         <${PriorityField} />
         <${MessageFields} />

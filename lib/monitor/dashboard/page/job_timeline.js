@@ -18,6 +18,7 @@ import { groupPath } from "./queues.js";
 import { formatLength, timelineEntries } from "./timeline_entries.js";
 
 const POLL_INTERVAL_MS = 2_000;
+const LIST_POLL_INTERVAL_MS = 15_000;
 /** The number of children of one step that are shown until the user asks for all of them. */
 const INITIAL_CHILDREN = 10;
 
@@ -30,11 +31,14 @@ export function JobLink({ group, address }) {
   }>${address}</a>`;
 }
 
-export function JobTimeline({ group, job, revision }) {
+/** Polls the timeline of an open card, and less often that of a suspended job in a list. */
+export function useTimeline(group, job, isOpen, { hasSteps, revision }) {
   const path = timelinePath(group, job.address);
-  const read = (previous) => document.hidden && previous ? previous : readExactly(path);
-  const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, read, revision);
-  return html`<${TimelineView} timeline=${answer} job=${job} failure=${failure} />`;
+  const isNeeded = hasSteps && (isOpen || job.state === "suspended");
+  const read = (previous) =>
+    !isNeeded ? null : document.hidden && previous ? previous : readExactly(path);
+  const everyMs = !isNeeded ? null : isOpen ? POLL_INTERVAL_MS : LIST_POLL_INTERVAL_MS;
+  return useResponse(path, everyMs, read, revision);
 }
 
 /** `timeline` is null while it is loading. */
@@ -98,13 +102,13 @@ function Value({ text }) {
   `;
 }
 
-/** If the list is cut short, the children that are not done come first. */
-function Children({ jobs }) {
+/** If the list is cut short, the dead children come first, and those that are done last. */
+export function Children({ jobs }) {
   const [showsAll, setShowsAll] = useState(false);
   const isCut = !showsAll && jobs.length > INITIAL_CHILDREN;
-  const isDone = ({ state }) => Number(state === "done");
+  const rank = ({ state }) => Number(state === "done") - Number(state === "dead");
   const shown = isCut
-    ? jobs.toSorted((left, right) => isDone(left) - isDone(right)).slice(0, INITIAL_CHILDREN)
+    ? jobs.toSorted((left, right) => rank(left) - rank(right)).slice(0, INITIAL_CHILDREN)
     : jobs;
   return html`
     <ul class="children">${shown.map((child) => html`<${Child} ...${child} />`)}</ul>

@@ -25,6 +25,7 @@ import { Percentiles, useStatistics } from "./queue_statistics.js";
 import { groupPath, useQueues } from "./queues.js";
 import { ResultList } from "./result_list.js";
 import { Schedules } from "./schedules.js";
+import { waitReason } from "./wait_reasons.js";
 import { Workers } from "./work.js";
 
 export function Jobs({ segments: [name = "", ...segments], query }) {
@@ -82,7 +83,9 @@ const OTHER_TABS = {
 
 function Queue({ queue, queues, segments, jobKey, changes }) {
   const { group, counts } = queue;
-  const actions = { ...changes, ...useAbilities(queue, changes.revision) };
+  const abilities = useAbilities(queue, changes.revision);
+  const waitOf = (job) => waitReason(job, queue, abilities.limits);
+  const actions = { ...changes, ...abilities, waitOf };
   const statistics = useStatistics(group, actions.revision);
   // The first tab is chosen once, so that it does not change while the user reads it.
   const [firstTab] = useState(

@@ -2,7 +2,8 @@
 // `trilog explain`), the servers, charts of the last minutes, and all replicas.
 
 import { Component, html, useState } from "./preact.js";
-import { entriesOf, store } from "./store.js";
+import { entriesOf, store, workGroups } from "./store.js";
+import { foldHistories } from "./history_topics.js";
 import { ClientCommand, Findings } from "./findings.js";
 import { needsAttention, summaryOf } from "./queue_health.js";
 import { useQueues } from "./queues.js";
@@ -23,7 +24,7 @@ import {
 
 export function Overview() {
   const servers = entriesOf("server").sort((left, right) => left.at - right.at);
-  const { queues } = useQueues(entriesOf("group").some(({ state }) => state === "work"));
+  const { queues } = useQueues(workGroups().length > 0);
   const { findings } = store.entries.get("cluster");
   const summary = queues?.length > 0 &&
     html`<${QueueSummary} queues=${queues} findings=${findings} />`;
@@ -149,7 +150,7 @@ const isUnhealthy = ({ state }) => state !== "ok" && state !== "unknown";
 function Replicas({ servers }) {
   const brokers = servers.filter(({ kind }) => kind === "broker").map(({ id }) => id);
   const partitions = entriesOf("partition");
-  const topics = Map.groupBy(partitions, ({ topic }) => topic);
+  const topics = foldHistories(partitions, ({ topic }) => topic, workGroups());
   const [showAll, setShowAll] = useState(false);
   const visibleTopics = [...topics]
     .sort(([, left], [, right]) => Number(right.some(isUnhealthy)) - Number(left.some(isUnhealthy)))
@@ -190,12 +191,16 @@ function TopicReplicas({ topic, rows, brokers }) {
   return html`<div class="topic">
     <h3><a href=${linkTo("topics", topic)}>${topic}</a>
       ${
+    rows.some((row) => row.topic !== topic) && html`<span class="small soft"> with history</span>`
+  }
+      ${
     unhealthyCount > 0 && html`<span class="soft"> ${formatInteger(unhealthyCount)} not ok</span>`
   }</h3>
     <div class="cells" role="group" aria-label=${`Partitions of ${topic}; use the arrow keys to navigate`} onKeyDown=${moveFocus}>${
     visibleRows.map((row, at) =>
       html`
-        <${Column} key=${row.partition} row=${row} brokers=${brokers} dead=${dead.join()}
+        <${Column} key=${`${row.topic}/${row.partition}`} row=${row} brokers=${brokers} dead=${dead
+          .join()}
           first=${at === 0} />
       `
     )

@@ -55,5 +55,6 @@ export function useAbilities({ group, topics }, revision) {
   const isAssumed = failure !== null;
   const { hasSteps = false, hasLogs = false, mayConsume = isAssumed, mayProduce } = answer ?? {};
   const sendableTopics = topics.filter((topic) => mayProduce?.includes(topic) ?? isAssumed);
-  return { hasSteps, hasLogs, mayConsume, sendableTopics, ownTopics: answer?.ownTopics ?? null };
+  const { ownTopics = null, limits = null } = answer ?? {};
+  return { hasSteps, hasLogs, mayConsume, sendableTopics, ownTopics, limits };
 }

@@ -1,8 +1,10 @@
 // This module lists queues (work groups): as a table on the overview, as cards on the Jobs page, and
 // as the navigation beside one queue.
 
-import { html, useState } from "./preact.js";
+import { html, useMemo, useState } from "./preact.js";
 import { Reason } from "./findings.js";
+import { recentCompletions } from "./job_chart.js";
+import { useHistory } from "./past.js";
 import { Badge, duration, formatCompact, formatInteger, linkTo, Note } from "./parts.js";
 import {
   byUrgency,
@@ -126,6 +128,7 @@ function useSearch(queues) {
 
 export function QueueCards({ queues }) {
   const { matches, field, rest } = useSearch(byUrgency(queues));
+  const { moments } = useHistory();
   return html`
     <${SearchBox} />
     <div class="row"><h2>Queues</h2>
@@ -133,13 +136,14 @@ export function QueueCards({ queues }) {
       <span class="push">${field}</span></div>
     ${matches.length === 0 && html`<${Note} kind="empty">No queue matches the search.<//>`}
     <section class="queue-cards" aria-label="Queues">${matches.map((queue) =>
-      html`<${QueueCard} key=${queue.group} queue=${queue} />`
+      html`<${QueueCard} key=${queue.group} queue=${queue} moments=${moments} />`
     )}</section>
     ${rest}
   `;
 }
 
-function QueueCard({ queue }) {
+function QueueCard({ queue, moments }) {
+  const completed = useMemo(() => recentCompletions(moments, queue), [moments, queue]);
   const { group, topics, workers, counts, health } = queue;
   const states = Object.keys(STATES).filter((state) => isShown(state, counts));
   const waitMs = oldestReadyAgeMs(counts);
@@ -150,7 +154,12 @@ function QueueCard({ queue }) {
       <p class="small soft">${topics.join(", ")} · ${formatWorkers(workers)}${waitMs === null
         ? ""
         : ` · longest wait ${duration(waitMs)}`}</p>
-      <${StateBar} counts=${counts} />
+      <${StateBar} counts=${{ ...counts, completed }} />
+      <p class="small soft completions"><i class="dot completed"></i> ${completed === 0
+        ? "0"
+        : html`<a href=${linkTo("jobs", group, "completed")}>${
+          formatInteger(completed)
+        }</a>`} completed recently</p>
       <dl class="counts">${states.map((state) =>
         html`
           <div key=${state}>
@@ -170,7 +179,7 @@ export const formatWorkers = (count) => `${formatInteger(count)} worker${count =
 /** Draws the share of each state. A state with few jobs keeps a visible width. */
 function StateBar({ counts }) {
   return html`<div class="state-bar" aria-hidden="true">${
-    Object.keys(STATES).filter((state) => counts[state] > 0).map((state) =>
+    ["completed", ...Object.keys(STATES)].filter((state) => counts[state] > 0).map((state) =>
       html`<i key=${state} class=${state} style=${{ flexGrow: counts[state] }}></i>`
     )
   }</div>`;

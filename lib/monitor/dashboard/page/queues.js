@@ -38,7 +38,8 @@ function record(groups, atMs) {
   state.queues = groups.map((queue) => {
     const samples = samplesByName.get(queue.group);
     const { problems } = store.entries.get(`queue/${queue.group}`) ?? {};
-    return { ...queue, atMs, samples, health: healthOf(queue, problems) };
+    const activity = store.entries.get(`activity/${queue.group}`) ?? {};
+    return { ...queue, activity, atMs, samples, health: healthOf(queue, problems) };
   });
 }
 

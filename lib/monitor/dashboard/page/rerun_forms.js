@@ -15,17 +15,29 @@ const useTag = () =>
 
 const rerun = (group, fields) => callApi(`${groupPath(group)}/rerun`, fields);
 
-export function RerunDialog({ group, address, perform, close }) {
+const FINISHED_EFFECT =
+  "adds a new job with the same input, which repeats all the work and its effects.";
+
+/** Returns what a response says about dead originals. */
+function originalsOf({ retired = 0, still_dead: stillDead = [] }) {
+  return [
+    ...retired > 0 ? [`Removed ${countJobs(retired)} from the dead ones.`] : [],
+    ...stillDead.map(({ message }) => message),
+  ];
+}
+
+/** With `state`, the server refuses a job that somebody has repaired since the page showed it. */
+export function RerunDialog({ group, address, state, effect = FINISHED_EFFECT, perform, close }) {
   const tag = useTag();
   const run = async () => {
-    const added = (await rerun(group, { address, tag })).address;
+    const { address: added, ...report } = await rerun(group, { address, state, tag });
     const link = html`<a href=${linkTo("jobs", group, "job", ...added.split("/"))}>${added}</a>`;
-    return html`The job runs again as ${link}.`;
+    return html`The job runs again as ${link}. ${originalsOf(report).join(" ")}`;
   };
   return html`
     <${Dialog} title=${`Run job ${address} again?`} action="Run again"
       submit=${() => perform(run)} close=${close}>
-      <p>This adds a new job with the same input, which repeats all the work and its effects.</p>
+      <p>This ${effect}</p>
       <//>
   `;
 }
@@ -37,9 +49,13 @@ async function rerunAll(groups, fields) {
   let hasFailed = false;
   for (const group of groups) {
     try {
-      const { added, existing, left_out: leftOut, omissions } = await rerun(group, fields);
+      const { added, existing, left_out: leftOut, omissions, ...report } = await rerun(
+        group,
+        fields,
+      );
       sentences.push(
         `Added ${countJobs(added + existing)} to ${group}.`,
+        ...originalsOf(report),
         ...[...leftOut, ...omissions].map(({ message }) => message),
       );
     } catch (error) {

@@ -87,7 +87,11 @@ export function ResultCard({ job, group, actions, isOpen, toggle }) {
   return html`
     <li class="job finished outcome-${state}">
       <div class="row">
-        <${Identity} job=${{ address, id: job.id ?? history?.job.id ?? null }} group=${group}
+        <${Identity} job=${{
+          address,
+          id: job.id ?? history?.job.id ?? null,
+          key: history?.job.key,
+        }} group=${group}
           stateTitle=${title} />
         <${Facts} facts=${facts} />
         <span class="row push job-actions">

@@ -53,7 +53,7 @@ export function schedulePage(schedules, text, start) {
   return { shown: matches.slice(starts.at(-1), end), count: matches.length, starts, next };
 }
 
-export function Schedules({ queue: { topics }, actions }) {
+export function Schedules({ queue: { group, topics }, actions }) {
   const [{ text, start }, setView] = useState({ text: "", start: 0 });
   const read = () => readSchedules(topics);
   const { answer } = useResponse(topics.join(), POLL_INTERVAL_MS, read, actions.revision);
@@ -66,7 +66,11 @@ export function Schedules({ queue: { topics }, actions }) {
       const { address } = await callApi(`${schedulePath(schedule)}/run`, {});
       return `Schedule ${schedule.name} added job ${address}.`;
     });
+  const sharing =
+    "A schedule belongs to its topic, so all subscriptions of that topic run its jobs.";
   return html`
+    ${topics.some((topic) => group.startsWith(`${topic}.`)) &&
+      html`<p class="small soft">${sharing}</p>`}
     <div class="row toolbar">
       <input type="search" class="long" aria-label="Search schedules" placeholder="Search schedules"
         value=${text} onInput=${(event) => setView({ text: event.target.value, start: 0 })} />

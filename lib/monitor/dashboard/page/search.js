@@ -6,6 +6,7 @@ import { readExactly, store } from "./store.js";
 import { Failure, formatTimestamp, linkTo, Note, previewOf, Waiting } from "./parts.js";
 import { countAttempts, Facts, Identity, moment } from "./job_card.js";
 import { countJobs } from "./job_forms.js";
+import { BulkRetryDialog } from "./job_repair.js";
 import { printable } from "./job_text.js";
 import { useActions } from "./queue_actions.js";
 import { STATES } from "./queue_list.js";
@@ -51,7 +52,7 @@ export function Search({ query }) {
       <${SearchFilters} key=${query.toString()} fields=${fields} states=${TITLES} repeat=${repeat}
         groups=${queues.map(({ group }) => group)} />
     </section>
-    <${Results} key=${`${repetitions} ${query}`} conditions=${conditions} actions=${actions} />
+    <${Results} key=${`${repetitions} ${query}`} conditions=${conditions} queues=${queues} actions=${actions} />
     ${actionsView}
   `;
 }
@@ -72,7 +73,8 @@ function useSearch(conditions) {
     const update = (fields) => isCancelled || setState((before) => ({ ...before, ...fields }));
     const run = async () => {
       const read = (request) => readExactly("/jobs/search", request);
-      for await (const found of continueSearch(state.found, conditions, read)) {
+      const before = { startedMs: Date.now() + store.offsetMs, ...state.found };
+      for await (const found of continueSearch(before, conditions, read)) {
         if (isCancelled) return;
         lastSearch = { id, found };
         update({ found });
@@ -86,11 +88,18 @@ function useSearch(conditions) {
   return { ...state, proceed: () => setContinuations(continuations + 1) };
 }
 
-function Results({ conditions, actions }) {
+function Results({ conditions, queues, actions }) {
   const { found, isBusy, failure, proceed } = useSearch(conditions);
   const { jobs, omissions, next } = found;
   const bulk = isBusy ? null : bulkRerunOf(conditions, found);
   const rerunAll = () => actions.open(BulkRerunDialog, { ...bulk, isComplete: next === null });
+  const dead = jobs.filter(({ state }) => state === "dead");
+  // Until the search has ended, any queue with dead jobs may have further matches.
+  const candidates = next === null || "group" in conditions
+    ? dead
+    : [...dead, ...queues.filter(({ counts }) => counts.dead > 0)];
+  const groups = [...new Set(candidates.map(({ group }) => group))].sort();
+  const retryAll = () => actions.open(BulkRetryDialog, { groups, conditions });
   const count = jobs.reduce((sum, job) => sum + job.count, 0);
   return html`
     <section class="card search" aria-label="Found jobs">
@@ -98,8 +107,11 @@ function Results({ conditions, actions }) {
         <h2>${next === undefined
           ? "Jobs"
           : `${countJobs(count)}${next === null ? "" : " so far"}`}</h2>
-        ${bulk !== null &&
-          html`<button type="button" class="push" onClick=${rerunAll}>Run all again</button>`}
+        <span class="row push">
+          ${!isBusy && dead.length > 0 &&
+            html`<button type="button" onClick=${retryAll}>Retry all dead</button>`}
+          ${bulk !== null && html`<button type="button" onClick=${rerunAll}>Run all again</button>`}
+        </span>
       </div>
       <${Omissions} omissions=${omissions} />
       ${jobs.length > 0 &&

@@ -4,9 +4,9 @@
 import { html, useState } from "./preact.js";
 import { formatTimestamp, withQuery } from "./parts.js";
 import { Field } from "./dialog.js";
+import { TIME_FIELDS } from "./search_pages.js";
 
 const PLACEHOLDER = "Id, key, text or address";
-const TIME_FIELDS = ["since", "until"];
 
 /** Returns the URL of a form's search. Its times have a zone, because the link may be shared. */
 function linkOf(form) {
@@ -77,8 +77,10 @@ export function SearchFilters({ fields, groups, states, repeat }) {
           <${Field} label="State">${select("state", "All states", Object.entries(states))}<//>
           <${Field} label="Id begins with">${input("id_prefix")}<//>
           <${Field} label="Key is">${input("key")}<//>
-          <${Field} label="Since">${time("since")}<//>
-          <${Field} label="Until">${time("until")}<//>
+          <${Field} label="Finished or died since">${time("ended_since")}<//>
+          <${Field} label="Finished or died until">${time("ended_until")}<//>
+          <${Field} label="Added or finished since">${time("since")}<//>
+          <${Field} label="Added or finished until">${time("until")}<//>
         </div>
       </details>
     </form>

@@ -7,7 +7,8 @@ const PAGE_SIZE = 20;
 /** A request may find nothing although more follow. After so many, the search waits for the user. */
 const MAX_REQUESTS = 8;
 
-export const SEARCH_FIELDS = ["text", "group", "state", "id_prefix", "key", "since", "until"];
+export const TIME_FIELDS = ["ended_since", "ended_until", "since", "until"];
+export const SEARCH_FIELDS = ["text", "group", "state", "id_prefix", "key", ...TIME_FIELDS];
 
 export const NOTHING_FOUND = { jobs: [], omissions: [], searchedBackTo: null, next: undefined };
 
@@ -35,6 +36,7 @@ export async function* continueSearch(found, conditions, read) {
     });
     const omissions = [...found.omissions, ...page.omissions].map((one) => [one.message, one]);
     yield found = {
+      ...found,
       jobs: [...found.jobs, ...page.jobs],
       omissions: [...new Map(omissions).values()],
       searchedBackTo: page.searched_back_to,
@@ -49,13 +51,20 @@ export async function* continueSearch(found, conditions, read) {
  * and a `filter` that excludes the jobs that end after the search. Returns null if there is no such
  * job, or no condition.
  */
-export function bulkRerunOf({ group: _, ...filter }, { jobs }) {
+export function bulkRerunOf({ group: _, ...filter }, { jobs, startedMs }) {
   const ended = jobs.filter((job) => job.ended_at !== null && job.input === "kept");
   if (ended.length === 0 || Object.keys(filter).length === 0 || "address" in filter) return null;
   const newestMs = ended.reduce((newest, { time }) => Math.max(newest, Date.parse(time)), 0);
   const groups = [...Map.groupBy(ended, ({ group }) => group)];
+  // `until` dates a dead job by when it was added. Older servers know no other bound.
+  const endMs = Math.min(startedMs, Date.parse(filter.ended_until) || Infinity);
+  const isByEnd = "ended_since" in filter || "ended_until" in filter;
   return {
     counts: new Map(groups.map(([group, { length }]) => [group, length])),
-    filter: { ...filter, until: new Date(newestMs).toISOString() },
+    filter: {
+      ...filter,
+      until: new Date(newestMs).toISOString(),
+      ...isByEnd && { ended_until: new Date(endMs).toISOString() },
+    },
   };
 }

@@ -185,3 +185,5 @@ async function request(path, options, parse) {
   }
   return fields;
 }
+
+export const workGroups = () => entriesOf("group").filter(({ state }) => state === "work");

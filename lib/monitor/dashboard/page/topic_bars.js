@@ -2,7 +2,8 @@
 // stopped, or one failure away from stopping (`weak`).
 
 import { html, useState } from "./preact.js";
-import { entriesOf } from "./store.js";
+import { entriesOf, workGroups } from "./store.js";
+import { foldHistories } from "./history_topics.js";
 import { formatInteger, linkTo } from "./parts.js";
 
 /** The number of bars that are drawn until the user asks for more. */
@@ -19,7 +20,12 @@ function describeHealth({ partitions, weak, stopped }) {
 }
 
 export function TopicBars() {
-  const topics = entriesOf("topic");
+  const folded = foldHistories(entriesOf("topic"), ({ id }) => id, workGroups());
+  const topics = [...folded].map(([id, parts]) => {
+    const [partitions, weak, stopped] = ["partitions", "weak", "stopped"]
+      .map((name) => parts.reduce((sum, part) => sum + part[name], 0));
+    return { id, partitions, weak, stopped };
+  });
   if (topics.length === 0) return null;
   return html`
     <section class="effect" aria-label="Topics">
