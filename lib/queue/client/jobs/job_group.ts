@@ -321,6 +321,7 @@ export class JobGroup {
     return (await this.lookUp()).exists;
   }
 
+  /** The settings are null if the group is missing, or if the user may not see it. */
   private async lookUp(): Promise<{ exists: boolean; settings: WorkSettings | null }> {
     try {
       return { exists: true, settings: (await this.call(describeWorkMethod, {})).settings };
