@@ -78,7 +78,8 @@ async function retryMatching(groups, conditions) {
   const [jobs, omissions] = [[], new Set()];
   for (const group of groups) {
     const request = { ...conditions, group, state: "dead", limit: SEARCH_PAGE_SIZE };
-    for (let after; after !== null;) {
+    let after;
+    while (after !== null) {
       const page = await callApi("/jobs/search", { ...request, after });
       jobs.push(...page.jobs.map(({ address }) => ({ group, address })));
       // A job that can be retried is not in the history yet.
