@@ -203,11 +203,11 @@ async function keysInQueue({ client, cluster }: World, otherJobs: number) {
       ({ send }) => save(1).then(() => save(2)).then(() => send(bills, "ann")),
     );
     await job.sleep("rest", 10);
-    await save(1).then(() => save(1));
+    for (const page of [1, 1, 2, 1]) await save(page);
     job.send(bills, "ann");
   });
-  await cluster.until("all have run", () => keys.length === 6);
-  assertEquals(new Set(keys).size, 6);
+  await cluster.until("all have run", () => keys.length === 8);
+  assertEquals(new Set(keys).size, 8);
   return keys;
 }
 
@@ -218,7 +218,6 @@ Deno.test("from level 6 on, a job that is sent to a queue object keeps its key a
     const file = await world.backUp();
     const before = await keysInQueue(world, 0);
     const after = await keysInQueue(await World.restored(file), 1);
-    // The save that leaves its cursor unchanged has no origin.
-    assertEquals(after.filter((key) => before.includes(key)).length, level ? 0 : 5);
+    assertEquals(after.filter((key) => before.includes(key)).length, level ? 0 : 8);
   }
 });

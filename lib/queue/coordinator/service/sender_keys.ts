@@ -7,6 +7,7 @@ import type { Client } from "../../client/client.ts";
 import { idempotencyKeyOf, stepKeyOf } from "../../client/workers/idempotency_key.ts";
 import type { Delivery, SentMessage, StepRequest } from "../../protocol/mod.ts";
 import type { SharePartition } from "../machine.ts";
+import { stepNamed } from "../work_groups/steps/job_record.ts";
 import { asDelivered, isStableKeyRequest, withOrigins } from "../work_groups/steps/sent_origin.ts";
 import { isUnfinished } from "../work_groups/steps/step_context.ts";
 import type { GroupCall } from "./group_call.ts";
@@ -40,9 +41,8 @@ export async function withOriginsOfSender(
 }
 
 /**
- * Gives origins to those messages of a save that ask for one. Nothing counts the saves of a cursor,
- * so its value and the number of the job's waits identify each. A save of an unchanged value has no
- * identity of its own.
+ * Gives origins to those messages of a save that ask for one. A cursor may return to an earlier
+ * value, so the number of its earlier saves is part of the identity.
  */
 export async function withOriginsOfSave(
   queue: Client,
@@ -52,10 +52,8 @@ export async function withOriginsOfSave(
 ): Promise<readonly SentMessage[]> {
   const isRequested = requestsIn(group, save.messages);
   if (!isRequested.includes(true)) return messages;
-  const steps = group.partition.machine.records.get(save.sharePartition, save.offset)?.steps ?? [];
-  if (steps.some(({ name, value }) => name === save.name && value === save.value)) return messages;
-  const waits = steps.filter(({ kind }) => kind !== "step" && kind !== "cursor").length;
-  const identity = `${save.name}\n${waits}\n${save.value}`;
+  const record = group.partition.machine.records.get(save.sharePartition, save.offset);
+  const identity = `${save.name}\n${stepNamed(record, save.name)?.token ?? 0}\n${save.value}`;
   const marked = await withOriginsOfSender(queue, group, save, identity, messages, save.messages);
   return messages.map((message, at) => isRequested[at] ? marked[at] : message);
 }

@@ -17,7 +17,10 @@ import { type ParentLink, parentLink } from "../../../protocol/parent_link.ts";
 /** All times of a stored step are log times. */
 export const storedStep = t.record({
   ...stepFields,
-  /** The token in the links of the step's children, or null for other kinds. */
+  /**
+   * Identifies what the step sends. For children, it is the token in their links. For a cursor, it is
+   * the number of its saves that have had messages, from level 6 on. Otherwise it is null.
+   */
   token: t.nullable(t.token),
   /** The last delivery that the wait has ended, or 0. */
   suspendedDelivery: t.whole,

@@ -1,5 +1,6 @@
 /** MACHINE. This module applies the steps, cursors and waits of running jobs, and signals. */
 
+import { STABLE_SENT_KEYS_LEVEL } from "../../../../base/levels.ts";
 import { MAX_JOB_TIME_MS } from "../../../protocol/delays.ts";
 import type { SentMessage } from "../../../protocol/job_messages.ts";
 import type { Change } from "../table/changes.ts";
@@ -39,7 +40,10 @@ export function applyWrite(context: StepContext, write: StepWrite): void {
   if (kind !== "step" && kind !== "cursor") return applyWait(context, owner, record, step, write);
   if (isOvertaken(write, step)) return;
   const lastSave = kind === "cursor" ? { delivery, sequence: write.sequence } : null;
-  const ended = withEnd(step, write.value, context.timeMs, lastSave);
+  const isCounted = kind === "cursor" && write.sendsWithSave &&
+    context.level >= STABLE_SENT_KEYS_LEVEL;
+  const token = isCounted ? String(Number(step.token ?? 0) + 1) : step.token;
+  const ended = withEnd(step, write.value, context.timeMs, lastSave, token);
   state.records.set(withStep(record, ended));
   if (kind === "step" || write.sendsWithSave) sendAll(context, owner.group, write.messages);
   if (kind === "step") context.change(owner, "advance", offset, { delivery });
@@ -51,6 +55,7 @@ function withEnd(
   value: string | null,
   endedAtMs: number,
   lastSave: StoredStep["lastSave"],
+  token: string | null,
 ): StoredStep {
   return {
     name: step.name,
@@ -63,7 +68,7 @@ function withEnd(
     signals: step.signals,
     signal: step.signal,
     children: step.children,
-    token: step.token,
+    token,
     suspendedDelivery: step.suspendedDelivery,
     lastSave,
   };
