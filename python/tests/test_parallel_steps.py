@@ -201,3 +201,20 @@ def test_a_siblings_error_hides_no_permanent_error_that_has_ended_its_thread(is_
             return busy.result(), card.result()
 
     assert type(run(order).errors[0]) is (OSError if is_caught else trilog.PermanentError)
+
+
+@pytest.mark.parametrize("is_seen", [False, True])
+def test_a_permanent_error_that_the_handler_has_taken_from_its_task_does_not_count(is_seen):
+    async def fail(error):
+        await asyncio.sleep(0)
+        raise error
+
+    async def order(job):
+        busy, _ = await asyncio.gather(
+            job.step("crm", lambda _: fail(OSError())),
+            job.step("coupon", lambda _: fail(trilog.PermanentError())),
+            return_exceptions=is_seen,
+        )
+        raise busy
+
+    assert type(run(order).errors[0]) is (OSError if is_seen else trilog.PermanentError)

@@ -1,10 +1,19 @@
 /** These tests check the ends of attempts with parallel steps that `generated/` does not write. */
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { assertEquals, assertMatch } from "@std/assert";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
 import { smallScenario } from "../results/scenario.ts";
 
 const fail = (error) => Promise.reject(error);
+
+async function optional(step) {
+  try {
+    return await step();
+  } catch {
+    return null;
+  }
+}
 
 /** Runs one job, and returns its result or its last error. */
 async function endOf(client, name, handler) {
@@ -24,6 +33,12 @@ Deno.test("a sibling's error hides a PermanentError only from a handler that pro
       ["busy", (busy, card) => Promise.all([busy(), card().catch(() => {})])],
       ["busy", (busy, card) => Promise.all([busy(), Promise.allSettled([card()])])],
       ["busy", (busy, card) => Promise.all([busy(), Promise.any([card(), wait(500)])])],
+      ["busy", (busy, card) => Promise.all([busy(), optional(card)])],
+      ["busy", (busy, card) => Promise.all([busy(), card().then(String).catch(() => {})])],
+      ["busy", async (...[busy, card]) => {
+        const [first] = await Promise.allSettled([busy, card].map(async (step) => await step()));
+        throw first.reason;
+      }],
       ["later", (_, card) => (async () => await card())().catch(() => fail(new Error("later")))],
     ];
     const ends = cases.map(([, handle], at) =>
@@ -47,6 +62,27 @@ Deno.test("a release stores the running steps and starts no other, even if its h
     }, { concurrency: 2 });
     assertEquals([await (await queue.add(1)).result(), calls], [1, ["mail"]]);
     await worker.stop({ graceMs: 0 });
+  }));
+
+Deno.test("a retry behind a limiter never stores its step, and repeats no other if it is returned", () =>
+  smallScenario(async ({ client, wait }) => {
+    const withoutContext = AsyncLocalStorage.snapshot();
+    const ends = ["none", "sibling", "dropped"].map((context) => {
+      let [mails, calls, limit] = [0, 0, withoutContext];
+      return endOf(client, context, (job) =>
+        Promise.all([
+          job.step("mail", () => {
+            if (context === "sibling") limit = AsyncLocalStorage.snapshot();
+            return wait(100).then(() => ++mails);
+          }),
+          job.step("crm", async () => {
+            if (++calls > 1) return "synced";
+            const requeued = await limit(() => job.retry());
+            if (context !== "dropped") return requeued;
+          }),
+        ]));
+    });
+    assertEquals(await Promise.all(ends), [[1, "synced"], [1, "synced"], [2, "synced"]]);
   }));
 
 Deno.test("a job that is done warns only about the failed steps that it has not awaited", () =>
@@ -74,13 +110,18 @@ Deno.test("a cancellation leaves no unhandled rejection in functions that are aw
     await worker.stop();
   }));
 
-Deno.test("the application's own unhandled rejections still end its process", async () => {
+Deno.test("the application's own unhandled rejections still reach its listener, or end its process", async () => {
   const module = import.meta.resolve("../../../lib/queue/client/system_rejections.ts");
   const program = `
+    process.once("unhandledRejection", () => {});
+    (await import(${JSON.stringify(module)})).tolerateUnhandled({});
+    Promise.reject(new Error("heard"));
+    await new Promise((resolve) => setTimeout(resolve, 1));
     for (const copy of ["?first", "?second"]) {
       const error = new Error("cancelled");
       (await import(${JSON.stringify(module)} + copy)).tolerateUnhandled(error);
       Promise.reject(error);
+      Promise.reject(new Error("wrapped", { cause: error }));
     }
     setTimeout(() => Promise.reject(new Error("its own")), 1);`;
   const command = new Deno.Command(Deno.execPath(), { args: ["eval", program] });

@@ -54,16 +54,28 @@ export class CallFailures {
     });
   }
 
-  /** Returns the `PermanentError` of a step that `thrown`, the attempt's error, has overtaken. */
+  /** Returns a step's `PermanentError` that `thrown`, the attempt's error, has kept from the handler. */
   hiddenBy(thrown: unknown): PermanentError | null {
+    const hidden = this.overtakenBy(thrown).find(({ race }) => !race.isObserved || race.isCombined);
+    return hidden?.error as PermanentError | undefined ?? null;
+  }
+
+  /** Returns the warning of a failed attempt about a `PermanentError` that may have been caught. */
+  warningAbout(thrown: unknown): string | null {
+    const [failure] = this.overtakenBy(thrown);
+    if (failure === undefined) return null;
+    return `has ignored the PermanentError of step ${visible(failure.name)}, which followed ` +
+      `another error and may have been caught: ${asError(failure.error).message}`;
+  }
+
+  private overtakenBy(thrown: unknown): Failure[] {
     const first = this.positions.get(thrown as object) ??
       this.positions.get((thrown as Error | null)?.cause as object) ?? Infinity;
-    for (const { error, race, isInStep, isCaught, isLate, ...at } of this.failures) {
-      if (!(error instanceof PermanentError) || isInStep) continue;
+    return this.failures.filter(({ error, race, isInStep, isCaught, isLate, ...at }) => {
+      if (!(error instanceof PermanentError) || isInStep) return false;
       const isOvertaken = isLate || (at.failuresBefore <= first && first < at.position);
-      if (!race.isObserved || (isOvertaken && !isCaught)) return error;
-    }
-    return null;
+      return !race.isObserved || (isOvertaken && !isCaught);
+    });
   }
 
   /** The warnings of a job that is done, each as the rest of a sentence that begins with the job. */

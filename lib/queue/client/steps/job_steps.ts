@@ -51,8 +51,6 @@ const LOSER_PATIENCE_MS = 5_000;
 const SUSPECTED_LOSER_PATIENCE_MS = 30_000;
 /** A run that has waited this long for a step says so, because the step may hang. */
 const SLOW_STEP_WARNING_MS = 60_000;
-/** The value of `job.retry` and `job.release`, which identifies their step behind a limiter too. */
-const REQUEUED = Object.freeze({});
 const NO_FIELDS = {
   value: null,
   runMs: 0,
@@ -78,7 +76,7 @@ export class JobSteps {
   /** The spans of this attempt, or null if the client does not trace. */
   trace: AttemptTrace | null = null;
   /** Creates the topics of messages before they are stored. */
-  prepareTopics: ((list: MessageList) => Promise<void>) | null = null;
+  prepareTopics: ((list: MessageList) => Promise<void> | void) | null = null;
   private readonly names: StepNames;
   private readonly order: StepOrder<Task>;
   private readonly failures: CallFailures;
@@ -160,6 +158,8 @@ export class JobSteps {
     if ("error" in ending && error instanceof PermanentError) throw error;
     const hidden = this.failures.hiddenBy(error);
     if (hidden !== null) throw hidden;
+    const warning = this.failures.warningAbout(error);
+    if (warning !== null) this.warn(warning);
     this.requested?.report().catch(() => {});
     if ("error" in ending) throw error;
   }
@@ -170,8 +170,19 @@ export class JobSteps {
    */
   requeue(requeue: Requeue): Promise<unknown> {
     const requested = this.requested ??= requeue;
-    const canWait = this.scopes.giveUp() && !this.isOver && this.host.job.endReason === null;
-    return canWait && !this.mayRequeue ? Promise.resolve(REQUEUED) : requested.report();
+    const value = this.scopes.giveUp();
+    if (this.isOver || this.host.job.endReason !== null || this.mayRequeue) {
+      return requested.report();
+    }
+    // Unless a step returns the value in this turn, none can be stored.
+    this.host.clock.nextTurn(() => {
+      if (this.scopes.mayAnyStepHaveGivenUp) requested.report().catch(() => {});
+    });
+    return Promise.resolve(value);
+  }
+
+  private nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.host.clock.nextTurn(resolve));
   }
 
   private get mayRequeue(): boolean {
@@ -274,7 +285,8 @@ export class JobSteps {
     try {
       return await this.scopes.runStep(name, (scope) => run(stepOf(scope)), async (result, own) => {
         task.race = null;
-        if (own.hasGivenUp || result === REQUEUED) throw endedError();
+        if (this.scopes.mayAnyStepHaveGivenUp) await this.nextTurn();
+        if (this.scopes.hasGivenUp(own)) throw endedError();
         const value = this.storable(result, `step ${visible(name)}`);
         // The branch of a loser has no reason to fail, now that its job is done.
         if (this.isOver && this.phase === "returned") return parsedJson(value, this.host.values);
@@ -461,8 +473,8 @@ export class JobSteps {
     if (this.mistake !== null) throw this.mistake.error;
     this.requireAttempt();
     // Only a step that is still to be stored may make further calls.
-    if (this.requested !== null && this.scopes.caller?.hasGivenUp !== false) {
-      await new Promise<void>((resolve) => this.host.clock.nextTurn(resolve));
+    if (this.scopes.hasGivenUp(this.scopes.caller ?? this.scopes.attempt)) {
+      await this.nextTurn();
       throw endedError();
     }
     return await this.order.run(task, run);

@@ -17,8 +17,6 @@ export class Scope extends MessageList {
   countAfterCursor = 0;
   /** The number of those that a save has followed, so that a later run may skip their code. */
   countBetweenSaves = 0;
-  /** Whether its code has called `job.retry` or `job.release`, so that it has no value to store. */
-  hasGivenUp = false;
 
   constructor(
     readonly owner: MessageScopes,
@@ -37,6 +35,8 @@ export class MessageScopes {
   private readonly openSteps = new Set<Scope>();
   /** The steps whose messages are neither stored nor discarded yet. */
   private readonly unstoredSteps = new Set<Scope>();
+  /** The scope of each call of `job.retry` or `job.release` by its value, or null if it is unknown. */
+  private readonly requeues = new Map<unknown, Scope | null>();
   private hasUsedCursor = false;
   private isJobDone = false;
 
@@ -75,6 +75,7 @@ export class MessageScopes {
     this.unstoredSteps.add(scope);
     try {
       const value = await context.run(scope, run, scope);
+      if (this.requeues.has(value)) this.requeues.set(value, scope);
       scope.state = "returned";
       this.openSteps.delete(scope);
       return await store(value, scope);
@@ -88,11 +89,27 @@ export class MessageScopes {
     }
   }
 
-  /** Marks the scopes around the calling code. Returns false if that may belong to any step. */
-  giveUp(): boolean {
-    this.attempt.hasGivenUp = true;
-    for (let scope = this.caller; scope !== null; scope = scope.outer) scope.hasGivenUp = true;
-    return this.caller !== null || this.openSteps.size === 0;
+  /**
+   * Records a call of `job.retry` or `job.release`, and returns its value. A step that returns this
+   * value is the caller, whatever context a limiter has given to the call.
+   */
+  giveUp(): object {
+    const value = {};
+    this.requeues.set(value, this.openSteps.size === 0 ? this.attempt : this.caller);
+    return value;
+  }
+
+  /** Whether such a call has left a scope without a value to store. */
+  hasGivenUp(scope: Scope): boolean {
+    for (const caller of this.requeues.values()) {
+      if (scope === this.attempt) return true;
+      for (let one = caller; one !== null; one = one.outer) if (one === scope) return true;
+    }
+    return false;
+  }
+
+  get mayAnyStepHaveGivenUp(): boolean {
+    return this.requeues.size > 0 && [...this.requeues.values()].includes(null);
   }
 
   /** Returns the scope that `job.send` means. Throws `invalid_argument` if that is ambiguous. */

@@ -95,6 +95,13 @@ export class RaceWatch {
       );
   }
 
+  /** Whether only `Promise.all` and `Promise.race` use the step, which drop all errors but the first. */
+  get isCombined(): boolean {
+    return this.isOnlyUsedBy((reaction) =>
+      /\b(all|race) \((<anonymous>|native)/.test(callerOf(reaction))
+    );
+  }
+
   /** Whether another step has decided every race in which this one takes part. */
   get hasLost(): boolean {
     return this.isOnlyUsedBy(({ resolve, reject }) =>

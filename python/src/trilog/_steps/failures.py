@@ -72,6 +72,10 @@ class Failures:
 
     def end_handler(self) -> None:
         self._handler_ended = next(self._moments)
+        for one in self._rejections:
+            # Only this attribute shows that something has asked a task for its exception.
+            if one.task is not None and one.task.done():
+                one.is_caught |= not getattr(one.task, "_log_traceback", True)
 
     def is_from_step(self, error: BaseException | None) -> bool:
         return any(type(one) in self._periods for one in chain_of(error))

@@ -201,7 +201,11 @@ export function problemOf(
   const { state, error, winners, repeated, warnings, reactions, delays } = outcome;
   const kind = interruption?.kind;
   if (state === "cancelled") return reactions.includes("started") ? "a step starts too late" : null;
-  if (reactions.includes("rejected")) {
+  // JavaScript does not show whether an async function has caught the error.
+  const hasWarned = warnings.some((line) => line.includes("has ignored the PermanentError"));
+  if (
+    reactions.includes("rejected") || (reactions.includes("rejected in a function") && !hasWarned)
+  ) {
     return state === "dead" && error === "for good" ? null : "a PermanentError is hidden";
   }
   // The loser of a race may end after its job, or its exception may be ignored.
