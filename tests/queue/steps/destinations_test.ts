@@ -66,3 +66,12 @@ Deno.test("a name warns once about text that a declared queue cannot read", () =
     await worker.stop();
     assertMatch(printed.join("\n"), /^.* queue mail a message that is not JSON.*$/);
   }));
+
+Deno.test("runJob gives the same warning", async () => {
+  forgetWarnings();
+  const mail = Client.unconnected({ bootstrap: ["127.0.0.1:1"] }).queue("mail", { steps: true });
+  const [{ error }, printed] = [console, []];
+  console.error = (line) => printed.push(line);
+  await runJob(mail, (job) => job.send("mail", "ann"), 1).finally(() => console.error = error);
+  assertMatch(printed.join("\n"), /queue mail a message that is not JSON/);
+});

@@ -51,6 +51,8 @@ import type {
 } from "./queue_types.ts";
 import type { Stored } from "../steps/step_types.ts";
 import { VALUE_OPTION_NAMES, valueOptionsOf } from "../values/json_values.ts";
+import { warnUnlessJson } from "./sent_topics.ts";
+import type { MessageList } from "../steps/message_list.ts";
 import { startWorker } from "./queue_worker.ts";
 
 /** The options that the cluster does not store. */
@@ -100,6 +102,15 @@ export class BaseQueue<
   /** @internal */
   get declared(): QueueOptions<Input, Output, Data, Result> {
     return this.options;
+  }
+
+  /**
+   * The testing helpers are bundled separately, so they cannot see the client's declarations.
+   *
+   * @internal
+   */
+  checkSent(list: MessageList): void {
+    warnUnlessJson(this.client, list.messages);
   }
 
   /**

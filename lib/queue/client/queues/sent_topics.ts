@@ -11,6 +11,12 @@ export async function prepareSentTopics(
   { messages, recipients }: MessageList,
   mayBeDeleted: boolean,
 ): Promise<void> {
+  warnUnlessJson(client, messages);
+  await prepareEvents(client, messages.filter(({ topic }) => !recipients.has(topic)), mayBeDeleted);
+  await Promise.all(Array.from(recipients.values(), (one) => one.prepareForJob(mayBeDeleted)));
+}
+
+export function warnUnlessJson(client: object, messages: MessageList["messages"]): void {
   for (const { topic, value } of messages) {
     if (!value?.length || !isQueueDeclared(client, topic) || isJson(value)) continue;
     warnOnce(
@@ -18,8 +24,6 @@ export async function prepareSentTopics(
         "Pass the queue itself to send, instead of its name",
     );
   }
-  await prepareEvents(client, messages.filter(({ topic }) => !recipients.has(topic)), mayBeDeleted);
-  await Promise.all(Array.from(recipients.values(), (one) => one.prepareForJob(mayBeDeleted)));
 }
 
 function isJson(bytes: Uint8Array): boolean {
