@@ -30,6 +30,9 @@ Deno.test("a sibling's error hides a PermanentError only from a handler that pro
     const cases = [
       ["declined", (busy, card) => Promise.all([busy(), card()]).finally(() => wait(500))],
       ["declined", (busy, card, job) => Promise.all([busy(), card()]).catch(() => job.retry())],
+      ["declined", async (busy, card) => {
+        for (const step of [busy(), card()]) await step;
+      }],
       ["busy", (busy, card) => Promise.all([busy(), card().catch(() => {})])],
       ["busy", (busy, card) => Promise.all([busy(), Promise.allSettled([card()])])],
       ["busy", (busy, card) => Promise.all([busy(), Promise.any([card(), wait(500)])])],

@@ -78,11 +78,11 @@ export class Interpreter {
     return isDue ? job[trouble]({ in: CHOSEN_DELAY_MS }) : null;
   }
 
-  private troubleStep(name: string, isBranch: boolean): void {
+  private troubleStep(name: string, isCombined: boolean): void {
     const { trouble } = this.program;
     if (trouble === "cancel") this.reach(trouble, `in ${name}`);
     if (this.siblings.includes(name)) {
-      this.reactions.push(isBranch ? "rejected" : "rejected in a function");
+      this.reactions.push(isCombined ? "rejected" : "rejected in a function");
       throw new Rejected("for good");
     }
     if (trouble === "permanent" && this.running.size > 0 && this.reach(trouble, `in ${name}`)) {
@@ -138,9 +138,11 @@ export class Interpreter {
   }
 
   /** A step that is a whole branch goes to `Promise.race` itself, as it does in applications. */
-  private branches(job, { parts }, round: string): Promise<unknown>[] {
+  private branches(job, { kind, parts }, round: string): Promise<unknown>[] {
     return parts.map((part) =>
-      part.kind === "step" ? this.step(job, part, round, true) : this.run(job, part, round)
+      part.kind === "step"
+        ? this.step(job, part, round, kind !== "later")
+        : this.run(job, part, round)
     );
   }
 
@@ -222,7 +224,7 @@ export class Interpreter {
     }
   }
 
-  private step(job, part, round: string, isBranch = false): Promise<unknown> {
+  private step(job, part, round: string, isCombined = false): Promise<unknown> {
     const name = part.id + round;
     return job.step(name, async (step) => {
       if (this.hasInterrupted && this.interruption?.kind === "cancel") {
@@ -239,7 +241,7 @@ export class Interpreter {
       if (part.ending === "declines") {
         throw new (part.isPermanent ? PermanentError : Error)("declined");
       }
-      this.troubleStep(name, isBranch);
+      this.troubleStep(name, isCombined);
       const requeued = this.requeue(job, `in ${name}`);
       if (requeued) return void await requeued;
       const value = this.ended(name, [name, part.send !== null]);
