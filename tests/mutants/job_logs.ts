@@ -63,8 +63,8 @@ export const jobLogMutants: readonly Mutant[] = [
   {
     name: "rerun-finds-its-own-jobs",
     file: "lib/queue/client/rerun/bulk_rerun.ts",
-    find: "if (!isRerunWith(this.tag, job)) yield job",
-    put: "yield job",
+    find: "if (isRerunWith(this.tag, job)) {",
+    put: "if (false) {",
     breaks: "A bulk rerun that is resumed takes its own jobs for originals.",
     killers: RERUN,
     filter: "bulk rerun",

@@ -123,6 +123,52 @@ Deno.test("an original with a parent, children or signals stays dead, and runs a
     assertMatch(printed.join(), /q\/0\/2 was run again. Did not cancel 1 job with unconsumed/);
   }));
 
+const REPAIRS = [
+  (client) => rerunJobs(client, "q", DEAD),
+  (client) => rerunJob(client, "q", { id: "a" }, {}, DEAD),
+  (client, { address }) => rerunJob(client, "q", address, {}, DEAD),
+];
+
+for (const history of [true, false, { inputs: false }]) {
+  Deno.test(`no repair repeats an original that stays dead, with history ${JSON.stringify(history)}`, () =>
+    smallScenario(async ({ client, wait }) => {
+      await using app = shop(client, { history, partitions: 3 }, (job) => {
+        if (job.id.endsWith("-early")) throw new Error("still down");
+      });
+      const { queue } = app;
+      const original = await app.kill("a");
+      await original.signal("paid");
+      const early = await queue.rerun(original.address, { tag: "early" });
+      await wait(1_000);
+      assertEquals((await rerunJob(client, "q", { id: "a" }, {}, DEAD)).retired, 1);
+      assertEquals((await early.status()).state, "cancelled");
+      for (const repair of [...REPAIRS, ...REPAIRS]) {
+        await repair(client, original).catch(({ code }) => assertEquals(code, "no_such_job"));
+        await wait(1_000);
+      }
+      assertEquals(app.charged, ["a"]);
+      await failure(queue.job({ id: "a" }).signal("late"), "job_finished");
+    }));
+}
+
+Deno.test("a dead rerun gets the signals for its id, and neither its tag nor a clean-up repeats it", () =>
+  smallScenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { history: true, steps: true, retries: 0 });
+    const handle = ({ id }) => id.endsWith("-t") ? Promise.reject("down") : 1;
+    const worker = queue.process(handle, { onError() {} });
+    await (await queue.add(1, { id: "a" })).result();
+    const rerun = await queue.rerun({ id: "a" }, { tag: "t" });
+    await wait(1_000);
+    await queue.job({ id: "a" }).signal("paid");
+    assertEquals((await rerun.timeline()).signals.length, 1);
+    assertEquals((await queue.rerun(DEAD, { tag: "t" })).existing, 1);
+    assertEquals((await rerunJob(client, "q", rerun.address, { tag: "t" })).stillDead, []);
+    await (await queue.rerun("q/0/0")).result();
+    const { added, leftOut } = await queue.rerun(DEAD);
+    assertEquals([added, ...listed(leftOut)], [0, "same_id q/0/1"]);
+    await worker.stop();
+  }));
+
 Deno.test("an original stays until its dead letter is written, and one in the history runs again once", () =>
   smallScenario(async ({ client, wait }) => {
     await using app = shop(client, { deadLetters: "letters", keepDeadMs: 0 });

@@ -5,7 +5,7 @@ import { FIFTH_LEVEL } from "../../../lib/base/levels.ts";
 import { CHILD_CHECK_MS } from "../../../lib/queue/coordinator/work_groups/steps/child_checks.ts";
 import { runJob } from "../../../lib/queue/testing/run_job.ts";
 import { World } from "../../cli/backup/world.ts";
-import { scenario, smallScenario } from "../results/scenario.ts";
+import { failure, scenario, smallScenario } from "../results/scenario.ts";
 
 const QUIET = { onError() {} };
 
@@ -38,6 +38,9 @@ Deno.test("a parent shows its dead child, outlasts the checks of children, and c
     const { address, state, error, awaitsRetry } = await childOf(order);
     assertEquals([state, error, awaitsRetry], ["dead", "down", true]);
     assertEquals((await order.status()).state, "suspended");
+    await failure(labels.rerun(address), "invalid_argument", "Retry it instead");
+    const { added, leftOut } = await labels.rerun({ state: "dead" });
+    assertEquals([added, leftOut[0].reason], [0, "unfinished"]);
     carrier.isDown = false;
     await labels.pause();
     await labels.retry(address);

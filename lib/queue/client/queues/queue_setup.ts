@@ -55,10 +55,7 @@ function visibleGroup(
         const { code } = toTrilogError(thrown);
         if (code === "not_authorized") return null;
         if (code === "no_such_group" || isCoordinatorTopicMissing(thrown)) {
-          return {
-            topics: [],
-            settings: null,
-          };
+          return { topics: [], settings: null };
         }
         throw thrown;
       },

@@ -16,20 +16,27 @@ import { FILTER_NAMES, searchQueryOf } from "../search/search_options.ts";
 import type { JobSearchFilter, JobSearchOmission } from "../search/search_types.ts";
 import { EarlierReruns } from "./earlier_reruns.ts";
 import { JobTally, MAX_LISTED } from "./job_tally.ts";
-import { isOriginal } from "./originals.ts";
+import { isOriginal, repeatsDeath } from "./originals.ts";
 import { isRerunWith, rerunIdOf } from "./rerun_ids.ts";
 import { withTagAdvice } from "./rerun_job.ts";
 import { rerunOf, tagOf } from "./rerun_message.ts";
-import { type GroupTopics, obstacleOf, type RerunAccess, topicsToRerunIn } from "./rerun_rules.ts";
-import type { LeftOutReason, RerunOptions, RerunReport } from "./rerun_types.ts";
+import {
+  type GroupTopics,
+  type Obstacle,
+  obstacleOf,
+  type RerunAccess,
+  topicsToRerunIn,
+} from "./rerun_rules.ts";
+import type { RerunOptions, RerunReport } from "./rerun_types.ts";
 import { Retirements } from "./retirements.ts";
 
 /** The size of the jobs that are held at a time, with an estimate of their objects. */
 const PERIOD_BYTES = 8 * 1024 * 1024;
 const JOB_OBJECT_BYTES = 512;
 
-const CAUSES: Readonly<Record<LeftOutReason, string>> = {
+const CAUSES: Readonly<Record<Obstacle, string>> = {
   unfinished: "still waiting or running",
+  awaited: "whose parent waits for a retry",
   cancelled_or_expired: "cancelled or expired, because the filter does not name that state",
   no_input: "without a stored input",
   shortened_input: "with a shortened input",
@@ -97,16 +104,17 @@ export async function prepareRerun(
 }
 
 class BulkRerun {
-  private readonly leftOut = new JobTally<LeftOutReason>((jobs, reason) =>
+  private readonly leftOut = new JobTally<Obstacle>((jobs, reason) =>
     `Left out ${jobs} ${CAUSES[reason]}.`
   );
   private readonly omissions = new Map<string, JobSearchOmission>();
   /** The newest job for each new id. */
   private readonly chosen = new Map<string, ChosenJob>();
+  /** The new ids that an earlier call with this tag has added. */
+  private readonly existing = new Set<string>();
   private readonly retirements: Retirements;
   private earlier: EarlierReruns | null = null;
   private added = 0;
-  private existing = 0;
   private sentCount = 0;
 
   constructor(
@@ -134,9 +142,14 @@ class BulkRerun {
         : `run the last ${unsent} of ${counted(chosen.size, "job")} again`;
       throw withTagAdvice(toTrilogError(thrown), this.tag, action);
     }
-    const { tag, added, existing, sentCount } = this;
+    const { tag, added, existing: { size: existing }, sentCount } = this;
     if (sentCount < chosen.size) this.leftOut.add("changed", null, chosen.size - sentCount);
-    const [leftOut, omissions] = [this.leftOut.list(), [...this.omissions.values()]];
+    const leftOut = this.leftOut.list()
+      .map(({ reason, ...jobs }) => ({
+        reason: reason === "awaited" ? "unfinished" : reason,
+        ...jobs,
+      }));
+    const omissions = [...this.omissions.values()];
     return { tag, added, existing, ...retirements.report, leftOut, omissions };
   }
 
@@ -145,6 +158,10 @@ class BulkRerun {
     let jobs: SearchedJob[] | null = [];
     let totalBytes = 0;
     for await (const job of this.search(filter, this.omissions)) {
+      if (isRerunWith(this.tag, job)) {
+        this.existing.add(this.identityOf(job));
+        continue;
+      }
       const reason = this.reasonToLeaveOut(job, filter);
       if (reason !== null) this.leftOut.add(reason, job, job.count);
       if (reason !== null || await this.settleIfRepeated(job, filter)) continue;
@@ -158,13 +175,15 @@ class BulkRerun {
   /** Counts a dead or retired job that an earlier call has run again. Returns false for any other. */
   private async settleIfRepeated(job: SearchedJob, filter: JobSearchFilter): Promise<boolean> {
     if (job.state !== "dead" && job.state !== "cancelled") return false;
-    this.earlier ??= await EarlierReruns.read(this.client, this.group, filter);
+    this.earlier ??= await EarlierReruns.ofMatches(this.client, this.group, filter);
     const reruns = this.earlier.covering(job);
     if (reruns.length === 0) return false;
-    const own = reruns.filter(({ original }) => isOriginal(original, job));
-    if (own.some((rerun) => isRerunWith(this.tag, rerun))) this.existing += 1;
+    const own = reruns.filter((rerun) =>
+      rerun.original ? isOriginal(rerun.original, job) : isRerunWith(this.tag, rerun)
+    );
+    if (own.some((rerun) => isRerunWith(this.tag, rerun))) this.existing.add(this.identityOf(job));
     else this.leftOut.add("same_id", job);
-    const isSameDeath = own.some(({ original }) => original.stamp === job.deathStamp);
+    const isSameDeath = own.some((rerun) => repeatsDeath(rerun, job));
     if (own.length > 0) this.retirements.add(job, isSameDeath);
     return true;
   }
@@ -207,19 +226,18 @@ class BulkRerun {
   }
 
   /** A job that was cancelled or has expired was meant not to run, so a wide filter spares it. */
-  private reasonToLeaveOut(job: SearchedJob, filter: JobSearchFilter): LeftOutReason | null {
+  private reasonToLeaveOut(job: SearchedJob, filter: JobSearchFilter): Obstacle | null {
     const isSelected = filter.state !== undefined || filter.address !== undefined;
     const isUnwanted = job.state === "cancelled" || job.state === "expired";
     if (isUnwanted && !isSelected) return "cancelled_or_expired";
     return obstacleOf(job, this.topics)?.reason ?? null;
   }
 
-  private async *search(filter: JobSearchFilter, omissions: Map<string, JobSearchOmission>) {
+  private search(filter: JobSearchFilter, omissions: Map<string, JobSearchOmission>) {
     const options = { ...filter, limit: MAX_FOUND_JOBS };
-    const found = allFoundJobs(this.client, this.group, options, (one) => {
+    return allFoundJobs(this.client, this.group, options, (one) => {
       if (omissions.size < MAX_LISTED) omissions.set(one.message, one);
     });
-    for await (const job of found) if (!isRerunWith(this.tag, job)) yield job;
   }
 
   private async add(jobs: SearchedJob[]): Promise<void> {
@@ -231,8 +249,13 @@ class BulkRerun {
       for (const [at, delivery] of deliveries.entries()) {
         if (delivery === null) continue;
         this.sentCount += 1;
-        if (delivery.duplicate) this.existing += 1;
-        else this.added += 1;
+        const identity = this.identityOf(own[at]);
+        if (delivery.duplicate) this.existing.add(identity);
+        else {
+          // A tag adds its jobs again once the topic has forgotten their ids.
+          this.existing.delete(identity);
+          this.added += 1;
+        }
         await this.retirements.addDelivered(own[at], delivery);
       }
       await this.retirements.flush().catch((thrown) => Promise.reject(error ?? thrown));

@@ -5,50 +5,89 @@
 
 import { RERUN_MARK, stemOfRerun } from "../../protocol/reruns.ts";
 import { MAX_FOUND_JOBS } from "../../protocol/search.ts";
-import { formatJobAddress } from "../jobs/job_address.ts";
-import { isNewer } from "../search/find_job.ts";
+import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
+import { isNewer, type JobAge } from "../search/find_job.ts";
 import { allFoundJobs } from "../search/job_search.ts";
 import type { SearchAccess } from "../search/search_sources.ts";
 import type { JobSearchFilter } from "../search/search_types.ts";
 import type { SearchedJob } from "../search/source_reads.ts";
 import { isOriginal, type Original, originalOf } from "./originals.ts";
-import { stemsFor } from "./rerun_ids.ts";
+import { sharedPrefixOf, stemsFor } from "./rerun_ids.ts";
 
 /** A rerun is dated by the clock of the program that has added it. */
 const CLOCK_SLACK_MS = 3_600_000;
 
-export interface EarlierRerun {
+export interface EarlierRerun extends JobAddress, JobAge {
   readonly id: string;
-  readonly original: Original;
+  readonly isDead: boolean;
+  /** It is null if the rerun's headers are no longer stored, or if a release before 0.7.0 added it. */
+  readonly original: Original | null;
 }
 
 export class EarlierReruns {
   private readonly byStem = new Map<string, EarlierRerun[]>();
 
   /** Reads the reruns that the jobs which match a filter may have. */
-  static async read(
+  static ofMatches(
+    client: SearchAccess,
+    group: string,
+    { state, endedSince = 0 }: JobSearchFilter,
+  ): Promise<EarlierReruns> {
+    const sinceMs = state === "dead" ? Number(endedSince) : 0;
+    // The key is no condition, because a rerun whose message is deleted would not meet it.
+    return new EarlierReruns().read(client, group, { text: RERUN_MARK }, sinceMs);
+  }
+
+  static ofJob(client: SearchAccess, job: SearchedJob): Promise<EarlierReruns> {
+    const idPrefix = sharedPrefixOf(nameOf(job));
+    return new EarlierReruns().read(client, job.queue, { idPrefix }, job.enqueuedAtMs ?? 0);
+  }
+
+  /** Returns the reruns with the id of a job that were added after it, newest first. */
+  after(job: SearchedJob): EarlierRerun[] {
+    return this.withIdOf(job).filter((rerun) => isNewer(rerun, job))
+      .sort((one, other) => isNewer(one, other) ? -1 : 1);
+  }
+
+  /** Returns the reruns that do the work of a dead or retired job, or of a newer one with its id. */
+  covering(job: SearchedJob): EarlierRerun[] {
+    return this.withIdOf(job).filter((rerun) => {
+      const { original } = rerun;
+      // A dead rerun is also replaced by a later one that names their common original.
+      const isJudgedByAge = original === null || stemOfRerun(job.id) !== null;
+      if (job.state === "dead" && isJudgedByAge && isNewer(rerun, job)) return true;
+      return original !== null && original.stamp !== null &&
+        (isOriginal(original, job) || isNewer(original, job));
+    });
+  }
+
+  private withIdOf(job: SearchedJob): EarlierRerun[] {
+    return stemsFor(nameOf(job), job.queue)
+      .flatMap((stem) => this.byStem.get(stem) ?? [])
+      .filter(({ topic }) => topic === job.topic);
+  }
+
+  private async read(
     client: SearchAccess,
     group: string,
     filter: JobSearchFilter,
-  ): Promise<EarlierReruns> {
-    const found = new EarlierReruns();
-    const diedSince = filter.state === "dead" ? filter.endedSince ?? 0 : 0;
-    const since = Number(diedSince) - CLOCK_SLACK_MS;
-    const options = { text: RERUN_MARK, key: filter.key, since, limit: MAX_FOUND_JOBS };
+    sinceMs: number,
+  ): Promise<this> {
+    const options = { ...filter, since: sinceMs - CLOCK_SLACK_MS, limit: MAX_FOUND_JOBS };
     for await (const job of allFoundJobs(client, group, options)) {
-      const [stem, original] = [stemOfRerun(job.id), originalOf(job)];
-      if (stem === null || original === null || original.stamp === null) continue;
-      found.byStem.set(stem, [...found.byStem.get(stem) ?? [], { id: job.id!, original }]);
+      const stem = stemOfRerun(job.id);
+      if (stem !== null) this.byStem.set(stem, [...this.byStem.get(stem) ?? [], summaryOf(job)]);
     }
-    return found;
+    return this;
   }
+}
 
-  /** Returns the reruns of a job, and those of newer jobs with its id. */
-  covering(job: SearchedJob): EarlierRerun[] {
-    return stemsFor(job.id || formatJobAddress(job), job.queue)
-      .flatMap((stem) => this.byStem.get(stem) ?? [])
-      .filter(({ original }) =>
-        original.topic === job.topic && (isOriginal(original, job) || isNewer(original, job))
-      );
-  }
+function nameOf(job: SearchedJob): string {
+  return job.id || formatJobAddress(job);
+}
+
+function summaryOf(job: SearchedJob): EarlierRerun {
+  const { topic, partition, offset, raftGroupId, enqueuedAtMs } = job;
+  const place = { topic, partition, offset, raftGroupId, enqueuedAtMs };
+  return { ...place, id: job.id!, isDead: job.state === "dead", original: originalOf(job) };
 }

@@ -38,9 +38,11 @@ export function isOriginal(original: Original, job: SearchedJob): boolean {
 }
 
 /** Returns whether a rerun with the id of a dead job's rerun was added for its present death. */
-export function repeatsDeath(rerun: SearchedJob, job: SearchedJob): boolean {
-  const original = originalOf(rerun);
+export function repeatsDeath(
+  { original, enqueuedAtMs }: { original: Original | null; enqueuedAtMs: number | null },
+  job: SearchedJob,
+): boolean {
   if (original !== null) return isOriginal(original, job) && original.stamp === job.deathStamp;
   // Without a history, the header is gone soon after the rerun has finished.
-  return (rerun.enqueuedAtMs ?? 0) >= (job.endedAtMs ?? Infinity);
+  return (enqueuedAtMs ?? 0) >= (job.endedAtMs ?? Infinity);
 }

@@ -1,6 +1,7 @@
 /** This module runs one job again. The library, the HTTP API and the command line share it. */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { hasEnded } from "../../protocol/mod.ts";
 import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 import { findJobIdHolders } from "../jobs/job_ids.ts";
 import { type JobTarget, targetOf } from "../jobs/job_status_reader.ts";
@@ -11,7 +12,8 @@ import { allFoundJobs } from "../search/job_search.ts";
 import { FILTER_NAMES } from "../search/search_options.ts";
 import type { JobSearchFilter } from "../search/search_types.ts";
 import type { SearchedJob } from "../search/source_reads.ts";
-import { type NamedJob, rerunIdOf } from "./rerun_ids.ts";
+import { EarlierReruns } from "./earlier_reruns.ts";
+import { isRerunWith, type NamedJob, rerunIdOf } from "./rerun_ids.ts";
 import { rerunOf, tagOf } from "./rerun_message.ts";
 import { type GroupTopics, obstacleOf, type RerunAccess, topicsToRerunIn } from "./rerun_rules.ts";
 import type { RerunOptions } from "./rerun_types.ts";
@@ -59,6 +61,7 @@ export async function rerunJob(
   try {
     job = await findJob(client, group, target);
     await requireConditions(client, job, conditions);
+    job = await jobToRepeat(client, job, tag, target.address === null, conditions.state === "dead");
     requireNoObstacle(job, topics);
   } catch (thrown) {
     // An earlier call with this tag may have retired the job.
@@ -87,6 +90,35 @@ async function requireConditions(
     ? "it does not meet the conditions"
     : `it is ${job.state}, and not ${state}`;
   throw new TrilogError("no_such_job", `Cannot run job ${address} again: ${reason}`);
+}
+
+/**
+ * An id stands for its newest rerun if that has died, so that the call retires it. A job that has
+ * stayed dead beside its rerun does not count as dead.
+ */
+async function jobToRepeat(
+  client: RerunAccess,
+  job: SearchedJob,
+  tag: string,
+  isNamedById: boolean,
+  mustBeDead: boolean,
+): Promise<SearchedJob> {
+  if (!hasEnded(job.state) || (!isNamedById && !mustBeDead)) return job;
+  const earlier = await EarlierReruns.ofJob(client, job);
+  const later = earlier.after(job);
+  const [newest] = later;
+  const isResumed = later.some((rerun) => isRerunWith(tag, rerun)) &&
+    await storedRerunOf(client, [job], tag) !== null;
+  if (isResumed) return job;
+  if (isNamedById && newest?.isDead) {
+    const address = { ...newest, raftGroupId: null };
+    const rerun = await findJob(client, job.queue, { address, id: null });
+    if (rerun.state === "dead" && rerun.input === "kept") return rerun;
+  }
+  const [covering] = mustBeDead ? earlier.covering(job) : [];
+  if (covering === undefined) return job;
+  const reason = `its rerun ${formatJobAddress(newest ?? covering)} has taken its place`;
+  throw new TrilogError("no_such_job", `Cannot run job ${formatJobAddress(job)} again: ${reason}`);
 }
 
 function requireNoObstacle(job: SearchedJob, topics: GroupTopics): void {

@@ -2,6 +2,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { describeWorkMethod, hasEnded } from "../../protocol/mod.ts";
+import { childHeaderIn, isRepairable } from "../../protocol/parent_link.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import type { EnqueueAccess } from "../jobs/enqueue.ts";
 import type { SearchAccess } from "../search/search_sources.ts";
@@ -10,6 +11,9 @@ import type { FoundInput } from "../search/search_types.ts";
 import type { LeftOutReason } from "./rerun_types.ts";
 
 export type RerunAccess = EnqueueAccess & SearchAccess;
+
+/** A report gives `awaited` as `unfinished`, because released programs know no further reason. */
+export type Obstacle = LeftOutReason | "awaited";
 
 const REQUEST_TIMEOUT_MS = 5_000;
 
@@ -38,11 +42,16 @@ export async function topicsToRerunIn(client: RerunAccess, group: string): Promi
 
 /** Returns why a job cannot be run again, or null if it can. */
 export function obstacleOf(
-  { state, input, topic }: SearchedJob,
+  { state, input, topic, queue, headers, deathStamp }: SearchedJob,
   topics: GroupTopics,
-): { readonly reason: LeftOutReason; readonly text: string } | null {
+): { readonly reason: Obstacle; readonly text: string } | null {
   if (!hasEnded(state)) {
     return { reason: "unfinished", text: `it is still ${state}. Wait for its end, or cancel it` };
+  }
+  const child = deathStamp === null ? null : childHeaderIn(headers, queue);
+  if (child !== null && isRepairable(child.link)) {
+    const text = "its parent waits for it, and a new job would not continue that. Retry it instead";
+    return { reason: "awaited", text };
   }
   if (input !== "kept") {
     const reason = input === "shortened" ? "shortened_input" : "no_input";

@@ -14,7 +14,7 @@ export interface RerunOptions {
 
 /**
  * Why a job was not run again.
- * - `unfinished` means that it is still waiting or running.
+ * - `unfinished` means that it is still waiting or running, or a dead `repairable` child.
  * - `cancelled_or_expired` means that it has one of these states, and the filter does not name it.
  * - `no_input` means that its input is not stored.
  * - `shortened_input` means that only a part of its input is stored.

@@ -10,7 +10,7 @@ import { findJob } from "../search/find_job.ts";
 import type { SearchAccess } from "../search/search_sources.ts";
 import type { SearchedJob } from "../search/source_reads.ts";
 import { JobTally } from "./job_tally.ts";
-import { repeatsDeath } from "./originals.ts";
+import { originalOf, repeatsDeath } from "./originals.ts";
 import type { RerunReport, StillDeadReason } from "./rerun_types.ts";
 
 /** The timeout allows for a change of the coordinator's leader. */
@@ -30,7 +30,8 @@ export type RetirementReport = Required<Pick<RerunReport, "retired" | "stillDead
 export class Retirements {
   private readonly pending: (JobAddress & { partitionId: string; stamp: number })[] = [];
   private readonly kept = new JobTally<StillDeadReason>((jobs, reason) =>
-    `Did not cancel ${jobs} ${CAUSES[reason]}. A retry may repeat the work of the rerun.`
+    `Did not cancel ${jobs} ${CAUSES[reason]}. ` +
+    "To keep a later repair from repeating the work, cancel by address."
   );
   private retired = 0;
 
@@ -54,11 +55,16 @@ export class Retirements {
     { partition, offset, duplicate }: UniqueDelivery,
   ): Promise<void> {
     if (!duplicate || job.deathStamp === null) return this.add(job, true);
+    // A rerun that has died is the duplicate that its own tag finds.
+    if (partition === job.partition && offset === job.offset) return;
     const address = { topic: job.topic, partition, offset, raftGroupId: null };
     const rerun = await findJob(this.client, this.group, { address, id: null }).catch((thrown) => {
       if (toTrilogError(thrown).code !== "no_such_job") throw thrown;
     });
-    this.add(job, rerun !== undefined && repeatsDeath(rerun, job));
+    this.add(
+      job,
+      rerun !== undefined && repeatsDeath({ ...rerun, original: originalOf(rerun) }, job),
+    );
   }
 
   async flush(): Promise<void> {

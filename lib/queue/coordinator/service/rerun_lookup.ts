@@ -7,7 +7,7 @@ import { isExpired, type StatusContext, statusOf } from "../work_groups/results/
 
 /**
  * Returns the newest rerun of an id if `holder`, the newest job with exactly that id, is cancelled or
- * forgotten. A signal also passes a dead holder for a rerun that has not ended.
+ * forgotten. A signal also passes any other holder that has ended, unless the rerun is cancelled.
  */
 export function rerunInPlaceOf(
   context: StatusContext,
@@ -21,20 +21,15 @@ export function rerunInPlaceOf(
   const held = owner &&
     { ...statusOf(context, owner, holder!.offset), sharePartition: owner.number };
   const state = held?.state ?? "forgotten";
-  const isPassed = state === "dead" ? isForSignal : state === "cancelled" || state === "forgotten";
-  if (!isPassed) return null;
+  const isGone = state === "cancelled" || state === "forgotten";
+  if (!isGone && !(isForSignal && hasEnded(state))) return null;
   const reruns = stemsFor(id, name)
     .flatMap((stem) => results.rerunsWith(stem, (result) => !isExpired(context, result)));
   // An id may have been used again, and a rerun of its earlier job does not replace the later one.
   const newest = newestOf(held ? [held, ...reruns] : reruns);
   const place = sharePartitions.values().find(({ number }) => number === newest?.sharePartition);
   if (newest === null || place === undefined) return null;
-  const { topic, partition, offset, raftGroupId, ...rerun } = statusOf(
-    context,
-    place,
-    newest.offset,
-  );
-  return state === "dead" && hasEnded(rerun.state)
-    ? null
-    : { topic, partition, offset, raftGroupId };
+  const rerun = statusOf(context, place, newest.offset);
+  const { topic, partition, offset, raftGroupId } = rerun;
+  return isGone || rerun.state !== "cancelled" ? { topic, partition, offset, raftGroupId } : null;
 }
