@@ -20,7 +20,12 @@ import { clusterLevel } from "../shared/managers_client.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
 import { restoreDirectly } from "./restore_direct.ts";
 import { type CheckedBackup, checkSummary } from "./restore_plan.ts";
-import { abandonKeys, abandonRestore, ResumableRestore } from "./restore_resumable.ts";
+import {
+  abandonKeys,
+  abandonRestore,
+  closedTopicsWarning,
+  ResumableRestore,
+} from "./restore_resumable.ts";
 import {
   type BackupSummary,
   readSummary,
@@ -130,8 +135,10 @@ async function abandon(
   const keysText = scope.only === undefined && await abandonKeys(client, restoreId)
     ? " and the restored keys"
     : "";
+  const warning = await closedTopicsWarning(client);
+  if (warning !== null) printError(output.terminal, warningLine(warning, output.json));
   const text = deleted.length === 0 && keysText === ""
-    ? `the cluster has no unfinished restore of ${file}`
+    ? `the cluster has no unfinished restore of ${file}${warning ? " with these flags" : ""}`
     : `the restore is abandoned: ${counted(deleted.length, "topic")}${keysText} deleted`;
   await printResult(output, { file: argumentOf(file), deleted }, text);
 }

@@ -22,8 +22,9 @@ export interface TargetCluster {
 
 /** Other streams keep continuous offsets, because consumers would report a loss in an exact copy. */
 export function jumpingTopicsOf(
-  { topics, cluster, jobTopics, only }: BackupSummary,
+  { topics, cluster, groups, only }: BackupSummary,
 ): BackedUpTopic[] {
+  const jobTopics = new Set([...groups.values()].flatMap((group) => [...group.topics]));
   return topics.filter(({ topic, options }) =>
     isUntilDone(options ?? []) || only?.includes(topic) ||
     (cluster.routineEveryMs !== null && jobTopics.has(topic))

@@ -49,7 +49,7 @@ const OVERWRITING_STEPS: readonly Step["kind"][] = ["positions", "schedule"];
  */
 export async function refuseExisting(
   client: Client,
-  { topics, only }: BackupSummary,
+  { topics, only, cluster }: BackupSummary,
   restoreTopics: ReadonlySet<string> = new Set(),
   closedTopics: ReadonlySet<string> = new Set(),
 ): Promise<void> {
@@ -63,8 +63,9 @@ export async function refuseExisting(
       "or delete it with --abandon"
     : only !== undefined
     ? ". If the application has created it again, stop the programs that add to it, let its " +
-      "new jobs finish, stop its workers, and delete it with `queue.delete()` or " +
-      "`trilog topic delete`. Then run this command again"
+      "new jobs finish, stop its workers, and delete it with `queue.delete()`, or its topic and " +
+      "those of its history with `trilog topic delete`. Then restore a backup from before the " +
+      `first deletion; this one was taken at ${new Date(cluster.takenAtMs).toISOString()}`
     : ". Restore into new servers that have --start-closed, or bring back a deleted queue with " +
       "--only NAME";
   const reason = `the cluster has ${listed(conflicts)} already${advice}`;
@@ -435,6 +436,14 @@ export async function abandonKeys(client: Client, restoreId: string): Promise<bo
   if (hasTopics && unfinished !== restoreId) return false;
   await store.abandon(unfinished);
   return true;
+}
+
+/** Returns a warning about the topics that unfinished restores keep closed, or null if there are none. */
+export async function closedTopicsWarning(client: Client): Promise<string | null> {
+  const closed = [...closedAmong(await restoredTopics(client))];
+  if (closed.length === 0) return null;
+  return `a restore of another file or with other flags still keeps ${listed(closed)} closed. ` +
+    "Give --abandon the same file and the same --only or --rehearsal, or use `trilog topic delete`";
 }
 
 async function unlessInUse(deletion: Promise<unknown>): Promise<void> {

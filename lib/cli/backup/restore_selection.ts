@@ -24,7 +24,10 @@ export function selectTopics(
   const saved = new Set(summary.topics.map(({ topic }) => topic));
   const unknown = only.filter((name) => !saved.has(name));
   if (unknown.length > 0) {
-    const reason = `the backup has no such queue or topic. It has ${listed([...saved]) || "none"}`;
+    const reason =
+      `the backup has no such queue or topic. It has ${listed([...saved]) || "none"}. ` +
+      "Use a backup from before the deletion; this one was taken at " +
+      new Date(summary.cluster.takenAtMs).toISOString();
     throw new TrilogError("no_such_topic", `Cannot restore ${listed(unknown)}: ${reason}`);
   }
   const [topics, groups] = [new Set(only), new Map<string, SavedGroup>()];

@@ -53,8 +53,6 @@ export interface BackupSummary extends RestoreScope {
   readonly offsets: ReadonlyMap<string, { readonly start: number; readonly end: number }>;
   /** The Raft group ids that the partitions had, for the topics whose `origin` the file has. */
   readonly origins: readonly PartOf<"origin">[];
-  /** The topics that work groups consume. */
-  readonly jobTopics: ReadonlySet<string>;
   /** The settings and the topics of each work group, by name. */
   readonly groups: ReadonlyMap<string, SavedGroup>;
   /**
@@ -94,9 +92,8 @@ export function restoreIdOfFile(file: BackupFile, scope: RestoreScope = {}): str
 export function readSummary(file: BackupFile): BackupSummary {
   const reader = new SummaryReader(file);
   for (const part of readBackup(file)) reader.addPart(part);
-  const { cluster, store, topics, users, offsets, origins, jobTopics, maxSpans } = reader;
+  const { cluster, store, topics, users, offsets, origins, groups, maxSpans } = reader;
   if (cluster === null) throwCorrupt(file, "it has no cluster header");
-  const { groups } = reader;
   return {
     file,
     cluster,
@@ -105,7 +102,6 @@ export function readSummary(file: BackupFile): BackupSummary {
     users,
     offsets,
     origins,
-    jobTopics,
     groups,
     maxSpans,
   };
@@ -120,7 +116,6 @@ class SummaryReader {
   readonly users: UserRecord[] = [];
   readonly offsets = new Map<string, { start: number; end: number }>();
   readonly origins: PartOf<"origin">[] = [];
-  readonly jobTopics = new Set<string>();
   maxSpans = 0;
   private messages = 0;
   /** The offset after that of the last job id in each partition. */
@@ -242,7 +237,6 @@ class SummaryReader {
     }
     this.jobs = { key, end, spans: previousPage.spans + part.jobs.length };
     this.maxSpans = Math.max(this.maxSpans, this.jobs.spans);
-    this.jobTopics.add(part.topic);
     this.groups.get(part.group)!.topics.add(part.topic);
     this.sharePartitions.add(key);
   }

@@ -149,7 +149,8 @@ function explainRestore({ status, ageMs }: Evidence): Finding[] {
     text,
     fact: `${leaderName(status)}'s metadata shows this`,
     ageMs,
-    advice: "If the restore was interrupted, resume it with the same file, or add --abandon",
+    advice:
+      "If the restore was interrupted, resume it with the same file and flags, or add --abandon",
     command: clientCommand(status, "cluster restore FILE"),
   }];
 }

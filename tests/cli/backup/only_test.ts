@@ -7,6 +7,7 @@ import { ONE_SERVER, World } from "./world.ts";
 import { backupFile, jobsPart, topicPart, workGroupPart } from "./files.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
 import { selectTopics } from "../../../lib/cli/backup/restore_selection.ts";
+import { closedTopicsWarning } from "../../../lib/cli/backup/restore_resumable.ts";
 
 const MAIL = { only: ["mail"] };
 
@@ -46,6 +47,21 @@ Deno.test("a deleted queue returns paused, with its jobs, ids, schedules and his
     await world.cluster.run(5_000);
     assertEquals(ran.sort(), ["new", "waiting"]);
   }
+});
+
+Deno.test("the topics of an interrupted restore are named, and can be deleted without its file", async () => {
+  const world = await World.start(5, ONE_SERVER);
+  const { client } = world;
+  const mail = client.queue("mail");
+  await world.settle(mail.add(1).then(() => mail.schedules.set("yearly", { cron: "0 0 1 7 *" })));
+  const [earlier, later] = [await world.backUp(), await world.backUp()];
+  await world.settle(mail.delete());
+  await world.interruptRestore(later, protocol.setScheduleMethod.name, MAIL);
+  assertMatch(await world.settle(closedTopicsWarning(client)), /keeps mail closed/);
+  await world.settle(client.deleteTopic("mail"));
+  assertEquals(await world.settle(closedTopicsWarning(client)), null);
+  await world.restore(earlier, MAIL);
+  assertEquals((await world.settle(mail.counts())).ready, 1);
 });
 
 Deno.test("it leaves other queues, keys and the routine alone, and reuses no address when repeated", async () => {
@@ -93,6 +109,8 @@ Deno.test("a refusal names the obstacle and changes nothing, and a whole family 
     const [only, code, text] of [
       [["albums", "photos", "mail"], "topic_exists", "has created it again"],
       [["male"], "no_such_topic", "It has albums, mail and photos"],
+      [["male"], "no_such_topic", "from before the deletion; this one was taken at 20"],
+      [["mail"], "topic_exists", "those of its history"],
       [["albums"], "invalid_argument", "jobs of albums have children in photos"],
       [["photos"], "invalid_argument", "jobs of albums have children in photos"],
     ]
