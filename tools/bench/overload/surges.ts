@@ -19,7 +19,7 @@ const RECOVERED_MS = 5_000;
 const OVERLOAD = { leadInMs: 15_000, measuredMs: 15_000 };
 const OVERLOADS = [{ factor: 2, minPercent: 70 }, { factor: 5, minPercent: 50 }];
 /** It includes the ids and the state of several hundred thousand stored jobs. */
-const MAX_MEMORY_MIB = 1_024;
+const MAX_MEMORY_MIB = 512;
 const RUNNING_JOBS = 8;
 
 export async function measureSurges(cluster: Cluster, sender: Sender): Promise<Figure[]> {
