@@ -205,12 +205,11 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
   }
   // More workers would not help a group that is held back, which has its own finding.
   if (queue.isHeldBack) return null;
-  if ((queue.unthrottledMs ?? oldestReadyMs) < FINDINGS.jobs_behind.threshold * 1_000) return null;
+  const behindMs = queue.unthrottledMs ?? oldestReadyMs;
+  if (behindMs < FINDINGS.jobs_behind.threshold * 1_000) return null;
   return {
     ...codeAndLevel("jobs_behind"),
-    text: `Group ${group} is ${roundedDuration(oldestReadyMs)} behind, and ${jobs}${
-      inTopic(queue)
-    }`,
+    text: `Group ${group} is ${roundedDuration(behindMs)} behind, and ${jobs}${inTopic(queue)}`,
     advice: `Add workers${group === topic ? "" : " for this topic"}, or check the group's ` +
       "rate and concurrency limits",
     command: command(`group describe ${group}`),
