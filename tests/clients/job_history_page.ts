@@ -88,6 +88,7 @@ async function findAndRerun(page: Page, api: RetryingClient, inspect: Inspect): 
   await page.waitForSelector("h2:text-is('1 job')");
   await page.click(".search-box button");
   await page.waitForSelector("h2:text-is('2 jobs')");
+  await page.waitForSelector(".job.ready .facts:has-text('waits for a')");
 }
 
 async function continueAndRerunAll(page: Page, inspect: Inspect): Promise<void> {
@@ -107,6 +108,7 @@ async function continueAndRerunAll(page: Page, inspect: Inspect): Promise<void> 
   await page.waitForSelector("dialog label:has-text('hooks: 22 jobs')");
   await page.click(CONFIRM);
   await page.waitForSelector(".notice:has-text('Added 22 jobs to hooks.')");
+  await page.waitForSelector("text=from before your change");
 }
 
 async function filterByKey(page: Page, api: RetryingClient, url: string, inspect: Inspect) {
@@ -173,6 +175,8 @@ export async function useJobHistory(
   await page.click(CONFIRM);
   await page.waitForSelector("a:text-is('Search the job history')");
   await finishHooks(api);
+  await page.click("button:text-is('Next')");
+  await waitForTexts(page, ".key-tag", [`key ${KEY}`]);
   await findAndRerun(page, api, inspect);
   await continueAndRerunAll(page, inspect);
   await filterByKey(page, api, url, inspect);

@@ -1,6 +1,6 @@
 /** These tests check the calculations of the Jobs page, which need no browser. */
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { JobActivity } from "../../../lib/monitor/dashboard/job_activity.ts";
 import {
   barsOf,
@@ -23,10 +23,12 @@ import {
   bulkRerunOf,
   conditionsOf,
   continueSearch,
+  keysOfResults,
   NOTHING_FOUND,
 } from "../../../lib/monitor/dashboard/page/search_pages.js";
 import { linkOfFinding } from "../../../lib/monitor/dashboard/page/finding_links.js";
 import { foldHistories } from "../../../lib/monitor/dashboard/page/history_topics.js";
+import { retryEach } from "../../../lib/monitor/dashboard/page/job_repair.js";
 import { waitReason } from "../../../lib/monitor/dashboard/page/wait_reasons.js";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { dashboardStateOf } from "../../../lib/monitor/dashboard/state.ts";
@@ -307,4 +309,21 @@ Deno.test("recent completions come from the records, or else from the results of
     jobs: { mail: [70, 0] },
   }));
   assertEquals([recentCompletions([], mail), recentCompletions(moments, mail)], [59, 70]);
+});
+
+Deno.test("a queue that refuses retries does not stop the others, and its jobs are counted", async () => {
+  const jobs = [..."aaaaabb"].map((group, at) => ({ group, address: `${group}/0/${at}` }));
+  const change = (group) => group === "a" ? Promise.reject(new Error("Refused")) : { count: 1 };
+  const { message } = await assertRejects(() => retryEach(jobs, change));
+  assertEquals(message, "Refused. Retried 2 jobs. 5 jobs of a may still be dead.");
+});
+
+Deno.test("the search for the keys of results covers their period, and ends once it has them", async () => {
+  const results = [2, 1].map((at) => ({ address: `a/0/${at}`, state: "done", ended_at: `T${at}` }));
+  const pages = [3, 2, 1, 0].map((at) => ({ jobs: [{ address: `a/0/${at}`, key: at }], next: "" }));
+  const keys = await keysOfResults("a", results, ({ state, since, until }) => {
+    assertEquals([state, since, until], ["done", "T1", "T2"]);
+    return pages.shift();
+  });
+  assertEquals([[...keys], pages.length], [[["a/0/2", 2], ["a/0/1", 1]], 1]);
 });

@@ -54,7 +54,7 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
       ${isOpen && mayRepair && effect("Retry")}
       ${isOpen && mayRerun && effect("Run again")}
       ${timeline !== null &&
-        html`<${DeadChildren} timeline=${timeline} isListed=${!isOpen} actions=${actions} />`}
+        html`<${DeadChildren} job=${job} timeline=${timeline} isListed=${!isOpen} actions=${actions} />`}
       ${progress !== null &&
         html`<${Progress} progress=${progress} address=${job.address} isOpen=${isOpen} />`}
       ${isOpen && hasSteps &&

@@ -24,30 +24,38 @@ export function repairEffects({ hasSteps, isChild }) {
   };
 }
 
-/** Returns a sentence on the outcome. Each job has its `group` and `address`. */
-async function retryEach(jobs) {
+/**
+ * Returns a sentence on the outcome. Each job has its `group` and `address`. A failure skips the
+ * remaining jobs of its group, and does not stop the other groups.
+ */
+export async function retryEach(jobs, change = changeJobs) {
   const pending = jobs.values();
-  let [retried, failure] = [0, null];
+  const failures = new Map();
+  let [retried, remaining] = [0, jobs.length];
   const retryPending = async () => {
     for (const { group, address } of pending) {
-      const { count } = await changeJobs(group, "retry", { address });
-      retried += count;
+      if (failures.has(group)) continue;
+      try {
+        const { count } = await change(group, "retry", { address });
+        retried += count;
+        remaining -= 1;
+      } catch (error) {
+        failures.set(group, error.message);
+      }
     }
   };
-  await Promise.all(
-    Array.from(
-      { length: PARALLEL_RETRIES },
-      () => retryPending().catch((error) => failure = error),
-    ),
-  );
+  await Promise.all(Array.from({ length: PARALLEL_RETRIES }, retryPending));
   const text = `Retried ${countJobs(retried)}.`;
-  if (failure !== null) throw new Error(`${failure.message}. ${text}`);
+  if (remaining > 0) {
+    const rest = `${countJobs(remaining)} of ${[...failures.keys()].join(", ")} may still be dead`;
+    throw new Error(`${[...new Set(failures.values())].join(". ")}. ${text} ${rest}.`);
+  }
   const others = jobs.length - retried;
   return others === 0 ? text : `${text} ${countJobs(others)} had left the list of dead jobs.`;
 }
 
 /** Shows the dead children in a timeline. It lists them unless the timeline is shown too. */
-export function DeadChildren({ timeline, isListed, actions }) {
+export function DeadChildren({ job, timeline, isListed, actions }) {
   const dead = timeline.steps.flatMap(({ children }) => children)
     .filter(({ state }) => state === "dead");
   if (dead.length === 0) return null;
@@ -57,7 +65,7 @@ export function DeadChildren({ timeline, isListed, actions }) {
     ? ["1 child has", "it"]
     : [`${formatInteger(shown.length)} children have`, "them"];
   const effect = awaited.length > 0
-    ? `Retrying ${them} continues this job.`
+    ? `Retrying ${them} continues this job${job.state === "dead" ? ", if you retry that too" : ""}.`
     : `This job has received that outcome, which retrying ${them} does not change.`;
   const retry = () => actions.attempt(() => retryEach(awaited));
   return html`

@@ -7,6 +7,8 @@ import { refreshQueues } from "./queues.js";
 
 const ABILITIES_INTERVAL_MS = 5_000;
 
+export const abilitiesPath = (group) => `/dashboard/queue?${new URLSearchParams({ group })}`;
+
 /**
  * Returns the functions with which the views change a queue. `perform` runs an action that returns
  * a message for the user, and then reloads the views, which depend on `revision`. `attempt` does
@@ -50,7 +52,7 @@ export function useActions(location) {
  * buttons for jobs are offered anyway, because the server checks each action.
  */
 export function useAbilities({ group, topics }, revision) {
-  const path = `/dashboard/queue?${new URLSearchParams({ group })}`;
+  const path = abilitiesPath(group);
   const { answer, failure } = useResponse(path, ABILITIES_INTERVAL_MS, undefined, revision);
   const isAssumed = failure !== null;
   const { hasSteps = false, hasLogs = false, mayConsume = isAssumed, mayProduce } = answer ?? {};

@@ -90,7 +90,7 @@ export function ResultCard({ job, group, actions, isOpen, toggle }) {
         <${Identity} job=${{
           address,
           id: job.id ?? history?.job.id ?? null,
-          key: history?.job.key,
+          key: job.key ?? history?.job.key,
         }} group=${group}
           stateTitle=${title} />
         <${Facts} facts=${facts} />

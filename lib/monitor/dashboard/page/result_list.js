@@ -1,7 +1,7 @@
 // This module shows the Completed tab: the stored results of a queue's finished jobs, newest first.
 
-import { html } from "./preact.js";
-import { readExactly } from "./store.js";
+import { html, useEffect, useRef, useState } from "./preact.js";
+import { callApi, readExactly } from "./store.js";
 import { duration, formatInteger, Note, useResponse, withQuery } from "./parts.js";
 import { ClientCommand } from "./findings.js";
 import { asFinished } from "./job_lookup.js";
@@ -10,6 +10,7 @@ import { formatSeconds } from "./job_text.js";
 import { KeepHistoryDialog } from "./queue_forms.js";
 import { groupPath } from "./queues.js";
 import { OUTCOMES } from "./result_card.js";
+import { keysOfResults } from "./search_pages.js";
 
 const SETTINGS_POLL_INTERVAL_MS = 5_000;
 const NO_RESULTS = "This queue keeps no results, so its finished jobs are only counted. " +
@@ -25,6 +26,23 @@ async function readResults(path) {
   }
 }
 
+/** Adds the keys from the history to a page. After a failure, the page's next poll tries again. */
+function useKeys(group, page, hasHistory) {
+  const [keys, setKeys] = useState(new Map());
+  const isSearching = useRef(false);
+  useEffect(() => {
+    const results = page?.jobs.filter((job) => job.isFinished && job.state in OUTCOMES) ?? [];
+    const isComplete = results.every(({ address }) => keys.has(address));
+    if (!hasHistory || isComplete || isSearching.current) return;
+    isSearching.current = true;
+    keysOfResults(group, results, (request) => callApi("/jobs/search", request))
+      .finally(() => isSearching.current = false)
+      .then(setKeys, () => {});
+  }, [page, keys, hasHistory]);
+  const withKey = (job) => ({ key: keys.get(job.address), ...job });
+  return page && { ...page, jobs: page.jobs.map(withKey) };
+}
+
 /** `statistics` is the response of `useStatistics`. */
 export function ResultList({ queue: { group }, statistics, actions }) {
   const pages = useJobPages(group, { route: "results", read: readResults }, actions.revision);
@@ -34,6 +52,7 @@ export function ResultList({ queue: { group }, statistics, actions }) {
     undefined,
     actions.revision,
   );
+  const page = useKeys(group, pages.page, actions.mayConsume && Boolean(answer?.settings.history));
   const keepSeconds = answer?.settings.keep_results_seconds ?? null;
   const empty = pages.page?.refusal
     ? `${pages.page.refusal}. Until then, finished jobs are only counted.`
@@ -58,7 +77,7 @@ export function ResultList({ queue: { group }, statistics, actions }) {
         formatSeconds(keepSeconds)
       }.`}</p>`}
     <${Evictions} statistics=${statistics} keepSeconds=${keepSeconds} />
-    <${JobPage} group=${group} actions=${actions} pages=${pages} empty=${empty} />
+    <${JobPage} group=${group} actions=${actions} pages=${{ ...pages, page }} empty=${empty} />
   `;
 }
 

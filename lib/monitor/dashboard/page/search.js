@@ -2,13 +2,22 @@
 // parameters of `GET /jobs/search`.
 
 import { html, useEffect, useState } from "./preact.js";
-import { readExactly, store } from "./store.js";
-import { Failure, formatTimestamp, linkTo, Note, previewOf, Waiting } from "./parts.js";
+import { callApi, readExactly, store } from "./store.js";
+import {
+  Failure,
+  formatTimestamp,
+  linkTo,
+  Note,
+  previewOf,
+  useResponse,
+  Waiting,
+} from "./parts.js";
 import { countAttempts, Facts, Identity, moment } from "./job_card.js";
 import { countJobs } from "./job_forms.js";
-import { BulkRetryDialog } from "./job_repair.js";
+import { BulkRetryDialog, DeadChildren } from "./job_repair.js";
 import { printable } from "./job_text.js";
-import { useActions } from "./queue_actions.js";
+import { timelinePath } from "./job_timeline.js";
+import { abilitiesPath, useActions } from "./queue_actions.js";
 import { STATES } from "./queue_list.js";
 import { useQueues } from "./queues.js";
 import { BulkRerunDialog } from "./rerun_forms.js";
@@ -21,6 +30,7 @@ import {
   NOTHING_FOUND,
   SEARCH_FIELDS,
 } from "./search_pages.js";
+import { suspensionReason, WAITING_STATES, waitReason } from "./wait_reasons.js";
 
 const TITLES = {
   unscanned: "Not read yet",
@@ -29,6 +39,7 @@ const TITLES = {
 };
 /** Most searches have omissions of these kinds for many queues, so they are listed on request. */
 const USUAL_OMISSIONS = ["no_history", "not_authorized"];
+const OUTDATED = "This list shows the states from before your change. Choose Find to update it.";
 
 /** What the last search has found, which is shown again when the user goes back to it. */
 let lastSearch = null;
@@ -88,9 +99,28 @@ function useSearch(conditions) {
   return { ...state, proceed: () => setContinuations(continuations + 1) };
 }
 
+/** Reads the limits of the queues in which found jobs wait. Returns a function for a job's reason. */
+function useWaitReasons(jobs, queues) {
+  const waiting = jobs.filter(({ state }) => WAITING_STATES.includes(state));
+  const groups = [...new Set(waiting.map(({ group }) => group))];
+  const entryOf = (group) =>
+    callApi(abilitiesPath(group)).then(({ limits }) => [group, limits], () => [group, null]);
+  const read = async () => new Map(await Promise.all(groups.map(entryOf)));
+  const { answer } = useResponse("limits", null, read, groups.join());
+  return (job) => {
+    const queue = queues.find(({ group }) => group === job.group);
+    return queue && waitReason(job, queue, answer?.get(job.group) ?? null);
+  };
+}
+
 function Results({ conditions, queues, actions }) {
   const { found, isBusy, failure, proceed } = useSearch(conditions);
   const { jobs, omissions, next } = found;
+  const [firstRevision] = useState(actions.revision);
+  const waitOf = useWaitReasons(jobs, queues);
+  // A search finds only the jobs of queues that the user may consume.
+  const jobActions = { ...actions, waitOf, mayConsume: true };
+  const row = (job) => html`<${FoundJob} job=${job} actions=${jobActions} />`;
   const bulk = isBusy ? null : bulkRerunOf(conditions, found);
   const rerunAll = () => actions.open(BulkRerunDialog, { ...bulk, isComplete: next === null });
   const dead = jobs.filter(({ state }) => state === "dead");
@@ -113,9 +143,10 @@ function Results({ conditions, queues, actions }) {
           ${bulk !== null && html`<button type="button" onClick=${rerunAll}>Run all again</button>`}
         </span>
       </div>
+      ${actions.revision > firstRevision && html`<${Note} kind="warning">${OUTDATED}<//>`}
       <${Omissions} omissions=${omissions} />
       ${jobs.length > 0 &&
-        html`<ol class="job-list">${jobs.map((job) => html`<${FoundJob} job=${job} />`)}</ol>`}
+        html`<ol class="job-list">${jobs.map(row)}</ol>`}
       ${jobs.length === 0 && next === null &&
         html`<${Note} kind="empty">No job matches the search.<//>`}
       <${Failure} text=${failure} />
@@ -164,14 +195,24 @@ function Omissions({ omissions }) {
   `;
 }
 
-function FoundJob({ job }) {
+/** Reads the timeline of a suspended job, and again after each action. The job may have finished. */
+function useSuspension({ group, address, state }, revision) {
+  const path = timelinePath(group, address);
+  const read = () => state === "suspended" ? readExactly(path).catch(() => null) : null;
+  return useResponse(path, null, read, revision).answer;
+}
+
+function FoundJob({ job, actions }) {
+  const timeline = useSuspension(job, actions.revision);
   const { group, state, count, attempts, errors, ended_at: endedAt } = job;
   const facts = [
     html`in <a href=${linkTo("jobs", group)}>${group}</a>`,
+    timeline === null ? actions.waitOf(job) : suspensionReason(timeline),
     count > 1 && `${countJobs(count)} in a row`,
     endedAt === null
       ? moment("sent", job.time)
       : moment(state === "dead" ? "died" : "finished", endedAt),
+    state === "delayed" && moment("runs", job.ready_at),
     attempts > 1 && countAttempts(attempts),
   ];
   const title = job.superseded ? outcomeOf(job).title : TITLES[state];
@@ -181,6 +222,8 @@ function FoundJob({ job }) {
         <${Identity} job=${job} group=${group} stateTitle=${title} />
         <${Facts} facts=${facts} />
       </div>
+      ${timeline !== null &&
+        html`<${DeadChildren} job=${job} timeline=${timeline} isListed actions=${actions} />`}
       <p class="preview mono">${previewOf(inputOf(job))}</p>
       ${errors.length > 0 &&
         html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}

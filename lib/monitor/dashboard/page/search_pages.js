@@ -6,6 +6,8 @@ import { ADDRESS } from "./job_text.js";
 const PAGE_SIZE = 20;
 /** A request may find nothing although more follow. After so many, the search waits for the user. */
 const MAX_REQUESTS = 8;
+/** More jobs than a list shows may have finished in the same millisecond. */
+const KEYS_PAGE_SIZE = 100;
 
 export const TIME_FIELDS = ["ended_since", "ended_until", "since", "until"];
 export const SEARCH_FIELDS = ["text", "group", "state", "id_prefix", "key", ...TIME_FIELDS];
@@ -44,6 +46,26 @@ export async function* continueSearch(found, conditions, read) {
     };
     if (found.next === null || found.jobs.length >= wanted) return;
   }
+}
+
+/**
+ * Returns the keys of a page of results by address, with null where none was found. Naming the state
+ * and the period keeps the search away from the backlog and from the rest of the history.
+ */
+export async function keysOfResults(group, results, read) {
+  const keys = new Map(results.map(({ address }) => [address, null]));
+  for (const [state, jobs] of Map.groupBy(results, ({ state }) => state)) {
+    const times = jobs.map((job) => job.ended_at).sort();
+    const request = { group, state, since: times[0], until: times.at(-1), limit: KEYS_PAGE_SIZE };
+    const missing = new Set(jobs.map(({ address }) => address));
+    let after;
+    for (let count = 0; count < MAX_REQUESTS && missing.size > 0 && after !== null; count += 1) {
+      const page = await read({ ...request, after });
+      for (const { address, key } of page.jobs) if (missing.delete(address)) keys.set(address, key);
+      after = page.next;
+    }
+  }
+  return keys;
 }
 
 /**

@@ -2,6 +2,9 @@
 
 import { formatSeconds, printable } from "./job_text.js";
 
+/** The states for which `waitReason` has a phrase. */
+export const WAITING_STATES = ["ready", "blocked", "delayed"];
+
 const formatRate = ({ limit, periodMs }) => `${limit} per ${formatSeconds(periodMs / 1_000)}`;
 
 /**
@@ -9,10 +12,9 @@ const formatRate = ({ limit, periodMs }) => `${limit} per ${formatSeconds(period
  * the queue, or null while they are unknown.
  */
 export function waitReason(job, queue, limits) {
-  if (limits === null) return null;
+  if (limits === null || !WAITING_STATES.includes(job.state)) return null;
   if (job.state === "ready") return `waits for ${obstacleOf(job, queue, limits)}`;
   if (job.state === "blocked") return "waits for an earlier job with its key";
-  if (job.state !== "delayed") return null;
   if (job.attempts > 0) return "waits for its next attempt";
   const isQuiet = limits.isDebounced && mayHaveKey(job) && !job.headers?.["trilog-not-before"];
   return isQuiet ? "waits for its key's quiet time" : "waits for its delay";
