@@ -83,7 +83,8 @@ export function ResultCard({ job, group, actions, isOpen, toggle }) {
     job.run_seconds !== null && `ran ${formatElapsed(job.run_seconds)}`,
     job.attempts > 1 && countAttempts(job.attempts),
   ];
-  const rerun = () => actions.open(RerunDialog, { group, address });
+  const rerun = () =>
+    actions.open(RerunDialog, { group, address, ...state === "dead" && { state } });
   return html`
     <li class="job finished outcome-${state}">
       <div class="row">
