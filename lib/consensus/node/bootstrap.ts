@@ -25,6 +25,7 @@ import { errorReason } from "../../base/failures.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { decodeMembership, encodeMembership, NO_MEMBERS, withLevel } from "../raft/membership.ts";
+import type { Raft } from "../raft/raft.ts";
 import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";
 import type { RemoteIdentity } from "../net/handshake.ts";
 import type { NodeContext } from "./context.ts";
@@ -113,6 +114,8 @@ export interface BootstrapOptions extends Pick<NodeContext, "clock" | "logger" |
 const RETRY_MS = 100;
 const CALL_TIMEOUT_MS = 1_000;
 const ANNOUNCE_INTERVAL_MS = 500;
+/** The time after which a node assumes that its uncommitted membership entry may be lost. */
+const COMMIT_TIMEOUT_MS = 2_000;
 /**
  * The time without a leader after which members are searched for. It is longer than an ordinary
  * election.
@@ -126,6 +129,7 @@ export class Bootstrap {
   /** The time at which each reason was last logged. */
   private readonly loggedMs = new Map<string, number>();
   private announcedMs = -Infinity;
+  private commitDueMs: number | null = null;
   private locateAtMs: number | null = null;
   /** The latest reason why the node is not in a cluster. */
   waitingFor = "it is contacting its peers";
@@ -197,20 +201,23 @@ export class Bootstrap {
 
   /**
    * Asks the leader to update the membership if this node is missing from it or is listed with an
-   * outdated address or name. If this node is the leader, `join` handles the request locally. Never
-   * rejects.
+   * outdated address or name. It also asks if its entry stays uncommitted, because a leader that has
+   * lost the entry never contacts this node again. If this node is the leader, `join` handles the
+   * request locally. Never rejects.
    */
-  async announce(membership: Membership, join?: (request: JoinRequest) => void): Promise<void> {
-    const { clock, logger, growth } = this.options;
+  async announce(
+    { membership, committedMembership }: Pick<Raft, "membership" | "committedMembership">,
+    join?: (request: JoinRequest) => void,
+  ): Promise<void> {
+    const { clock, logger } = this.options;
     const request = this.request();
-    const { name, address, replicaId } = request;
+    const { name, replicaId } = request;
     const localNode = membership.nodes[replicaId];
-    // An interchangeable server may stay a learner forever, so it counts as admitted once it is the
-    // only identity with its name. A server that replaces another therefore keeps asking until the
-    // old identity is removed.
-    const isAdmitted = membership.voters.includes(replicaId) ||
-      (growth !== undefined && identitiesOf(membership, name).length === 1);
-    if (isAdmitted && localNode?.address === address && localNode.name === name) return;
+    const isAdmitted = this.isAdmittedIn(membership);
+    if (isAdmitted && !this.isAdmittedIn(committedMembership)) {
+      this.commitDueMs ??= clock.monotonicMs() + COMMIT_TIMEOUT_MS;
+    } else this.commitDueMs = null;
+    if (isAdmitted && clock.monotonicMs() < (this.commitDueMs ?? Infinity)) return;
     if (clock.monotonicMs() - this.announcedMs < ANNOUNCE_INTERVAL_MS) return;
     this.announcedMs = clock.monotonicMs();
     try {
@@ -225,6 +232,17 @@ export class Bootstrap {
       if (localNode === undefined) this.report(message);
       else logger.debug("this node's membership entry is not updated yet", { reason: message });
     }
+  }
+
+  private isAdmittedIn(membership: Membership): boolean {
+    const { name, address, replicaId } = this.request();
+    const localNode = membership.nodes[replicaId];
+    if (localNode?.address !== address || localNode.name !== name) return false;
+    // An interchangeable server may stay a learner forever, so it counts as admitted once it is the
+    // only identity with its name. A server that replaces another therefore keeps asking until the
+    // old identity is removed.
+    return membership.voters.includes(replicaId) ||
+      (this.options.growth !== undefined && identitiesOf(membership, name).length === 1);
   }
 
   /**

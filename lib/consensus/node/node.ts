@@ -461,7 +461,7 @@ export class Node {
       return this.failAsSuperseded(reason);
     }
     const join = replica.isLeader ? this.membership.join.bind(this.membership) : undefined;
-    void this.bootstrap.announce(replica.raft.membership, join);
+    void this.bootstrap.announce(replica.raft, join);
     this.bootstrap.locateMembers(replica.raft.leader !== null);
   }
 

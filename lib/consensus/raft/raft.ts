@@ -190,6 +190,11 @@ export class Raft {
     return this.core.membership;
   }
 
+  /** The newest membership that this node knows to be committed. */
+  get committedMembership(): Membership {
+    return this.core.memberships.committedAt(this.core.log.commit).membership;
+  }
+
   get lastIndex(): Index {
     return this.core.log.last.index;
   }

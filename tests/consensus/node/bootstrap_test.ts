@@ -277,3 +277,21 @@ Deno.test("with lost frames, crashes and wiped nodes there is still one cluster"
     assertEquals(clusters.size, 1, `seed ${seed}`);
   }
 });
+
+for (const isCommitted of [false, true]) {
+  const behaviour = isCommitted
+    ? "never asks again once its entry is committed, because it may have been removed"
+    : "asks again if its new address stays uncommitted";
+  Deno.test(`a node ${behaviour}`, async () => {
+    const world = await bootstrapped();
+    const { bootstrap, store } = world.members.get("a2")!;
+    const { membership } = store.stored!;
+    const nodes = { ...membership.nodes, [store.replicaId]: { name: "a2", address: "old:1" } };
+    const committedMembership = isCommitted ? membership : { ...membership, nodes };
+    for (const hasAsked of [false, !isCommitted]) {
+      void bootstrap.announce({ membership, committedMembership });
+      await world.scheduler.runUntil(world.scheduler.nowMs + 3_000);
+      assertEquals(world.joined.includes(store.replicaId), hasAsked);
+    }
+  });
+}
