@@ -57,8 +57,12 @@ export class Reserve {
     }
   }
 
-  /** Like `restore`, but ignores a full disk. */
+  /**
+   * Like `restore`, but ignores a full disk. It takes only free space, because the reserves of idle
+   * logs would use up the broker's spare file.
+   */
   tryRestore(): void {
+    if (!this.hasReserveFile && (this.disk.freeBytes() ?? Infinity) < RESERVE_BYTES) return;
     tryWrite(() => this.restore());
   }
 

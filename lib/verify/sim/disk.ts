@@ -42,6 +42,8 @@ export class SimDisk implements Disk {
   onRename: ((to: string) => void) | null = null;
   /** Called before a file is written to. */
   onWrite: ((path: string, position: number) => void) | null = null;
+  /** The paths of files that the operating system writes back before any power loss. */
+  readonly writtenBack = new Set<string>();
   private process: SimProcess;
   private readonly random: Prng;
   private readonly syncMs: readonly [number, number];
@@ -164,6 +166,12 @@ export class SimDisk implements Disk {
     this.locks = new Set();
     if (kind === "kill") return;
     this.powerLosses += 1;
+    for (const path of this.writtenBack) {
+      const file = this.directoryTree.find(path);
+      if (!(file instanceof FileContent)) continue;
+      file.makeDurable(file.mark());
+      this.directoryTree.makeDurable(this.directoryTree.locate(path)!.directory);
+    }
     this.directoryTree.losePower(kind === "lost" ? null : this.random);
   }
 

@@ -8,6 +8,7 @@ import { SpareDisk } from "../../../lib/consensus/storage/spare_disk.ts";
 import { SimDisk } from "../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
+import { commands, directory, openLog } from "./fixtures.ts";
 
 const KIB = 1024;
 const SPARE_BYTES = 256 * KIB;
@@ -91,4 +92,17 @@ Deno.test("the spare file cannot be compressed", () => {
   const bytes = new Uint8Array(SPARE_BYTES);
   withFile(fullDevice().device, "spare", "read", (file) => file.readAt(0, bytes));
   assert(deflateSync(bytes).length >= SPARE_BYTES);
+});
+
+Deno.test("a log takes a lost reserve from the spare file only when it gets entries", () => {
+  const device = newDevice();
+  const disk = open(device);
+  resize(disk, SPARE_BYTES);
+  openLog(disk).close();
+  device.remove(`${directory}/reserve`);
+  device.fill(KIB);
+  const log = openLog(disk);
+  assertEquals(disk.sizeBytes, SPARE_BYTES);
+  log.append({ term: 1, vote: null, commit: 0 }, commands(1, 1, 1));
+  assert(device.exists(`${directory}/reserve`));
 });

@@ -187,6 +187,11 @@ export abstract class Machine extends SimMachine {
     return this.roots.some((root) => this.disk.exists(joinPath(root, SPARE_FILE)));
   }
 
+  /** Lets the spare file survive power losses, as one does that is older than half a minute. */
+  ageSpareFile(): void {
+    for (const root of this.roots) this.disk.writtenBack.add(joinPath(root, SPARE_FILE));
+  }
+
   start(): void {
     if (this.process.alive || this.lifecycle === "spare" || this.lifecycle === "gone") return;
     const { links, streams, options: { heartbeatMs, electionTimeoutMs } } = this.world;

@@ -53,7 +53,11 @@ export const fullDisks = sharedAction({
   summary: "the disks of all brokers stay full",
   appliesTo: mayStoreBacklog,
   draw: () => ({}),
-  setUp: (_, world) => storeBacklog(world),
+  setUp(_, world) {
+    // The backlog stands for old data, but a simulated disk writes nothing back by itself.
+    for (const machine of world.deployment.machines) machine.ageSpareFile();
+    return storeBacklog(world);
+  },
   describe: () => "the disks of all brokers that have a spare file become full, and stay full",
   run(_, world) {
     const disks = world.memberBrokers.filter((one) => one.hasSpareFile).map(({ disk }) => disk);
