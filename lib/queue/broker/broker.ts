@@ -304,6 +304,7 @@ export class Broker {
       clock,
       logger,
       replicas: () => this.process.host.replicas(),
+      hasUnopened: () => this.hosting.hasUnopened,
       onChange: () => this.process.peers.pingAll(),
       onFailed: (error) => this.fatal(error),
     });

@@ -270,3 +270,21 @@ Deno.test("a new topic on a full disk leaves room for the first worker", async (
   await cluster.run(5_000);
   await cluster.settle(send().then(() => worker.stop()));
 });
+
+Deno.test("the spare file keeps its size while a full disk keeps a replica from opening", async () => {
+  const { cluster, client, machines: [machine], send, sendMany } = await start(1, 4096 * KIB);
+  const { disk } = machine;
+  await cluster.settle(client.createTopic("t").then(() => sendMany(34)));
+  // The start must rewrite this last batch, which is larger than the spare file.
+  await cluster.settle(send("k", new Uint8Array(900 * KIB)));
+  machine.stop("kill");
+  const spareBytes = () => disk.contentOf(SPARE_FILE).cached.length;
+  const before = spareBytes();
+  disk.fill(0);
+  machine.start();
+  await cluster.run(3_000);
+  assert(machine.broker.hosting.hasUnopened);
+  assert(spareBytes() > before / 2, `${spareBytes()} of ${before} bytes are left`);
+  disk.setCapacity(null);
+  await cluster.until("the replica opens", () => !machine.broker.hosting.hasUnopened);
+});

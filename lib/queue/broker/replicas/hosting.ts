@@ -123,6 +123,12 @@ export class Hosting {
     return this.pending.length;
   }
 
+  /** Whether an intact replica is not open, as after a start on a full disk. */
+  get hasUnopened(): boolean {
+    return this.groups.values()
+      .some(({ manifest, partition }) => manifest.state === "open" && partition === null);
+  }
+
   get size(): number {
     return this.groups.size;
   }

@@ -37,6 +37,8 @@ export interface DiskSpaceOptions {
   readonly logger: Logger;
   readonly marks?: Marks | undefined;
   readonly replicas: () => Iterable<Replica>;
+  /** Whether a replica still waits to be opened, so that `replicas` omits some of the stored data. */
+  readonly hasUnopened: () => boolean;
   /** Called when {@link DiskSpace.isFull} has changed. */
   readonly onChange: () => void;
   readonly onFailed: (error: unknown) => void;
@@ -175,6 +177,11 @@ export class DiskSpace {
     this.storedBytes = storedBytes;
     this.writtenBytes = 0;
     this.hasChanged = false;
+    if (this.wantedSpareBytes < this.disk.targetBytes && this.options.hasUnopened()) {
+      // The measurement is incomplete, and another program would keep whatever the file releases.
+      this.wantedSpareBytes = this.disk.targetBytes;
+      this.hasChanged = true;
+    }
   }
 
   private checkSoon(): void {
