@@ -44,17 +44,21 @@ export class Congestion {
     this.attemptMs = Math.min(MAX_ATTEMPT_TIMEOUT_MS, Math.max(ATTEMPT_TIMEOUT_MS, 2 * tookMs));
     if (tookMs < FAST_MS) {
       this.windowBytes = Math.min(MAX_WINDOW_BYTES, Math.max(this.windowBytes, 2 * bytes));
-    } else if (tookMs > SLOW_MS) {
-      this.windowBytes = Math.max(MIN_WINDOW_BYTES, Math.min(this.windowBytes, bytes / 2));
-    }
+    } else if (tookMs > SLOW_MS) this.shrink(bytes);
   }
 
   /** Returns whether the retry must back off. A change of leader ends an attempt before its timeout. */
-  recordFailure({ code }: TrilogError, tookMs: number, bytes: number): boolean {
+  recordFailure({ code, outcomeUnknown }: TrilogError, tookMs: number, bytes: number): boolean {
     const isTimeout = code === "deadline_exceeded" && tookMs > ATTEMPT_TIMEOUT_MS - FAST_MS;
     if (isTimeout) this.recordLatency(tookMs, bytes);
+    // The bytes may have blocked the leader until it was replaced, and would block the next one too.
+    if (outcomeUnknown && tookMs >= FAST_MS && bytes > MIN_WINDOW_BYTES) this.shrink(bytes);
     this.recentMs = Math.max(tookMs, this.recentMs);
     this.isSlow = false;
     return isTimeout || code === "overloaded";
+  }
+
+  private shrink(bytes: number): void {
+    this.windowBytes = Math.max(MIN_WINDOW_BYTES, Math.min(this.windowBytes, bytes / 2));
   }
 }

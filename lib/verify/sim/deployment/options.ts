@@ -41,6 +41,8 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly links: LinkQuality;
   /** The processor time that a small request costs its server in the mix. The default is 0. */
   readonly requestMs?: number;
+  /** The number of bytes that cost as much processor time as a request. */
+  readonly bytesPerCost?: number;
   readonly managerSegmentBytes: number;
   /** The space that each manager reserves for a full disk. By default it is used up already. */
   readonly managerSpareBytes?: number;

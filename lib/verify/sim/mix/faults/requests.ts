@@ -61,8 +61,8 @@ export class RequestWatch {
 
   /** Raft's messages are no requests, and cost nothing. */
   costMs(requests: number, bytes: number): number {
-    const { requestMs = 0 } = this.deployment.options;
-    return requests === 0 ? 0 : requestMs * (requests + bytes / BYTES_PER_COST);
+    const { requestMs = 0, bytesPerCost = BYTES_PER_COST } = this.deployment.options;
+    return requests === 0 ? 0 : requestMs * (requests + bytes / bytesPerCost);
   }
 
   arm(trigger: Trigger): void {
