@@ -14,6 +14,11 @@ import type { WorkTable } from "../table/work_table.ts";
 
 /** The delay before a failed or refused letter is tried again. */
 export const RETRY_DELAY_MS = 5_000;
+/**
+ * The delay after a transfer of the leadership has refused an entry. A failed transfer is repeated
+ * every five seconds, so each retry after the usual delay would meet the next one.
+ */
+const TRANSFER_DELAY_MS = 500;
 /** Copying counts as stalled after this time without progress, which is longer than a failover. */
 const STALLED_MS = 2_000;
 /** The number of jobs that one copy may send if their order matters. */
@@ -139,7 +144,7 @@ export class LetterBacklog {
 
   recordFailure(error: TrilogError, nowMs: number): void {
     this.failure = error;
-    this.pausedUntilMs = nowMs + RETRY_DELAY_MS;
+    this.pausedUntilMs = nowMs + (error.code === "not_leader" ? TRANSFER_DELAY_MS : RETRY_DELAY_MS);
   }
 
   /** Ends the pause after a failure or a refusal, since the topic may have been created or changed. */
