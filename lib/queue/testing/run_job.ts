@@ -42,7 +42,7 @@ export async function runJob<Input, Output, Data, Result>(
     await validated(declared.input, parsedJson(text, declared), "run a job with this input");
   }
   const surroundings: Surroundings = {
-    checkSent: (list) => queue.checkSent(list),
+    checkSent: ({ messages }) => queue.checkSent(messages),
     signals: signals.map(({ name, value }) => ({
       name,
       value: jsonOf(value, "the signal", undefined, declared),

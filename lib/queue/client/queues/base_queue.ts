@@ -52,7 +52,6 @@ import type {
 import type { Stored } from "../steps/step_types.ts";
 import { VALUE_OPTION_NAMES, valueOptionsOf } from "../values/json_values.ts";
 import { warnUnlessJson } from "./sent_topics.ts";
-import type { MessageList } from "../steps/message_list.ts";
 import { startWorker } from "./queue_worker.ts";
 
 /** The options that the cluster does not store. */
@@ -109,8 +108,8 @@ export class BaseQueue<
    *
    * @internal
    */
-  checkSent(list: MessageList): void {
-    warnUnlessJson(this.client, list.messages);
+  checkSent(messages: readonly { topic: string; value: Uint8Array | null }[]): void {
+    warnUnlessJson(this.client, messages);
   }
 
   /**

@@ -1,5 +1,6 @@
 /** This module prepares the queues and events to which a job is about to send messages. */
 
+import type { SentMessage } from "../../protocol/job_messages.ts";
 import { prepareEvents } from "../events/declarations.ts";
 import type { MessageList } from "../steps/message_list.ts";
 import { warnOnce } from "../warnings.ts";
@@ -16,7 +17,10 @@ export async function prepareSentTopics(
   await Promise.all(Array.from(recipients.values(), (one) => one.prepareForJob(mayBeDeleted)));
 }
 
-export function warnUnlessJson(client: object, messages: MessageList["messages"]): void {
+export function warnUnlessJson(
+  client: object,
+  messages: readonly Pick<SentMessage, "topic" | "value">[],
+): void {
   for (const { topic, value } of messages) {
     if (!value?.length || !isQueueDeclared(client, topic) || isJson(value)) continue;
     warnOnce(
