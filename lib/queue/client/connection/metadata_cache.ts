@@ -32,11 +32,6 @@ const REFRESH_BACKOFF: BackoffRange = { firstMs: 20, longestMs: 1_000 };
  */
 const MAX_STALE_READS = 2;
 const UPDATE_TIMEOUT_MS = 3_000;
-/**
- * Two slow responses in a row show that the managers are busy. Background refreshes then pause for
- * a multiple of the time beyond `usualMs`. A single slow response may have waited for an election.
- */
-const BUSY_PAUSE = { usualMs: 200, factor: 10, longestMs: 10_000 };
 /** The interval between refreshes of the list of managers. */
 const MANAGERS_REFRESH_INTERVAL_MS = 5_000;
 
@@ -55,7 +50,6 @@ export class MetadataCache {
   private pausedUntilMs = -Infinity;
   private readonly backoff: Backoff;
   private unchangedRefreshes = 0;
-  private lastLatencyMs = 0;
   private hasLastRefreshFailed = false;
   private managersRefreshedAtMs = -Infinity;
 
@@ -201,12 +195,9 @@ export class MetadataCache {
     const topics = [...this.topicsInUse];
     const knownVersion = this.isComplete ? this.routing.version : 0;
     const request = { topics, consistency, knownVersion };
-    const startMs = this.clock.monotonicMs();
-    let busyPauseMs = 0;
     try {
       const { metadata } = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
       this.updatedAtMs = this.clock.monotonicMs();
-      busyPauseMs = this.pauseAfter(this.updatedAtMs - startMs);
       this.hasLastRefreshFailed = false;
       if (metadata === null) this.refreshManagers().catch(() => {});
       const changed = metadata !== null && this.applyMetadata(metadata, topics);
@@ -223,14 +214,8 @@ export class MetadataCache {
       this.hasLastRefreshFailed = true;
       throw thrown;
     } finally {
-      this.pausedUntilMs = this.clock.monotonicMs() + Math.max(busyPauseMs, this.backoff.next());
+      this.pausedUntilMs = this.clock.monotonicMs() + this.backoff.next();
     }
-  }
-
-  private pauseAfter(latencyMs: number): number {
-    const excessMs = Math.min(latencyMs, this.lastLatencyMs) - BUSY_PAUSE.usualMs;
-    this.lastLatencyMs = latencyMs;
-    return Math.min(BUSY_PAUSE.longestMs, BUSY_PAUSE.factor * excessMs);
   }
 
   /** Refreshes the list of managers, which can change without a change of the metadata version. */
