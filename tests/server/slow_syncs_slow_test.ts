@@ -56,7 +56,7 @@ const SITUATIONS = {
 
 for (const [situation, { slow, fault }] of Object.entries(SITUATIONS)) {
   for (const syncMs of sweepCases([150, 400, 650, 1_000], (ms) => ms === 1_000)) {
-    Deno.test(`elections end with syncs of ${syncMs} ms ${situation}`, async () => {
+    Deno.test(`leaders are elected and stay with syncs of ${syncMs} ms ${situation}`, async () => {
       const { world, cluster, watch } = await startJobs(syncMs);
       for (const name of slow) world.machine(name).disk.setSlow(syncMs);
       await fault(world.machine("s3"), cluster);

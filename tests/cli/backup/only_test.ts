@@ -123,7 +123,7 @@ Deno.test("a refusal names the obstacle and changes nothing, and a whole family 
   assertEquals(await world.settle(albums.job(album.address).result()), "small");
 });
 
-Deno.test("unsent messages from or for the selection are refused", async () => {
+Deno.test("unsent messages from or for the selected queues are refused", async () => {
   const message = {
     key: null,
     value: null,

@@ -187,7 +187,7 @@ Deno.test("a server that has not received the users yet refuses clients only tem
 });
 
 Deno.test("a server that is cut off from user updates refuses logins only temporarily", async () => {
-  const setting = { admission: { users: { ...users, current: false } } };
+  const setting = { admission: { users: { ...users, required: true, current: false } } };
   const login = (user: string, password: string) =>
     verdict(clientPolicy("me", userCredential(user, password)), setting);
   assertEquals(await login("alice", "wonderland"), null);
@@ -213,6 +213,7 @@ Deno.test("a newer password may be tried at a server that is cut off for as long
   let current = false;
   const directory: UserDirectory = {
     ...users,
+    required: true,
     get current() {
       return current;
     },
