@@ -100,6 +100,8 @@ spec:
             httpGet:
               path: /health/ready
               port: 9001
+            # With the default of one second, a busy server would pass its load to the others.
+            timeoutSeconds: 8
           securityContext:
             readOnlyRootFilesystem: true
           volumeMounts:
