@@ -133,7 +133,7 @@ export class AppendQueue {
       }
     }
     this.startWaiting();
-    // The rest of a burst delays nobody else, so it may take as long as its callers wait.
+    // The rest of a burst delays no other call, so it may take as long as its callers wait.
     const hasEnded = nowMs - Math.max(this.arrivedAtMs, this.refusedAtMs) >= BURST_GAP_MS;
     const limitMs = hasEnded ? Infinity : limits.appendWaitMs;
     for (const waiting of this.waiting) {

@@ -26,7 +26,7 @@ function originalsOf({ retired = 0, still_dead: stillDead = [] }) {
   ];
 }
 
-/** With `state`, the server refuses a job that somebody has repaired since the page showed it. */
+/** With `state`, the server refuses a job that has been repaired since the page showed it. */
 export function RerunDialog({ group, address, state, effect = FINISHED_EFFECT, perform, close }) {
   const tag = useTag();
   const run = async () => {
