@@ -170,8 +170,16 @@ export class JobCluster {
     await this.awaitRecovery();
   }
 
-  awaitRecovery(): Promise<void> {
-    return this.sleep(this.early === null ? RECOVERY_MS : HOLD_MS + 1_000);
+  async awaitRecovery(): Promise<void> {
+    if (this.early === null) return await this.sleep(RECOVERY_MS);
+    // A paused server gets its leaderships back once it is on time, which begins a second hold.
+    const isLate = () => this.deployment.brokers.some(({ server }) => server?.loopDelay.isLate);
+    await this.sleep(500);
+    if (isLate()) {
+      while (isLate()) await this.sleep(100);
+      await this.sleep(RECOVERY_MS);
+    }
+    await this.sleep(HOLD_MS + 500);
   }
 
   /** Restarts the servers one by one with a build that supports a level, and raises the level. */
