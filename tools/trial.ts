@@ -7,7 +7,7 @@
 import { dirname, join } from "@std/path";
 import { TextLineStream } from "@std/streams";
 import { tmpdir } from "node:os";
-import { awaitedLater } from "../lib/base/deferred.ts";
+import { awaitedLater } from "../lib/base/async/deferred.ts";
 
 /** The time limit for each process of a trial, which allows for a slow first start. */
 const TIMEOUT_MS = 300_000;

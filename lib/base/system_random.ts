@@ -1,7 +1,7 @@
 /** This module provides the system's randomness, for identities and for timer jitter. */
 
 import type { Random } from "./prng.ts";
-import { hexOf } from "./bytes.ts";
+import { hexOf } from "./encoding/bytes.ts";
 
 export const systemRandom: Random = {
   next: () => Math.random(),

@@ -1,6 +1,6 @@
 /** This module passes the appends of trilog's own protocol through the server's `AppendQueue`. */
 
-import type { Packable } from "../base/msgpack.ts";
+import type { Packable } from "../base/encoding/msgpack.ts";
 import type { ServerProcess } from "../consensus/multiraft/process.ts";
 import { appendUniqueMethod, produceMethod } from "../queue/protocol/mod.ts";
 

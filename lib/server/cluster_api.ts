@@ -3,7 +3,7 @@
  * a server as a client of the whole cluster.
  */
 
-import { sleep, type Timer } from "../base/clock.ts";
+import { sleep, type Timer } from "../base/time/clock.ts";
 import type { TrilogError } from "../base/errors.ts";
 import { copySigningKey, signingKeyOf } from "../queue/manager/stored_signing_key.ts";
 import { signingKeyMethod } from "../queue/protocol/users.ts";

@@ -3,7 +3,7 @@
  * port, or on both.
  */
 
-import { systemClock } from "../base/system_clock.ts";
+import { systemClock } from "../base/time/system_clock.ts";
 import { HttpServer, type HttpServerOptions } from "../queue/http/system_server.ts";
 import { HttpAdapter } from "../queue/http/system_stream.ts";
 import { ClusterApi, type ClusterApiOptions } from "./cluster_api.ts";

@@ -5,10 +5,10 @@
  */
 
 import { join } from "@std/path";
-import { Backoff } from "../base/backoff.ts";
-import { type Clock, sleep } from "../base/clock.ts";
+import { Backoff } from "../base/async/backoff.ts";
+import { type Clock, sleep } from "../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../base/errors.ts";
-import type { Logger } from "../base/logger.ts";
+import type { Logger } from "../base/logging/logger.ts";
 import type { Random } from "../base/prng.ts";
 import { formatAddress, parseAddress } from "../consensus/net/address.ts";
 import { GROUPS_DIRECTORY, SET_ASIDE_DIRECTORY } from "../consensus/storage/layout.ts";

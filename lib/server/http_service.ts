@@ -1,8 +1,8 @@
 /** This module starts and stops a server's separate HTTP listener. */
 
 import { toTrilogError } from "../base/errors.ts";
-import type { Logger } from "../base/logger.ts";
-import { systemClock } from "../base/system_clock.ts";
+import type { Logger } from "../base/logging/logger.ts";
+import { systemClock } from "../base/time/system_clock.ts";
 import type { Sockets } from "../consensus/net/socket.ts";
 import type { Certificate } from "../consensus/net/tls.ts";
 import type { HttpRequest, HttpResponse } from "../queue/http/message.ts";

@@ -1,6 +1,6 @@
 /** This module serves both HTTP and HTTPS at the separate address of a server with `--allow-plaintext`. */
 
-import { sleep } from "../base/clock.ts";
+import { sleep } from "../base/time/clock.ts";
 import type { Listener, Socket, Sockets } from "../consensus/net/socket.ts";
 import { SocketStream } from "../consensus/net/socket_stream.ts";
 import { HttpServer, type HttpServerOptions } from "../queue/http/system_server.ts";

@@ -4,10 +4,10 @@
  * the other. The rest of the cluster sees a manager and a broker at the same address.
  */
 
-import type { Timer } from "../base/clock.ts";
+import type { Timer } from "../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../base/errors.ts";
 import { type MetricFamily, sumFamilies } from "../base/metrics.ts";
-import { every } from "../base/periodic.ts";
+import { every } from "../base/async/periodic.ts";
 import type { ProcessOptions } from "../consensus/multiraft/process.ts";
 import { isWildcard } from "../consensus/net/address.ts";
 import type { Call, RpcServer } from "../consensus/net/rpc.ts";

@@ -5,7 +5,7 @@ import { type Access, CLUSTER } from "../queue/access/access.ts";
 import type { Broker } from "../queue/broker/broker.ts";
 import type { PartitionRequest } from "../queue/client/connection/access.ts";
 import { serve } from "../queue/protocol/calls.ts";
-import { restoreKeysMethod, saveKeysMethod } from "../queue/protocol/store_backups.ts";
+import { restoreKeysMethod, saveKeysMethod } from "../queue/protocol/backups/store_backups.ts";
 import type { StorePartition } from "./store_partition.ts";
 import { NO_VIEW } from "./store_views.ts";
 

@@ -9,11 +9,11 @@ import {
   StorePartitionMachine,
 } from "../apps/kv/partition_machine.ts";
 import { WatchService } from "../apps/kv/watch_service.ts";
-import type { Clock, Timer } from "../base/clock.ts";
+import type { Clock, Timer } from "../base/time/clock.ts";
 import { limits } from "../base/limits.ts";
-import type { Logger } from "../base/logger.ts";
-import type { Packable } from "../base/msgpack.ts";
-import { TurnBudget } from "../base/turn_budget.ts";
+import type { Logger } from "../base/logging/logger.ts";
+import type { Packable } from "../base/encoding/msgpack.ts";
+import { TurnBudget } from "../base/load/turn_budget.ts";
 import type { Replica } from "../consensus/multiraft/replica.ts";
 import { TurnBatches } from "../consensus/node/turn_batches.ts";
 import type { StoreHosting } from "../queue/broker/replicas/store_hosting.ts";
@@ -22,11 +22,11 @@ import {
   restoreOutcome,
   type RestoreStep,
   type SavedKeys,
-} from "../queue/protocol/store_backups.ts";
+} from "../queue/protocol/backups/store_backups.ts";
 import { type KeyValue, storeCommands } from "../queue/protocol/store_format.ts";
 import { type PartitionIdentity, ServedReplica } from "../queue/replica/served_replica.ts";
 import { StoreViews } from "./store_views.ts";
-import type { TableBytes } from "../base/memory_budget.ts";
+import type { TableBytes } from "../base/load/memory_budget.ts";
 
 const ENTRY_LIMITS = { bytes: limits.batchedCommandsBytes, count: limits.batchedCommands };
 

@@ -6,11 +6,11 @@
 import { kvApp } from "../apps/kv/application.ts";
 import { refuse } from "../apps/kv/refusals.ts";
 import { watchCodec } from "../apps/kv/watch_service.ts";
-import { equalBytes } from "../base/bytes.ts";
-import type { Clock } from "../base/clock.ts";
+import { equalBytes } from "../base/encoding/bytes.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { errorToWire, toTrilogError, TrilogError } from "../base/errors.ts";
 import { limits } from "../base/limits.ts";
-import type { Packable } from "../base/msgpack.ts";
+import type { Packable } from "../base/encoding/msgpack.ts";
 import type { Call } from "../consensus/net/rpc.ts";
 import { estimatedBytesOf } from "../consensus/node/query_runner.ts";
 import type { Outcome } from "../consensus/node/turn_batches.ts";

@@ -1,7 +1,7 @@
 /** This module describes log entries as text, for `trilog inspect` and the Raft view. */
 
-import { displayText } from "../base/bytes.ts";
-import { counted } from "../base/units.ts";
+import { displayText } from "../base/encoding/bytes.ts";
+import { counted } from "../base/text/units.ts";
 import { NO_PRODUCER, readBatchHeader, readDetachedHeader } from "../queue/batch/batch_header.ts";
 import { bankApp } from "../apps/bank/application.ts";
 import { readCommand } from "../queue/metadata/machine.ts";

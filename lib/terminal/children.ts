@@ -5,7 +5,7 @@
  */
 
 import { fileURLToPath } from "node:url";
-import type { Clock } from "../base/clock.ts";
+import type { Clock } from "../base/time/clock.ts";
 import { isErrorCode, TrilogError } from "../base/errors.ts";
 import { LogFile } from "./deno_log_file.ts";
 import { forwardToStderr } from "./deno_stderr.ts";

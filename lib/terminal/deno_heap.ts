@@ -12,10 +12,10 @@
  */
 
 import process from "node:process";
-import { emptyBufferPool } from "../base/buffer_pool.ts";
-import type { Clock, Timer } from "../base/clock.ts";
-import type { EventLoopDelay } from "../base/event_loop_delay.ts";
-import { every } from "../base/periodic.ts";
+import { emptyBufferPool } from "../base/encoding/buffer_pool.ts";
+import type { Clock, Timer } from "../base/time/clock.ts";
+import type { EventLoopDelay } from "../base/load/event_loop_delay.ts";
+import { every } from "../base/async/periodic.ts";
 
 /** The work that the process has done since its start. */
 export interface Work {

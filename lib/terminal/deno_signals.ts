@@ -3,8 +3,8 @@
  * may use the `Deno` API.
  */
 
-import { sleep } from "../base/clock.ts";
-import { systemClock } from "../base/system_clock.ts";
+import { sleep } from "../base/time/clock.ts";
+import { systemClock } from "../base/time/system_clock.ts";
 import { flushStderr } from "./deno_stderr.ts";
 import type { SignalSource, TerminationSignal } from "./interruption.ts";
 import { exitStatus } from "./program.ts";

@@ -4,10 +4,10 @@
  */
 
 import { fstatSync } from "node:fs";
-import { utf8 } from "../base/bytes.ts";
-import { sleep } from "../base/clock.ts";
-import { resolvesWithin } from "../base/retry.ts";
-import { systemClock } from "../base/system_clock.ts";
+import { utf8 } from "../base/encoding/bytes.ts";
+import { sleep } from "../base/time/clock.ts";
+import { resolvesWithin } from "../base/async/retry.ts";
+import { systemClock } from "../base/time/system_clock.ts";
 import { LogQueue } from "./log_queue.ts";
 
 const STDERR = 2;

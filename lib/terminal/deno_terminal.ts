@@ -4,8 +4,8 @@
  */
 
 import { fstatSync } from "node:fs";
-import { sleep } from "../base/clock.ts";
-import { systemClock } from "../base/system_clock.ts";
+import { sleep } from "../base/time/clock.ts";
+import { systemClock } from "../base/time/system_clock.ts";
 import { TrilogError } from "../base/errors.ts";
 import { FULL_PIPE_RETRY_MS, notePrompt, writeStderr } from "./deno_stderr.ts";
 import { BufferedOutput } from "./output.ts";

@@ -4,7 +4,7 @@
  */
 
 import { attempt } from "./system_errors.ts";
-import { fileText } from "../base/text_encoding.ts";
+import { fileText } from "../base/text/text_encoding.ts";
 
 /**
  * Returns the text of a file, without a byte order mark. Throws `usage` if the file cannot be read

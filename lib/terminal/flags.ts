@@ -2,8 +2,8 @@
 
 import { TrilogError } from "../base/errors.ts";
 import { isValidName } from "../base/limits.ts";
-import { suggestion } from "../base/suggest.ts";
-import { formatSize, parseDuration, parseSize, withoutSeparators } from "../base/units.ts";
+import { suggestion } from "../base/text/suggest.ts";
+import { formatSize, parseDuration, parseSize, withoutSeparators } from "../base/text/units.ts";
 
 /**
  * The source of shell completions for a value. It is either file names, or one kind of name from

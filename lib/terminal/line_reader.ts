@@ -3,7 +3,7 @@
  * editor.
  */
 
-import { unlessAborted } from "../base/abort.ts";
+import { unlessAborted } from "../base/async/abort.ts";
 import { TrilogError } from "../base/errors.ts";
 import { type EditorAction, type EditorOptions, LineEditor } from "./editor.ts";
 import { type Key, KeyDecoder } from "./keys.ts";

@@ -7,11 +7,11 @@
  * decoded text.
  */
 
-import { concatBytes, textOf } from "../base/bytes.ts";
+import { concatBytes, textOf } from "../base/encoding/bytes.ts";
 import { TrilogError } from "../base/errors.ts";
 import { limits } from "../base/limits.ts";
-import { textChunks, withNewlines } from "../base/text_encoding.ts";
-import { formatSize } from "../base/units.ts";
+import { textChunks, withNewlines } from "../base/text/text_encoding.ts";
+import { formatSize } from "../base/text/units.ts";
 
 const NEWLINE = 10;
 const CARRIAGE_RETURN = 13;

@@ -3,7 +3,7 @@
  * reader would stop serving, so lines are dropped and counted when too many are waiting.
  */
 
-import { utf8 } from "../base/bytes.ts";
+import { utf8 } from "../base/encoding/bytes.ts";
 import { limits } from "../base/limits.ts";
 
 /** An audit line holds a record that could not be written to the audit log. */

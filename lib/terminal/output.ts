@@ -2,7 +2,7 @@
  * This module buffers output with back-pressure, so that many small writes become a few large ones.
  */
 
-import { utf8 } from "../base/bytes.ts";
+import { utf8 } from "../base/encoding/bytes.ts";
 
 /** Writes some of the bytes and returns how many it wrote, like `Deno.stdout.write`. */
 export type ByteSink = (bytes: Uint8Array) => Promise<number>;

@@ -7,7 +7,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { TrilogError } from "../base/errors.ts";
 import { type Command, positionalName } from "./command.ts";
 import { type Flag, flagName, type FlagValue, quoted, readFlag } from "./flags.ts";
-import { suggestion } from "../base/suggest.ts";
+import { suggestion } from "../base/text/suggest.ts";
 
 /** The flags that every command accepts. */
 export const COMMON_FLAGS = {

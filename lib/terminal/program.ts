@@ -7,7 +7,7 @@ import { type ErrorCode, toTrilogError, TrilogError } from "../base/errors.ts";
 import type { Command, Context, Interruption, Permission } from "./command.ts";
 import { commandHelp, type CommandPurposes, programHelp } from "./help.ts";
 import { hasFlag, parseCommand, resolveCommand, usageError } from "./parse.ts";
-import { suggestion } from "../base/suggest.ts";
+import { suggestion } from "../base/text/suggest.ts";
 import { systemFailure } from "./system_errors.ts";
 import { OutputClosed, printError, type Terminal } from "./terminal.ts";
 

@@ -3,14 +3,14 @@
  * current stage of an operation that a command is waiting for.
  */
 
-import { unlessAborted } from "../base/abort.ts";
-import { type Clock, sleep, type Timer } from "../base/clock.ts";
+import { unlessAborted } from "../base/async/abort.ts";
+import { type Clock, sleep, type Timer } from "../base/time/clock.ts";
 import { toTrilogError } from "../base/errors.ts";
-import { errorReason } from "../base/failures.ts";
-import { systemClock } from "../base/system_clock.ts";
+import { errorReason } from "../base/async/failures.ts";
+import { systemClock } from "../base/time/system_clock.ts";
 import type { OutputContext } from "./command.ts";
 import { printError, type Terminal } from "./terminal.ts";
-import { counted, groupedNumber, roundedDuration, roundedSize } from "../base/units.ts";
+import { counted, groupedNumber, roundedDuration, roundedSize } from "../base/text/units.ts";
 import { clipped } from "./width.ts";
 
 const REDRAW_MS = 200;

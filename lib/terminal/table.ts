@@ -1,6 +1,6 @@
 /** PURE. This module formats aligned tables for terminals. */
 
-import { printable } from "../base/visible.ts";
+import { printable } from "../base/text/visible.ts";
 import { clipped, padded, textWidth } from "./width.ts";
 
 export interface Column {

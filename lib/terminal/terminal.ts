@@ -4,8 +4,8 @@
  * stdout, and everything else goes to stderr.
  */
 
-import { serializeJson } from "../base/json_text.ts";
-import { printable } from "../base/visible.ts";
+import { serializeJson } from "../base/encoding/json_text.ts";
+import { printable } from "../base/text/visible.ts";
 import { TrilogError } from "../base/errors.ts";
 
 export interface Terminal {

@@ -5,9 +5,9 @@
 
 import { assertEquals } from "@std/assert";
 import type { AnyApplication } from "../../lib/apps/replicated_app/application.ts";
-import { sleep } from "../../lib/base/clock.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
 import { type ErrorCode, TrilogError } from "../../lib/base/errors.ts";
-import type { Packable } from "../../lib/base/msgpack.ts";
+import type { Packable } from "../../lib/base/encoding/msgpack.ts";
 import type { Backend } from "../../lib/consensus/node/backends.ts";
 import type { MemberChange, MemberState, NodeStatus } from "../../lib/consensus/node/protocol.ts";
 import { STATUS } from "../consensus/node/node_status.ts";

@@ -1,7 +1,7 @@
 /** These tests check waiting for a promise with an abort signal. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { unlessAborted } from "../../lib/base/abort.ts";
+import { unlessAborted } from "../../lib/base/async/abort.ts";
 
 Deno.test("the result is that of the promise, or null if the signal aborts first", async () => {
   const controller = new AbortController();

@@ -1,8 +1,8 @@
 /** These tests check when `systemClock.afterMicrotasks` runs, and that it cannot starve input. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../lib/base/clock.ts";
-import { systemClock } from "../../lib/base/system_clock.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
+import { systemClock } from "../../lib/base/time/system_clock.ts";
 
 const afterMicrotasks = systemClock.afterMicrotasks!;
 const nextTurn = () => new Promise<void>((resolve) => systemClock.nextTurn(resolve));

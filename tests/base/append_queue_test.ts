@@ -1,9 +1,9 @@
 /** These tests check the measure of lateness, and which appends a late server starts or refuses. */
 
 import { assert, assertEquals } from "@std/assert";
-import { AppendQueue } from "../../lib/base/append_queue.ts";
-import { sleep } from "../../lib/base/clock.ts";
-import { EventLoopDelay } from "../../lib/base/event_loop_delay.ts";
+import { AppendQueue } from "../../lib/base/load/append_queue.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
+import { EventLoopDelay } from "../../lib/base/load/event_loop_delay.ts";
 import { limits } from "../../lib/base/limits.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 

@@ -14,7 +14,7 @@ import {
   hexOf,
   textOf,
   utf8,
-} from "../../lib/base/bytes.ts";
+} from "../../lib/base/encoding/bytes.ts";
 import {
   ClientClosedError,
   errorFromWire,
@@ -23,14 +23,14 @@ import {
   TrilogError,
 } from "../../lib/base/errors.ts";
 import { isValidName } from "../../lib/base/limits.ts";
-import { createLogger, type LogLevel } from "../../lib/base/logger.ts";
+import { createLogger, type LogLevel } from "../../lib/base/logging/logger.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { sleep, yieldToEventLoop } from "../../lib/base/clock.ts";
-import { ResponseThrottle } from "../../lib/base/response_throttle.ts";
-import { systemClock } from "../../lib/base/system_clock.ts";
-import { TurnBudget } from "../../lib/base/turn_budget.ts";
+import { sleep, yieldToEventLoop } from "../../lib/base/time/clock.ts";
+import { ResponseThrottle } from "../../lib/base/load/response_throttle.ts";
+import { systemClock } from "../../lib/base/time/system_clock.ts";
+import { TurnBudget } from "../../lib/base/load/turn_budget.ts";
 import { randomIdentity } from "../../lib/base/system_random.ts";
-import { listed } from "../../lib/base/listed.ts";
+import { listed } from "../../lib/base/text/listed.ts";
 
 Deno.test("bytes are joined, compared and shown", () => {
   const joined = concatBytes([utf8("ab"), new Uint8Array(0), utf8("ç")]);

@@ -1,7 +1,7 @@
 /** These tests check the pool of large buffers. */
 
 import { assert, assertEquals } from "@std/assert";
-import { acquireBytes, releaseBuffer } from "../../lib/base/buffer_pool.ts";
+import { acquireBytes, releaseBuffer } from "../../lib/base/encoding/buffer_pool.ts";
 import { FrameEncoder } from "../../lib/consensus/net/frame.ts";
 
 const MIB = 1024 * 1024;

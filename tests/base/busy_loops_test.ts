@@ -1,8 +1,8 @@
 /** This test checks that the system clock lets a busy loop's timers and network input through. */
 
 import { assert } from "@std/assert";
-import { BUSY_SLICE_MS } from "../../lib/base/busy_loops.ts";
-import { systemClock } from "../../lib/base/system_clock.ts";
+import { BUSY_SLICE_MS } from "../../lib/base/async/busy_loops.ts";
+import { systemClock } from "../../lib/base/time/system_clock.ts";
 
 const WORK_MS = 10;
 /** Load makes steps longer, so that fewer of them fit into these slices. */

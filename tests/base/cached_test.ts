@@ -1,7 +1,7 @@
 /** These tests check the cache of derived values. */
 
 import { assertEquals } from "@std/assert";
-import { cachedByVersion } from "../../lib/base/cached.ts";
+import { cachedByVersion } from "../../lib/base/collections/cached.ts";
 
 Deno.test("a cached value is computed once for each version", () => {
   let [version, computations] = [0, 0];

@@ -13,9 +13,9 @@ import {
   token,
   whole,
   word,
-} from "../../lib/base/codec.ts";
+} from "../../lib/base/encoding/codec.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { pack, type Packable, unpack } from "../../lib/base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../lib/base/encoding/msgpack.ts";
 import { throwsWith } from "../support/refusals.ts";
 
 const sample = record({

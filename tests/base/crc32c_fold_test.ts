@@ -1,8 +1,8 @@
 /** These tests check that folding a long input does not change its CRC-32C. */
 
 import { assert, assertEquals } from "@std/assert";
-import { crc32c, MIN_FOLDED_BYTES, setCrc32cFold } from "../../lib/base/crc32c.ts";
-import { webAssemblyFold } from "../../lib/base/crc32c_fold.ts";
+import { crc32c, MIN_FOLDED_BYTES, setCrc32cFold } from "../../lib/base/encoding/crc32c.ts";
+import { webAssemblyFold } from "../../lib/base/encoding/crc32c_fold.ts";
 import { Prng } from "../../lib/base/prng.ts";
 
 const random = new Prng(1);

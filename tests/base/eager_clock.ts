@@ -1,6 +1,6 @@
 /** This helper provides a clock whose timers fire immediately. */
 
-import type { Clock, Timer } from "../../lib/base/clock.ts";
+import type { Clock, Timer } from "../../lib/base/time/clock.ts";
 
 /** A clock that advances only when code waits for a timer, or when a test changes `nowMs`. */
 export class EagerClock implements Clock {

@@ -1,9 +1,9 @@
 /** These tests compare the fast paths for text with the functions that they stand in for. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { textOf, utf8, utf8Length } from "../../lib/base/bytes.ts";
+import { textOf, utf8, utf8Length } from "../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { visible } from "../../lib/base/visible.ts";
+import { visible } from "../../lib/base/text/visible.ts";
 
 Deno.test("textOf accepts and returns what a strict decoder does", () => {
   const random = new Prng(1);

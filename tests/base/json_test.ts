@@ -1,7 +1,12 @@
 /** These tests check JSON parsing with exact integers, and the explanations of invalid JSON. */
 
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { describeInvalidJson, exactNumber, jsonText, parseJson } from "../../lib/base/json.ts";
+import {
+  describeInvalidJson,
+  exactNumber,
+  jsonText,
+  parseJson,
+} from "../../lib/base/encoding/json.ts";
 
 Deno.test("integers of any size are parsed and serialized exactly", () => {
   const text = '{"id":1448231907301539841,"list":[9007199254740991,-9007199254740993,1.5,"1e5"]}';

@@ -1,14 +1,14 @@
 /** These tests check the functions that pass JSON on as text, with generated texts. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { withoutWholeFraction } from "../../lib/base/json.ts";
+import { withoutWholeFraction } from "../../lib/base/encoding/json.ts";
 import {
   compactJson,
   indentedJson,
   jsonTextOf,
   partsOfJson,
   serializeJson,
-} from "../../lib/base/json_text.ts";
+} from "../../lib/base/encoding/json_text.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { comparable, generatedJson } from "../support/json_values.ts";
 

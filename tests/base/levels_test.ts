@@ -1,7 +1,7 @@
 /** These tests check that a refusal names the feature, the level that it needs, and the remedy. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import * as t from "../../lib/base/codec.ts";
+import * as t from "../../lib/base/encoding/codec.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { levelTooLowError, SCHEDULES_LEVEL } from "../../lib/base/levels.ts";
 import { levelCheckFor } from "../../lib/queue/protocol/calls.ts";

@@ -7,10 +7,10 @@ import {
   cgroupLimitFiles,
   MemoryBudget,
   SHARE_NAMES,
-} from "../../lib/base/memory_budget.ts";
+} from "../../lib/base/load/memory_budget.ts";
 import { decodeDiskReport, encodeDiskReport } from "../../lib/consensus/net/disk_report.ts";
 import { partOfShare } from "../../lib/queue/coordinator/service/table_limits.ts";
-import { parseSize } from "../../lib/base/units.ts";
+import { parseSize } from "../../lib/base/text/units.ts";
 import { CLUSTER_STORE_BYTES } from "../../lib/apps/kv/partition_machine.ts";
 import { ITEM_BYTES } from "../../lib/queue/broker/served_partition.ts";
 import { SPAN_BYTES } from "../../lib/queue/coordinator/service/coordinator_partition.ts";

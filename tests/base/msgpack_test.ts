@@ -8,9 +8,15 @@ import { assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { decode as witnessDecode, encode as witnessEncode } from "@std/msgpack";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
-import { pack, type Packable, packShared, packTemporary, unpack } from "../../lib/base/msgpack.ts";
+import {
+  pack,
+  type Packable,
+  packShared,
+  packTemporary,
+  unpack,
+} from "../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { packStandard } from "../../lib/base/standard_msgpack.ts";
+import { packStandard } from "../../lib/base/encoding/standard_msgpack.ts";
 import { throwsWith } from "../support/refusals.ts";
 import { skipWithoutData } from "../runner/skipping.ts";
 

@@ -1,8 +1,8 @@
 /** These tests check the rate limiting of frequent log lines. */
 
 import { assertEquals } from "@std/assert";
-import { createLogger, type LogLevel } from "../../lib/base/logger.ts";
-import { LINE_PERIOD_MS, RateLimitedLog } from "../../lib/base/rate_limited_log.ts";
+import { createLogger, type LogLevel } from "../../lib/base/logging/logger.ts";
+import { LINE_PERIOD_MS, RateLimitedLog } from "../../lib/base/logging/rate_limited_log.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 
 function paced(level: LogLevel): { log: RateLimitedLog; lines: string[]; clock: VirtualClock } {

@@ -1,7 +1,7 @@
 /** These tests compare the ordered maps with a `Map` whose keys are deleted and set again. */
 
 import { assertEquals } from "@std/assert";
-import { RecentMap } from "../../lib/base/lru.ts";
+import { RecentMap } from "../../lib/base/collections/lru.ts";
 import { Prng } from "../../lib/base/prng.ts";
 
 Deno.test("a bounded map keeps the entries that were set last, in that order", () => {

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { limits } from "../../lib/base/limits.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { RecentRequests } from "../../lib/base/recent_requests.ts";
+import { RecentRequests } from "../../lib/base/collections/recent_requests.ts";
 
 const { requestMemoryMs, minRequestMemoryMs } = limits;
 const CAPACITY = 20;

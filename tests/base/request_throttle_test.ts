@@ -1,8 +1,8 @@
 /** These tests check that the protocols of a small server share its throttle. */
 
 import { assertEquals } from "@std/assert";
-import { ByteReservations } from "../../lib/base/byte_reservations.ts";
-import { separateLine } from "../../lib/base/request_throttle.ts";
+import { ByteReservations } from "../../lib/base/load/byte_reservations.ts";
+import { separateLine } from "../../lib/base/load/request_throttle.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 
 Deno.test("a burst of requests that wait long leaves a turn for one that waits briefly", async () => {

@@ -5,7 +5,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { retriesExhaustedError, Retry, withTimeout } from "../../lib/base/retry.ts";
+import { retriesExhaustedError, Retry, withTimeout } from "../../lib/base/async/retry.ts";
 import { EagerClock } from "./eager_clock.ts";
 
 /** The possible outcomes of an attempt. All but `answer` are failures. */

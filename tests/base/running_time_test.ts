@@ -1,7 +1,7 @@
 /** This test checks that running time excludes process pauses. */
 
 import { assertEquals } from "@std/assert";
-import { RunningTime } from "../../lib/base/running_time.ts";
+import { RunningTime } from "../../lib/base/time/running_time.ts";
 
 Deno.test("running time follows the clock between regular readings, and skips a pause", () => {
   let nowMs = 500;

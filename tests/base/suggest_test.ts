@@ -1,7 +1,7 @@
 /** These tests check the suggestions for misspelled words. */
 
 import { assertEquals } from "@std/assert";
-import { nearestWord, suggestion } from "../../lib/base/suggest.ts";
+import { nearestWord, suggestion } from "../../lib/base/text/suggest.ts";
 
 Deno.test("the nearest word is suggested, and none when all are far", () => {
   const known = ["produce", "consume", "cluster", "topic"];

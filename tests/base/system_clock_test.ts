@@ -1,8 +1,8 @@
 /** These tests check the timers that the system clock aligns to shared ticks. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../lib/base/clock.ts";
-import { systemClock as clock } from "../../lib/base/system_clock.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
+import { systemClock as clock } from "../../lib/base/time/system_clock.ts";
 
 const shared = (run: () => void) => clock.after(clock.sharedDelay!(100), run);
 

@@ -1,9 +1,9 @@
 /** These tests check the handling of byte order marks, UTF-16 and other encodings in input text. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { concatBytes, utf8 } from "../../lib/base/bytes.ts";
+import { concatBytes, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { fileText, isUtf16, textChunks } from "../../lib/base/text_encoding.ts";
+import { fileText, isUtf16, textChunks } from "../../lib/base/text/text_encoding.ts";
 import { rejectsWith } from "../support/refusals.ts";
 
 const MARK = new Uint8Array([0xef, 0xbb, 0xbf]);

@@ -1,7 +1,7 @@
 /** These tests check the parsing of timestamps. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { readTime } from "../../lib/base/times.ts";
+import { readTime } from "../../lib/base/time/times.ts";
 import { stubEnv } from "../support/surroundings.ts";
 
 function msOf(given: unknown): number {

@@ -9,7 +9,7 @@ import {
   parseSize,
   roundedDuration,
   roundedSize,
-} from "../../lib/base/units.ts";
+} from "../../lib/base/text/units.ts";
 
 Deno.test("durations read with their unit, and a bare 0", () => {
   const readings: [string, number | null][] = [

@@ -1,8 +1,8 @@
 /** These tests check the escaping of untrusted text. */
 
 import { assertEquals } from "@std/assert";
-import { createLogger } from "../../lib/base/logger.ts";
-import { printable, visible } from "../../lib/base/visible.ts";
+import { createLogger } from "../../lib/base/logging/logger.ts";
+import { printable, visible } from "../../lib/base/text/visible.ts";
 
 Deno.test("attack: escape sequences of others reach the terminal and the log", () => {
   const attack = "a\u001b[2J\u009b31m\r\u202eb\ttab \u00e9\u6f22";

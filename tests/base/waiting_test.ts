@@ -1,8 +1,8 @@
 /** These tests check periodic tasks and waiting for changes. */
 
 import { assertEquals } from "@std/assert";
-import { ChangeNotifier } from "../../lib/base/change_notifier.ts";
-import { every, whileNeeded } from "../../lib/base/periodic.ts";
+import { ChangeNotifier } from "../../lib/base/async/change_notifier.ts";
+import { every, whileNeeded } from "../../lib/base/async/periodic.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 
 Deno.test("a periodic task runs after each interval until it is cancelled, also from within itself", async () => {

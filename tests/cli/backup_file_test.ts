@@ -10,7 +10,7 @@ import {
   type Part,
   readBackup,
 } from "../../lib/cli/backup/backup_file.ts";
-import { pack } from "../../lib/base/msgpack.ts";
+import { pack } from "../../lib/base/encoding/msgpack.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { stubMethods, temporaryFile } from "../support/surroundings.ts";

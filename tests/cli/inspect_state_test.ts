@@ -4,7 +4,7 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { bankApp } from "../../lib/apps/bank/application.ts";
 import { kvApp } from "../../lib/apps/kv/application.ts";
 import { openSessionCommand, sessionCommand } from "../../lib/consensus/node/sessions.ts";

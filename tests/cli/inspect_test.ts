@@ -6,8 +6,8 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { describeEntry } from "../../lib/server/stored_commands.ts";
-import { utf8 } from "../../lib/base/bytes.ts";
-import { pack } from "../../lib/base/msgpack.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
+import { pack } from "../../lib/base/encoding/msgpack.ts";
 import { encodeCommand as partitionCommand } from "../../lib/queue/partition/commands.ts";
 import type { CommandTable } from "../../lib/terminal/program.ts";
 import {

@@ -1,7 +1,7 @@
 /** These tests check the lines of `trilog produce --input jobs`. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { textOf, utf8 } from "../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { readJob } from "../../lib/cli/produce/job_lines.ts";
 
 const read = (line, defaults = {}) => readJob(utf8(line), { headers: [], ...defaults }, 1_000);

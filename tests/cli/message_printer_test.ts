@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { MessagePrinter } from "../../lib/cli/consume/message_printer.ts";
 import { parseTemplate, type Render } from "../../lib/cli/consume/message_template.ts";
-import { displayText, utf8 } from "../../lib/base/bytes.ts";
+import { displayText, utf8 } from "../../lib/base/encoding/bytes.ts";
 import type { BatchRecord } from "../../lib/queue/batch/batch_reader.ts";
 import { Progress } from "../../lib/terminal/progress.ts";
 import { OPEN_LINE } from "../../lib/queue/client/producer/lines.ts";

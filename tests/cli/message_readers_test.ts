@@ -8,7 +8,7 @@ import {
   separatorOf,
   withSchedule,
 } from "../../lib/cli/produce/message_readers.ts";
-import { textOf, utf8 } from "../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { OPEN_LINE } from "../../lib/queue/client/producer/lines.ts";
 import { throwsWith } from "../support/refusals.ts";
 

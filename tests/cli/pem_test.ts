@@ -9,7 +9,7 @@ import { issueCertificate, openAuthority } from "../../lib/cli/tls/certificate_a
 import { type PemKind, pemText } from "../../lib/cli/credentials/pem.ts";
 import { ServerTls } from "../../lib/cli/credentials/server_tls.ts";
 import { clientSockets } from "../../lib/cli/credentials/tls_files.ts";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { stubEnv, temporaryFile } from "../support/surroundings.ts";
 import { throwsWith } from "../support/refusals.ts";

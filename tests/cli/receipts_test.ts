@@ -3,8 +3,8 @@
  * changed and dropped.
  */
 
-import { sleep } from "../../lib/base/clock.ts";
-import type { Packable } from "../../lib/base/msgpack.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
+import type { Packable } from "../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { BatchBuilder } from "../../lib/queue/batch/batch_writer.ts";
 import { Client } from "../../lib/queue/client/client.ts";
@@ -18,7 +18,7 @@ import { topicOf } from "../queue/client/topic_metadata.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 import { assertEquals, assertThrows } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { receiptLine, Receipts } from "../../lib/cli/verify/receipts.ts";
 

@@ -12,7 +12,7 @@ import { base64Language, language } from "../../lib/apps/kv/client.ts";
 import { Bank, bankLine } from "../apps/bank/bank.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 import { Store } from "../apps/kv/store.ts";
-import type { Packable } from "../../lib/base/msgpack.ts";
+import type { Packable } from "../../lib/base/encoding/msgpack.ts";
 import { temporaryFile } from "../support/surroundings.ts";
 
 async function inFile(model: ModelName, test: (path: string) => Promise<void>) {

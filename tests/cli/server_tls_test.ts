@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { join } from "@std/path";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { silentLogger } from "../../lib/base/logger.ts";
+import { silentLogger } from "../../lib/base/logging/logger.ts";
 import { ServerTls } from "../../lib/cli/credentials/server_tls.ts";
 import { tlsMetrics } from "../../lib/cli/server/deno_tls_reports.ts";
 import { issueCertificate, openAuthority } from "../../lib/cli/tls/certificate_authority.ts";

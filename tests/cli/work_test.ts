@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { command } from "../../cmd/work.ts";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import type { CommandExit, CommandLauncher, LaunchRequest } from "../../lib/cli/work/launcher.ts";
 import { runWork, type WorkFlags } from "../../lib/cli/work/work.ts";

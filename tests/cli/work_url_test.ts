@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { join } from "@std/path";
 import { command } from "../../cmd/work.ts";
-import { textOf, utf8 } from "../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { DenoEndpoint } from "../../lib/cli/work/deno_endpoint.ts";
 import { endpointSettingsOf } from "../../lib/cli/work/endpoint_flags.ts";

@@ -5,7 +5,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { displayText } from "../../lib/base/bytes.ts";
+import { displayText } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { recordsOf } from "../../lib/queue/batch/batch_reader.ts";
 import { batchAt } from "../../lib/queue/broker/fetch/fetching.ts";

@@ -1,7 +1,7 @@
 /** This script takes a node through every stage in which a replica writes to its disk. */
 
 import { assert } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import type { Operation, Script } from "./sweep.ts";
 import { Crashed, type CrashPlan, CrashWorld, NO_CRASH, VICTIM } from "./world.ts";
 

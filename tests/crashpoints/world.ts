@@ -6,7 +6,7 @@
 
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { assertEquals } from "@std/assert";
-import { textOf, utf8 } from "../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { toTrilogError } from "../../lib/base/errors.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import type { NodeInfo } from "../../lib/consensus/raft/types.ts";

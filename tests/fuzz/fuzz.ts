@@ -4,9 +4,9 @@
  * Equal seeds give equal inputs.
  */
 
-import { concatBytes } from "../../lib/base/bytes.ts";
+import { concatBytes } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { pack, type Packable, unpack } from "../../lib/base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
 
 /** A decoder of bytes or of MessagePack values. */

@@ -1,10 +1,10 @@
 /** This module lists every decoder of socket or file data, each with an initial input. */
 
-import type { Codec } from "../../lib/base/codec.ts";
-import { utf8 } from "../../lib/base/bytes.ts";
-import { pack, type Packable, unpack } from "../../lib/base/msgpack.ts";
+import type { Codec } from "../../lib/base/encoding/codec.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
+import { pack, type Packable, unpack } from "../../lib/base/encoding/msgpack.ts";
 import { limits } from "../../lib/base/limits.ts";
-import { systemClock } from "../../lib/base/system_clock.ts";
+import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { bankApp } from "../../lib/apps/bank/application.ts";
 import { kvApp } from "../../lib/apps/kv/application.ts";
 import { AcceptHandshake } from "../../lib/consensus/net/accept_handshake.ts";

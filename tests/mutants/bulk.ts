@@ -77,7 +77,7 @@ export const bulkMutants: readonly Mutant[] = [
   },
   {
     name: "fold-keeps-earlier-input",
-    file: "lib/base/crc32c_fold.ts",
+    file: "lib/base/encoding/crc32c_fold.ts",
     find: "  memory.fill(0, 0, FOLDED_BYTES);\n",
     put: "",
     breaks: "The checksum of a long batch depends on the batch before it.",

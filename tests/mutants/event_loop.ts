@@ -7,7 +7,7 @@ const CLOCK = "tests/base/after_microtasks_test.ts";
 export const eventLoopMutants: readonly Mutant[] = [
   {
     name: "chained-turns-starve-input",
-    file: "lib/base/system_clock.ts",
+    file: "lib/base/time/system_clock.ts",
     find: "  chainLength += 1;\n",
     put: "  chainLength = 1;\n",
     breaks: "Requests that cause each other within a process keep it from reading its connections.",
@@ -15,7 +15,7 @@ export const eventLoopMutants: readonly Mutant[] = [
   },
   {
     name: "chain-of-turns-never-ends",
-    file: "lib/base/system_clock.ts",
+    file: "lib/base/time/system_clock.ts",
     find: "return void (chainLength = 0);\n",
     put: "return void (chainLength += 0);\n",
     breaks: "After the first chain, turns never run or always wait for the event loop.",

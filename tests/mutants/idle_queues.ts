@@ -24,7 +24,7 @@ export const idleQueueMutants: readonly Mutant[] = [
   },
   {
     name: "cached-value-never-changes",
-    file: "lib/base/cached.ts",
+    file: "lib/base/collections/cached.ts",
     find: "cached?.version !== version",
     put: "cached === null",
     breaks: "A coordinator overlooks expired results and copied dead letters.",

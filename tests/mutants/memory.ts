@@ -141,7 +141,7 @@ export const memoryMutants: readonly Mutant[] = [
   },
   {
     name: "kafka-burst-fills-shared-line",
-    file: "lib/base/request_throttle.ts",
+    file: "lib/base/load/request_throttle.ts",
     find: "clock, throttle.capacityBytes, maxWaitMs",
     put: "clock, Infinity, maxWaitMs",
     breaks: "During a burst of Kafka's producers, the large requests of other clients all fail.",

@@ -43,7 +43,7 @@ export const operationsMutants: readonly Mutant[] = [
   },
   {
     name: "pause-taken-for-running-time",
-    file: "lib/base/running_time.ts",
+    file: "lib/base/time/running_time.ts",
     find: "if (gapMs > MAX_GAP_MS) {",
     put: "if (false) {",
     breaks: "After a pause, servers are replaced and the feature level is raised without the " +

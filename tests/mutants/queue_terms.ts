@@ -23,7 +23,7 @@ export const queueTermMutants: readonly Mutant[] = [
   },
   {
     name: "every-group-is-a-queue",
-    file: "lib/queue/protocol/queue_terms.ts",
+    file: "lib/queue/protocol/jobs/queue_terms.ts",
     find: 'if (topics.every((topic) => topic === group)) return "queue";',
     put: 'if (topics.length > 0) return "queue";',
     breaks: "Commands call a work group that reads a stream a queue.",

@@ -434,7 +434,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "unknown-outcome-called-certain",
-    file: "lib/base/retry.ts",
+    file: "lib/base/async/retry.ts",
     find: "this.mayHaveHappened ||= error.outcomeUnknown;",
     put: "this.mayHaveHappened = false;",
     breaks: "A command that may have been applied is reported as definitely not applied.",
@@ -442,7 +442,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "young-request-makes-room",
-    file: "lib/base/recent_requests.ts",
+    file: "lib/base/collections/recent_requests.ts",
     find: " || this.oldestAgeMs(timeMs) > limits.minRequestMemoryMs;",
     put: " || this.oldestAgeMs(timeMs) >= 0;",
     breaks: "A request is accepted although no remembered request is old enough to be evicted.",

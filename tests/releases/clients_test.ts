@@ -7,7 +7,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { temporaryDirectory } from "../support/surroundings.ts";
-import type { Codec } from "../../lib/base/codec.ts";
+import type { Codec } from "../../lib/base/encoding/codec.ts";
 import {
   FIFTH_LEVEL,
   FIRST_LEVEL,

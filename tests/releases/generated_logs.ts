@@ -3,7 +3,7 @@
  * A feature counts if a copy of the state machine reaches another state without it.
  */
 
-import { equalBytes } from "../../lib/base/bytes.ts";
+import { equalBytes } from "../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import type { ApplyContext, StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
 

@@ -3,7 +3,7 @@
  * level 5. Each group has one partition of the topic with its name. Only one of them has steps.
  */
 
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { FIFTH_LEVEL } from "../../lib/base/levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
 import {
@@ -21,7 +21,7 @@ import {
 import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { encodeCommand as encodeGroupCommand } from "../../lib/queue/metadata/command.ts";
 import { reserveGeneration } from "../../lib/queue/metadata/groups/groups.ts";
-import { GAP_REASONS } from "../../lib/queue/protocol/job_history.ts";
+import { GAP_REASONS } from "../../lib/queue/protocol/jobs/job_history.ts";
 import type { Action, DrawnCommand, LogGenerator } from "./generated_logs.ts";
 
 type CoordinatorAction = Action<GroupMachine>;

@@ -10,7 +10,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Client } from "trilog/client";
-import { SENT_HEADER } from "../../lib/queue/protocol/job_messages.ts";
+import { SENT_HEADER } from "../../lib/queue/protocol/jobs/job_messages.ts";
 import { createTopicMethod, originMethod } from "../../lib/queue/protocol/mod.ts";
 import { eventually, jsonLines } from "../e2e/harness.ts";
 import type { Run } from "./server_data.ts";

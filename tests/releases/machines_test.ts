@@ -6,7 +6,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { pack, type Packable } from "../../lib/base/msgpack.ts";
+import { pack, type Packable } from "../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { BankMachine } from "../../lib/apps/bank/machine.ts";
 import { KvMachine } from "../../lib/apps/kv/machine.ts";

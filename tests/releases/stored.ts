@@ -6,7 +6,7 @@
 import { walkSync } from "@std/fs";
 import { dirname, join, relative } from "@std/path";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
-import { pack, unpack } from "../../lib/base/msgpack.ts";
+import { pack, unpack } from "../../lib/base/encoding/msgpack.ts";
 
 /** The files that are not packed, which are lock files, disk space reserves and server logs. */
 const EXCLUDED_FILES = /(^|\/)(lock|reserve)$|(^|\/)logs\//;

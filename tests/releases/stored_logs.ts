@@ -5,8 +5,8 @@
 
 import { assert } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { equalBytes } from "../../lib/base/bytes.ts";
-import { pack, unpack } from "../../lib/base/msgpack.ts";
+import { equalBytes } from "../../lib/base/encoding/bytes.ts";
+import { pack, unpack } from "../../lib/base/encoding/msgpack.ts";
 import { contextOf, generateLog, type LogEntry, type LogGenerator } from "./generated_logs.ts";
 import { MACHINES } from "./machine_sources.ts";
 

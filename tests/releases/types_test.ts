@@ -62,7 +62,7 @@ Deno.test("the program refuses new members of unions and new required fields, an
   const patches = [
     insert(`${CLIENT}/jobs/job_types.ts`, "export type JobState =", '"new" |'),
     insert(`${CLIENT}/jobs/job_types.ts`, "export interface JobCounts {", "added: number;"),
-    insert("lib/base/clock.ts", "export interface Timer {", "added(): void;"),
+    insert("lib/base/time/clock.ts", "export interface Timer {", "added(): void;"),
     insert("lib/base/errors.ts", "export interface ErrorDetails {", "added?: number;"),
     insert("lib/base/errors.ts", "readonly answered?: boolean", "| null"),
     insert(

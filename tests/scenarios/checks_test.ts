@@ -6,7 +6,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { textOf, utf8 } from "../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { MemoryPersister, RaftServer } from "../../lib/consensus/embedded/mod.ts";
 import { decodeState, encodeRecord } from "../../lib/consensus/embedded/wire.ts";
 import { stubMethods } from "../support/surroundings.ts";

@@ -3,7 +3,7 @@
  * and `persistence`. Tests override individual rules to introduce the classic mistakes.
  */
 
-import { textOf, utf8 } from "../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import type {
   ApplyMessage,
   Peer,

@@ -3,7 +3,7 @@
  */
 
 import { assertRejects } from "@std/assert";
-import { textOf } from "../../lib/base/bytes.ts";
+import { textOf } from "../../lib/base/encoding/bytes.ts";
 import { stubMethods } from "../support/surroundings.ts";
 import { assignments } from "../../lib/course/scenarios/assignments.ts";
 import {

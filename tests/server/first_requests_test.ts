@@ -1,7 +1,7 @@
 /** These tests send HTTP requests as soon as a new server listens, on virtual time. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../lib/base/clock.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
 import { request } from "../../lib/verify/sim/deployment/http.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions } from "./virtual_servers.ts";

@@ -4,8 +4,8 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
-import { sleep } from "../../lib/base/clock.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
 import { statusObject } from "../../lib/cli/shared/cluster_view.ts";
 import { explainCluster } from "../../lib/monitor/explain/cluster.ts";
 import { allJobReports } from "../../lib/monitor/explain/job_reports.ts";

@@ -1,7 +1,7 @@
 /** These tests check that leaderships move only to a server that can do the work better. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../lib/base/clock.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
 import { HalfBrokenWorld } from "./half_broken_world.ts";
 
 const SERVERS = ["s1", "s2", "s3"];

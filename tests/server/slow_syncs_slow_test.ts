@@ -1,7 +1,7 @@
 /** These tests check that jobs keep running and leaders stay while syncs are slow or stall. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../lib/base/clock.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
 import { sweepCases } from "../runner/sweeps.ts";
 import { HalfBrokenWorld, LAYOUTS } from "./half_broken_world.ts";
 

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { kvApp } from "../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../lib/apps/kv/machine.ts";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { JUMP_FOLLOWED_AFTER_MS } from "../../lib/consensus/multiraft/cluster_time.ts";
 import { SessionMachine } from "../../lib/consensus/node/sessions.ts";

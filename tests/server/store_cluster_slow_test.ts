@@ -1,8 +1,8 @@
 /** These tests check the cluster's store while servers start, fail and join, on virtual time. */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
-import { sleep } from "../../lib/base/clock.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
 import { clusterLevel } from "../../lib/cli/shared/managers_client.ts";

@@ -3,9 +3,9 @@
  * sockets and disk.
  */
 
-import { silentLogger } from "../../lib/base/logger.ts";
+import { silentLogger } from "../../lib/base/logging/logger.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { systemClock } from "../../lib/base/system_clock.ts";
+import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { randomIdentity } from "../../lib/base/system_random.ts";
 
 export { eventually, TIMEOUT_MS } from "../e2e/waiting.ts";

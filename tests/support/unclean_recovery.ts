@@ -1,6 +1,6 @@
 /** This module makes a partition of a virtual cluster lose its majority, and recovers it. */
 
-import { sleep } from "../../lib/base/clock.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
 import { assessPartition, requestRecovery } from "../../lib/cli/cluster/partition_recovery.ts";
 import { managerCaller } from "../../lib/cli/shared/managers_client.ts";
 import { raftGroupName } from "../../lib/queue/broker/replicas/replica_manifest.ts";

@@ -3,7 +3,7 @@
  * advances it, so hours pass instantly and every run is identical.
  */
 
-import type { Clock, Timer } from "../../lib/base/clock.ts";
+import type { Clock, Timer } from "../../lib/base/time/clock.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { SimClock } from "../../lib/verify/sim/clock.ts";

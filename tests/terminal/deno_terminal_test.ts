@@ -1,7 +1,7 @@
 /** These tests check how the real terminal handles output streams that block or fail. */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { denoTerminal } from "../../lib/terminal/deno_terminal.ts";
 import { stubMethods } from "../support/surroundings.ts";
 

@@ -1,7 +1,7 @@
 /** These tests check the line editor. */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { type EditorAction, type EditorOptions, LineEditor } from "../../lib/terminal/editor.ts";
 import { KeyDecoder } from "../../lib/terminal/keys.ts";
 

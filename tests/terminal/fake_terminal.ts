@@ -1,6 +1,6 @@
 /** This module provides an in-memory terminal with preset input and captured output. */
 
-import { displayText, utf8 } from "../../lib/base/bytes.ts";
+import { displayText, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { type CommandTable, runProgram } from "../../lib/terminal/program.ts";
 import { OutputClosed, type Terminal } from "../../lib/terminal/terminal.ts";
 

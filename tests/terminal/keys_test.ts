@@ -1,7 +1,7 @@
 /** These tests check the decoding of terminal input into keys. */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { type Key, KeyDecoder, type KeyName } from "../../lib/terminal/keys.ts";
 
 function press(name: KeyName): Key {

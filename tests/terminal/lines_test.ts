@@ -1,7 +1,7 @@
 /** These tests check how input streams are split into lines. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { concatBytes, equalBytes, utf8 } from "../../lib/base/bytes.ts";
+import { concatBytes, equalBytes, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import {

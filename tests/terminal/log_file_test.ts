@@ -3,7 +3,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { LogFile } from "../../lib/terminal/deno_log_file.ts";
 import { stubMethods, temporaryFile } from "../support/surroundings.ts";
 

@@ -1,7 +1,7 @@
 /** These tests check buffered output and its back-pressure. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { utf8 } from "../../lib/base/bytes.ts";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { BufferedOutput } from "../../lib/terminal/output.ts";
 
 /** A sink that accepts bytes only when it is released, and at most `maxBytes` per write. */

@@ -167,7 +167,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "terminal",
     "consensus",
     "queue/protocol/store_format.ts",
-    "queue/protocol/store_backups.ts",
+    "queue/protocol/backups/store_backups.ts",
     "queue/client/store/kv_listing.ts",
     "apps/replicated_app",
   ],

@@ -73,7 +73,8 @@ export const lateAwait: Deno.lint.Rule = {
       context.report({
         node: declarator.id,
         message: `${name} has no handler while something else is awaited`,
-        hint: "Await both with Promise.all, or start it with awaitedLater of lib/base/deferred.ts",
+        hint:
+          "Await both with Promise.all, or start it with awaitedLater of lib/base/async/deferred.ts",
       });
     };
     return {

@@ -70,13 +70,13 @@ const BANS: readonly Ban[] = [
     // `new Date(timeMs)` only formats a given time.
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)|(?<!new )\bDate\(|\bperformance\./,
     scope: LIBRARY,
-    allowed: /^lib\/base\/system_clock\.ts$/,
+    allowed: /^lib\/base\/time\/system_clock\.ts$/,
   },
   {
     what: "timers of the machine (take a Clock)",
     pattern: /\b(setTimeout|setInterval|setImmediate)\b/,
     scope: LIBRARY,
-    allowed: /^lib\/base\/system_clock\.ts$/,
+    allowed: /^lib\/base\/time\/system_clock\.ts$/,
   },
   {
     what: "randomness of the machine (take a Random)",
@@ -240,14 +240,14 @@ const RULES: readonly {
       "lib/queue/manager/x.ts": `import { a } from "../compat/manager/a.ts";`,
       "lib/queue/http/x.ts": `import { a } from "../registrations/a.ts";`,
       "lib/terminal/x.ts": `const a = await import("../../cmd/atm.ts");`,
-      "tests/e2e/x_test.ts": `import "../../lib/base/bytes.ts";`,
+      "tests/e2e/x_test.ts": `import "../../lib/base/encoding/bytes.ts";`,
       "cmd/x.ts": `import { a } from "../tests/a.ts";`,
       "cmd/y.ts": `import { a } from "../tools/a.ts";`,
     },
     good: {
       "lib/consensus/storage/x.ts": `import type { Entry } from "../raft/types.ts";`,
       "lib/base/x.ts": `// import { a } from "../consensus/raft/types.ts";`,
-      "tests/base/x_test.ts": `import { a } from "../../lib/base/bytes.ts";`,
+      "tests/base/x_test.ts": `import { a } from "../../lib/base/encoding/bytes.ts";`,
     },
   },
   {
@@ -287,7 +287,7 @@ const RULES: readonly {
       "cmd/i.ts": "console.error(1);",
     },
     good: {
-      "lib/base/system_clock.ts": "Date.now(); setTimeout(run, 5);",
+      "lib/base/time/system_clock.ts": "Date.now(); setTimeout(run, 5);",
       "lib/consensus/storage/deno_disk.ts": "Deno.openSync(path);",
       "lib/consensus/raft/a.ts": `const t = new Date(timeMs); // not Date.now()`,
       "lib/consensus/raft/b.ts": `const t = "Deno.exit";`,
@@ -303,7 +303,7 @@ const RULES: readonly {
       "lib/queue/metadata/e.ts": `// PURE\nconst now = Date.now();`,
     },
     good: {
-      "lib/queue/metadata/a.ts": `/** PURE. */\nimport { a } from "../../base/bytes.ts";`,
+      "lib/queue/metadata/a.ts": `/** PURE. */\nimport { a } from "../../base/encoding/bytes.ts";`,
       "lib/queue/metadata/c.ts": `import { rpc } from "../../queue/client/routing.ts";`,
     },
   },

@@ -1,5 +1,5 @@
 /**
- * This module finds code that mixes the kinds of time in `lib/base/time_kinds.ts`. TypeScript accepts
+ * This module finds code that mixes the kinds of time in `lib/base/time/time_kinds.ts`. TypeScript accepts
  * any two numbers as operands, and a sum loses its type, so this check asks the compiler for the types
  * and follows them through arithmetic and constants.
  *
@@ -24,8 +24,8 @@ const OPTIONS = {
 
 /** The libraries export these members, whose type must therefore remain `number`. */
 const PUBLIC_TIMES = {
-  "lib/base/clock.ts monotonicMs": "monotonic",
-  "lib/base/clock.ts wallMs": "wall",
+  "lib/base/time/clock.ts monotonicMs": "monotonic",
+  "lib/base/time/clock.ts wallMs": "wall",
   "lib/queue/batch/batch_reader.ts timestampMs": "date",
 };
 /** These modules compute one kind of time from the others. */

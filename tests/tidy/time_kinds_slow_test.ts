@@ -6,8 +6,8 @@ import { temporaryFile } from "../support/surroundings.ts";
 const LIB = import.meta.dirname!.replace(/tests\/tidy$/, "lib");
 
 const PRELUDE = `
-import type { Clock } from "${LIB}/base/clock.ts";
-import type { DateMs, LogMs } from "${LIB}/base/time_kinds.ts";
+import type { Clock } from "${LIB}/base/time/clock.ts";
+import type { DateMs, LogMs } from "${LIB}/base/time/time_kinds.ts";
 import type { Replica } from "${LIB}/consensus/multiraft/replica.ts";
 declare const clock: Clock, replica: Replica, dateMs: DateMs, dueAtMs: LogMs;
 const { time } = replica;

@@ -9,7 +9,7 @@ import { Prng } from "../../lib/base/prng.ts";
 import { callCoordinatorOf } from "../../lib/queue/client/connection/coordinators.ts";
 import { Client, type Job, type Queue } from "../../lib/queue/client/mod.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { PAGE_SPANS, restoreJobsMethod } from "../../lib/queue/protocol/backups.ts";
+import { PAGE_SPANS, restoreJobsMethod } from "../../lib/queue/protocol/backups/backups.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
 import { Servers } from "../../tests/e2e/servers.ts";
 import { outputOf } from "../../tests/support/programs.ts";

@@ -17,7 +17,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
 import { Client, type Queue } from "../../lib/queue/client/mod.ts";
-import { summaryOf } from "../../lib/queue/protocol/job_history.ts";
+import { summaryOf } from "../../lib/queue/protocol/jobs/job_history.ts";
 import {
   eventually,
   freeAddress,

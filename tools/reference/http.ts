@@ -1,6 +1,6 @@
 /** This module generates the reference of the HTTP routes from the declarations of /openapi.json. */
 
-import { groupedNumber } from "../../lib/base/units.ts";
+import { groupedNumber } from "../../lib/base/text/units.ts";
 import type { Declaration } from "../../lib/queue/http/declaration.ts";
 import { type Fields, isRequired, type Rules } from "../../lib/queue/http/object_schema.ts";
 import { COMMON_FAILURES, OTHER_FAILURES } from "../../lib/queue/http/openapi.ts";

@@ -9,7 +9,7 @@ import { CLUSTER_STORE_BYTES } from "../../lib/apps/kv/partition_machine.ts";
 import { KEY_OVERHEAD_BYTES } from "../../lib/apps/kv/store.ts";
 import { REQUEST_WINDOW } from "../../lib/apps/replicated_app/request_memory.ts";
 import { limits } from "../../lib/base/limits.ts";
-import { groupedNumber as count } from "../../lib/base/units.ts";
+import { groupedNumber as count } from "../../lib/base/text/units.ts";
 import { PAGE_BYTES } from "../../lib/consensus/storage/journal_batch.ts";
 import * as buffers from "../../lib/consensus/storage/write_buffers.ts";
 import { MAX_ID_BYTES } from "../../lib/queue/client/jobs/job_message.ts";
@@ -39,21 +39,21 @@ import {
 } from "../../lib/queue/kafka/groups/members.ts";
 import { MAX_PRODUCERS } from "../../lib/queue/partition/producers.ts";
 import { MAX_REQUESTS } from "../../lib/queue/partition/requests.ts";
-import { BACKUP_DELAY_MS, MAX_BACKUP_LEASE_MS } from "../../lib/queue/protocol/backups.ts";
-import { MAX_DELAY_MS } from "../../lib/queue/protocol/delays.ts";
+import { BACKUP_DELAY_MS, MAX_BACKUP_LEASE_MS } from "../../lib/queue/protocol/backups/backups.ts";
+import { MAX_DELAY_MS } from "../../lib/queue/protocol/jobs/delays.ts";
 import {
   MAX_PROGRESS_BYTES,
   MAX_RESULT_BYTES,
   MAX_RESULT_DEPTH,
-} from "../../lib/queue/protocol/job_results.ts";
+} from "../../lib/queue/protocol/jobs/job_results.ts";
 import { MAX_DETAILS_BYTES } from "../../lib/queue/coordinator/work_groups/history/details_buffer.ts";
-import * as history from "../../lib/queue/protocol/job_history.ts";
-import * as logs from "../../lib/queue/protocol/job_logs.ts";
-import { MAX_SENT_BYTES, MAX_SENT_MESSAGES } from "../../lib/queue/protocol/job_messages.ts";
-import * as steps from "../../lib/queue/protocol/job_steps.ts";
-import { MAX_LISTED_JOBS } from "../../lib/queue/protocol/jobs.ts";
+import * as history from "../../lib/queue/protocol/jobs/job_history.ts";
+import * as logs from "../../lib/queue/protocol/jobs/job_logs.ts";
+import { MAX_SENT_BYTES, MAX_SENT_MESSAGES } from "../../lib/queue/protocol/jobs/job_messages.ts";
+import * as steps from "../../lib/queue/protocol/jobs/job_steps.ts";
+import { MAX_LISTED_JOBS } from "../../lib/queue/protocol/jobs/jobs.ts";
 import { COORDINATOR_PARTITIONS, MAX_TRANSACTION_MS } from "../../lib/queue/protocol/mod.ts";
-import { MAX_SCHEDULE_BYTES, MAX_SCHEDULES } from "../../lib/queue/protocol/schedules.ts";
+import { MAX_SCHEDULE_BYTES, MAX_SCHEDULES } from "../../lib/queue/protocol/jobs/schedules.ts";
 import { MAX_BATCH as MAX_SQS_BATCH } from "../../lib/queue/sqs/actions/batches.ts";
 import { MAX_ATTRIBUTES } from "../../lib/queue/sqs/actions/message_attributes.ts";
 import { MAX_NAME_CHARACTERS } from "../../lib/queue/sqs/actions/queue_names.ts";

@@ -4,8 +4,8 @@ import { isErrorCode } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
 import { INTERNAL_LIMITS, LIMIT_SECTIONS } from "./limit_descriptions.ts";
 import * as md from "./markdown.ts";
-import { MEMORY_SHARES, MemoryBudget, SHARE_NAMES } from "../../lib/base/memory_budget.ts";
-import { formatSize } from "../../lib/base/units.ts";
+import { MEMORY_SHARES, MemoryBudget, SHARE_NAMES } from "../../lib/base/load/memory_budget.ts";
+import { formatSize } from "../../lib/base/text/units.ts";
 
 const SOURCE = "tools/reference/limit_descriptions.ts";
 const MIB = 2 ** 20;

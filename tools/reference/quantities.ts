@@ -1,6 +1,6 @@
 /** This module writes sizes and durations for the manual, without rounding them. */
 
-import { counted, groupedNumber } from "../../lib/base/units.ts";
+import { counted, groupedNumber } from "../../lib/base/text/units.ts";
 
 type Units = readonly (readonly [name: string, scale: number])[];
 

@@ -1,8 +1,8 @@
 /** This module lists the bank's commands and responses. Each command is declared in `commands/`. */
 
-import { whole } from "../../base/codec.ts";
+import { whole } from "../../base/encoding/codec.ts";
 import * as app from "../replicated_app/application.ts";
-import { Form } from "../../base/variants.ts";
+import { Form } from "../../base/encoding/variants.ts";
 import { accounts, accountsResponse } from "./commands/accounts.ts";
 import { balance, balanceResponse } from "./commands/balance.ts";
 import { deposit } from "./commands/deposit.ts";

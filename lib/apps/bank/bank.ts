@@ -4,11 +4,11 @@
  * movements (deposits, withdrawals and transfers).
  */
 
-import { batched } from "../../base/batched.ts";
-import { binarySearch } from "../../base/binary_search.ts";
+import { batched } from "../../base/collections/batched.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { mix } from "../../base/mix.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import { mix } from "../../base/encoding/mix.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import type { FrozenState } from "../replicated_app/machine.ts";
 import { HistoryRing, type Movement, RECORD_BYTES } from "./history.ts";

@@ -9,8 +9,8 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { concatBytes, EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
-import type { Codec } from "../../base/codec.ts";
+import { concatBytes, EMPTY_BYTES, viewOf } from "../../base/encoding/bytes.ts";
+import type { Codec } from "../../base/encoding/codec.ts";
 import { limits } from "../../base/limits.ts";
 
 /** A movement type is stored as its index in this list, so never reorder it. */

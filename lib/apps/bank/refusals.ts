@@ -3,12 +3,12 @@
  * refusals.
  */
 
-import { nullable, text, whole } from "../../base/codec.ts";
+import { nullable, text, whole } from "../../base/encoding/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { visible } from "../../base/visible.ts";
-import { errorCode, type FieldsOf, Form } from "../../base/variants.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { visible } from "../../base/text/visible.ts";
+import { errorCode, type FieldsOf, Form } from "../../base/encoding/variants.ts";
 import { formatCents, isAmount } from "./amounts.ts";
 
 /**

@@ -5,8 +5,8 @@
  * after the response has arrived.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import { jsonText } from "../../base/json.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { jsonText } from "../../base/encoding/json.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import type { HistoryEvent } from "./history_event.ts";
 import type { Value } from "./values.ts";

@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { jsonText } from "../../base/json.ts";
+import { jsonText } from "../../base/encoding/json.ts";
 
 export type Value =
   | null

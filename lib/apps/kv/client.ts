@@ -1,8 +1,8 @@
 /** This module provides the command language of the key-value store and its client. */
 
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { Attempts } from "../../consensus/node/attempts.ts";
 import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
 import { listAtOneRevision } from "../../queue/client/store/kv_listing.ts";

@@ -4,11 +4,11 @@
  * key, the leader proposes an entry whose timestamp expires the key on all replicas.
  */
 
-import { BackgroundTasks } from "../../base/background_tasks.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
-import type { Logger } from "../../base/logger.ts";
-import { every } from "../../base/periodic.ts";
-import type { LogMs } from "../../base/time_kinds.ts";
+import { BackgroundTasks } from "../../base/async/background_tasks.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import { every } from "../../base/async/periodic.ts";
+import type { LogMs } from "../../base/time/time_kinds.ts";
 import { kvApp } from "./application.ts";
 import type { KvMachine } from "./machine.ts";
 

@@ -1,6 +1,6 @@
 /** This module orders keys by expiry time. Keys with equal times are ordered by key. */
 
-import type { LogMs } from "../../base/time_kinds.ts";
+import type { LogMs } from "../../base/time/time_kinds.ts";
 
 export interface Expiry {
   readonly key: string;

@@ -5,7 +5,7 @@
  * use.
  */
 
-import { binarySearch } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
 
 /** A chunk with more keys than this is split in two. */
 const CHUNK_KEYS = 256;

@@ -4,14 +4,14 @@
  */
 
 import { levelOf, STORE_LEVEL } from "../../base/levels.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import {
   restoreOutcome,
   type RestoreStep,
   restoreSteps,
   type StoreRestoreState,
-} from "../../queue/protocol/store_backups.ts";
+} from "../../queue/protocol/backups/store_backups.ts";
 import { kvApp } from "./application.ts";
 import { MAX_TIME_MS } from "./commands/skip.ts";
 import { KvMachine } from "./machine.ts";

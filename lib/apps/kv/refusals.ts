@@ -5,8 +5,8 @@
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { formatDuration, formatSize, parseDuration } from "../../base/units.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { formatDuration, formatSize, parseDuration } from "../../base/text/units.ts";
 import { type ParsedArgs, usageError } from "../replicated_app/command.ts";
 import { responseForms } from "../../queue/protocol/store_format.ts";
 import { bytesFrom, keyText } from "./texts.ts";

@@ -4,7 +4,7 @@ import {
   MAX_SKIPPED_REVISION,
   type RestoreOutcome,
   type RestoreStep,
-} from "../../queue/protocol/store_backups.ts";
+} from "../../queue/protocol/backups/store_backups.ts";
 import { revisionAfterLoss } from "./commands/skip.ts";
 import { validationRefusal } from "./refusals.ts";
 import type { Store } from "./store.ts";

@@ -4,10 +4,13 @@
  * `watch` command for a while.
  */
 
-import { batched } from "../../base/batched.ts";
-import { mix, mixOf } from "../../base/mix.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { storeRestore, type StoreRestoreState } from "../../queue/protocol/store_backups.ts";
+import { batched } from "../../base/collections/batched.ts";
+import { mix, mixOf } from "../../base/encoding/mix.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import {
+  storeRestore,
+  type StoreRestoreState,
+} from "../../queue/protocol/backups/store_backups.ts";
 import type { FrozenState } from "../replicated_app/machine.ts";
 import { type Change, type ChangeKind, ChangeLog } from "./changes.ts";
 import { type Expiry, ExpiryHeap } from "./expiries.ts";

@@ -5,7 +5,7 @@
  * buffer.
  */
 
-import { allocateTemporary, charactersOf } from "../../base/bytes.ts";
+import { allocateTemporary, charactersOf } from "../../base/encoding/bytes.ts";
 
 /** The longest value that is held as a string. */
 const SHORT_VALUE_BYTES = 1024;

@@ -1,8 +1,8 @@
 /** This module parses and prints keys and values, either as text or in base64. */
 
-import { displayText, equalBytes, utf8 } from "../../base/bytes.ts";
+import { displayText, equalBytes, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { visible } from "../../base/visible.ts";
+import { visible } from "../../base/text/visible.ts";
 
 export function bytesFrom(text: string, base64: boolean): Uint8Array {
   if (!base64) return utf8(text);

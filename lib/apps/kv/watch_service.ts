@@ -4,12 +4,12 @@
  * incorrectly.
  */
 
-import { binary, record, whole } from "../../base/codec.ts";
-import type { Clock } from "../../base/clock.ts";
+import { binary, record, whole } from "../../base/encoding/codec.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { TurnBudget } from "../../base/turn_budget.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { TurnBudget } from "../../base/load/turn_budget.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { estimatedBytesOf } from "../../consensus/node/query_runner.ts";
 import { timeoutCodec } from "../../consensus/node/protocol.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { ErrorCode } from "../../base/errors.ts";
-import { type Packable, packTemporary } from "../../base/msgpack.ts";
+import { type Packable, packTemporary } from "../../base/encoding/msgpack.ts";
 import {
   type Fields,
   Form,
@@ -12,7 +12,7 @@ import {
   type UnionOf,
   type Variant,
   Variants,
-} from "../../base/variants.ts";
+} from "../../base/encoding/variants.ts";
 
 /**
  * A declaration made by `change` or `query`. The kind "change" is a write command, and "question"

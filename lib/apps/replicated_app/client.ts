@@ -5,11 +5,11 @@
  * changed.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { Attempts, firstAttemptMs } from "../../consensus/node/attempts.ts";
 import type { Backend } from "../../consensus/node/backends.ts";
 import type { AnyApplication, QueryOf, RequestOf, ResponseOf } from "./application.ts";

@@ -4,11 +4,11 @@
  * state machine and the client are derived from these declarations.
  */
 
-import { type Codec, text } from "../../base/codec.ts";
+import { type Codec, text } from "../../base/encoding/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
-import { type Fields, type FieldsOf, Form } from "../../base/variants.ts";
+import { type Fields, type FieldsOf, Form } from "../../base/encoding/variants.ts";
 
 /** The arguments of a command, split into named flags and positional arguments. */
 export interface ParsedArgs {

@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { visible } from "../../base/visible.ts";
+import { visible } from "../../base/text/visible.ts";
 import type { Isolation } from "../../consensus/net/isolation.ts";
 import { type ParsedArgs, usageError } from "./command.ts";
 

@@ -5,8 +5,8 @@
 
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
-import { visible } from "../../base/visible.ts";
-import { suggestion } from "../../base/suggest.ts";
+import { visible } from "../../base/text/visible.ts";
+import { suggestion } from "../../base/text/suggest.ts";
 import type { AnyApplication, RequestOf } from "./application.ts";
 import { type ParsedArgs, type ResponseView, type Usage, usageError } from "./command.ts";
 import { commonCommands, type CommonRequest, type HelpLine } from "./common.ts";

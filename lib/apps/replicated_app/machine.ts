@@ -8,12 +8,12 @@
  * application's state follow, and then the list of remembered requests.
  */
 
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
-import { mixOf } from "../../base/mix.ts";
-import { type Packable, unpack } from "../../base/msgpack.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import { StateReader, streamOf } from "../../consensus/multiraft/state_stream.ts";
 import type { AnyApplication } from "./application.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { TrilogError } from "../../base/errors.ts";
-import { visible } from "../../base/visible.ts";
+import { visible } from "../../base/text/visible.ts";
 import type { Layout, Repl, Reply } from "../../terminal/repl.ts";
 import type { AnyApplication, RequestOf } from "./application.ts";
 import type { Outcome } from "./client.ts";

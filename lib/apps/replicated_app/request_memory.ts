@@ -10,10 +10,10 @@
  * twice. An id that the user supplies has no ticket and is safe to retry only within the window.
  */
 
-import { batched } from "../../base/batched.ts";
+import { batched } from "../../base/collections/batched.ts";
 import type { ErrorCode } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { crc32c } from "../../base/crc32c.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
 import { hashOf, IdRing } from "./id_ring.ts";
 
 /** The number of requests that are remembered. The oldest in log order is evicted first. */

@@ -3,10 +3,10 @@
  * runs either a node of a replicated application or a terminal, which is an interactive client.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { AnyApplication } from "../../apps/replicated_app/application.ts";
 import { helpLines } from "../../apps/replicated_app/common.ts";
 import type { Language } from "../../apps/replicated_app/language.ts";
@@ -16,7 +16,7 @@ import { loginFlags, memberFlags, nodeFlags } from "../../terminal/common_flags.
 import { flagName } from "../../terminal/flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import type { Repl } from "../../terminal/repl.ts";
-import { formatDuration } from "../../base/units.ts";
+import { formatDuration } from "../../base/text/units.ts";
 import { newCaller } from "../credentials/caller.ts";
 import type { SecretFlags } from "../credentials/secrets.ts";
 import type { TlsFlags } from "../credentials/tls_files.ts";

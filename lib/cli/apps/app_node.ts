@@ -5,7 +5,7 @@
 
 import type { AnyApplication } from "../../apps/replicated_app/application.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { clientToken } from "../../consensus/net/keys.ts";
 import { LoginAttempts } from "../../consensus/net/login_attempts.ts";

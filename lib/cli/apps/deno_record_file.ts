@@ -4,8 +4,8 @@
  * append to the same file.
  */
 
-import { utf8 } from "../../base/bytes.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { jsonLine, Recorder } from "../../apps/history/recorder.ts";
 import { attempt } from "../../terminal/system_errors.ts";

@@ -1,9 +1,9 @@
 /** This module provides the terminal that a node of `trilog atm` or `trilog kv` runs for itself. */
 
 import type { OwnNode } from "../../apps/replicated_app/isolation_commands.ts";
-import type { Timer } from "../../base/clock.ts";
-import { every } from "../../base/periodic.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import type { Timer } from "../../base/time/clock.ts";
+import { every } from "../../base/async/periodic.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { Isolation } from "../../consensus/net/isolation.ts";
 import type { CaughtUp } from "../../consensus/node/catch_up.ts";
 import { catchUpText } from "../../consensus/node/member_commands.ts";

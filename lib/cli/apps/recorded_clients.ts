@@ -9,7 +9,7 @@
  * earlier one, so its outcome is recorded as unknown.
  */
 
-import { textOf } from "../../base/bytes.ts";
+import { textOf } from "../../base/encoding/bytes.ts";
 import type { ErrorCode } from "../../base/errors.ts";
 import { formatCents } from "../../apps/bank/amounts.ts";
 import type { Request as AtmRequest } from "../../apps/bank/application.ts";

@@ -3,9 +3,9 @@
  * prompt, a pipe, or the command line.
  */
 
-import { concatBytes, displayText, utf8 } from "../../base/bytes.ts";
+import { concatBytes, displayText, utf8 } from "../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { printable } from "../../base/visible.ts";
+import { printable } from "../../base/text/visible.ts";
 import type { Context } from "../../terminal/command.ts";
 import { HistoryFile, historyPath } from "../../terminal/deno_history_file.ts";
 import { type Layout, type Repl, serveRepl } from "../../terminal/repl.ts";

@@ -3,7 +3,7 @@
  * user's commands. The bank may run in this process or on remote nodes.
  */
 
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { AtmClient, bankRepl, language, MIN_TIMEOUT_MS } from "../../apps/bank/client.ts";
 import type { OwnNode } from "../../apps/replicated_app/isolation_commands.ts";

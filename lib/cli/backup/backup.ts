@@ -3,8 +3,8 @@
  * messages, group state and the key-value store to a file or to standard output.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { yieldToEventLoop } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { yieldToEventLoop } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   CONSISTENT_BACKUPS_LEVEL,
@@ -17,7 +17,7 @@ import {
   SCHEDULES_LEVEL,
   STORE_LEVEL,
 } from "../../base/levels.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { settingsOfWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
 import {
@@ -27,14 +27,14 @@ import {
   userDirectoryMethod,
 } from "../../queue/protocol/mod.ts";
 import { isKeyGrant, isKnownAt, type UserRecord } from "../../queue/protocol/users.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
-import { workSettings } from "../../queue/protocol/work.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { workSettings } from "../../queue/protocol/jobs/work.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { OutputClosed, printError, printResult } from "../../terminal/terminal.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { ConsistentBackup } from "./backup_cut.ts";
 import { readWithoutCut } from "./backup_direct.ts";
 import { type BackupOutput, BackupWriter, levelFor, type Part } from "./backup_file.ts";

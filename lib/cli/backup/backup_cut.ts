@@ -13,11 +13,11 @@
  * therefore read before the key-value store, and the store before the ends of the partitions.
  */
 
-import { sleep, type Timer } from "../../base/clock.ts";
+import { sleep, type Timer } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import { JOB_STEPS_LEVEL, RESTORED_IDS_LEVEL } from "../../base/levels.ts";
-import { every } from "../../base/periodic.ts";
+import { every } from "../../base/async/periodic.ts";
 import { clearTransactional, emptyBatch, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
 import type { PartitionRequest } from "../../queue/client/connection/access.ts";
@@ -50,7 +50,7 @@ import {
 import { StepViews } from "./backup_steps.ts";
 import { type StoreAtCut, viewOfStore } from "./backup_store.ts";
 import { mapConcurrently } from "./concurrency.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 
 const REQUEST_MS = 30_000;
 /**

@@ -4,7 +4,7 @@
  * up to the end offset that the partition has when its copy begins.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";

@@ -32,8 +32,8 @@
 
 import { existsSync, statSync } from "node:fs";
 import { crc32 } from "node:zlib";
-import * as t from "../../base/codec.ts";
-import { concatBytes, utf8, viewOf } from "../../base/bytes.ts";
+import * as t from "../../base/encoding/codec.ts";
+import { concatBytes, utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   BACKUP_ROUTINE_LEVEL,
@@ -57,21 +57,21 @@ import {
   TOPIC_OPTIONS_LEVEL,
 } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
-import { scheduleDefinition } from "../../queue/protocol/schedules.ts";
-import { resultPage } from "../../queue/protocol/job_results.ts";
-import { failurePage } from "../../queue/protocol/jobs.ts";
-import { raisedLimitOf } from "../../queue/protocol/message_limit.ts";
-import { isRepairable } from "../../queue/protocol/parent_link.ts";
-import { hasChildTimeout } from "../../queue/protocol/job_steps.ts";
-import { stepsPage } from "../../queue/protocol/step_backups.ts";
-import { topicOptions } from "../../queue/protocol/topic_options.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
+import { scheduleDefinition } from "../../queue/protocol/jobs/schedules.ts";
+import { resultPage } from "../../queue/protocol/jobs/job_results.ts";
+import { failurePage } from "../../queue/protocol/jobs/jobs.ts";
+import { raisedLimitOf } from "../../queue/protocol/topics/message_limit.ts";
+import { isRepairable } from "../../queue/protocol/jobs/parent_link.ts";
+import { hasChildTimeout } from "../../queue/protocol/jobs/job_steps.ts";
+import { stepsPage } from "../../queue/protocol/backups/step_backups.ts";
+import { topicOptions } from "../../queue/protocol/topics/topic_options.ts";
 import { keyValue } from "../../queue/protocol/store_format.ts";
 import { isInspectGrant, isKeyGrant, userRecord } from "../../queue/protocol/users.ts";
-import { savedSharePartition, workSettings } from "../../queue/protocol/work.ts";
+import { savedSharePartition, workSettings } from "../../queue/protocol/jobs/work.ts";
 import { unlessMissing } from "../../terminal/deno_text_file.ts";
 import { attempt } from "../../terminal/system_errors.ts";
-import { counted, groupedNumber } from "../../base/units.ts";
+import { counted, groupedNumber } from "../../base/text/units.ts";
 
 const MAGIC = utf8("trilogBK");
 const PREAMBLE_BYTES = 12;

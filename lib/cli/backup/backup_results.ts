@@ -1,6 +1,6 @@
 /** This module reads the results of a work group's jobs for a backup, and the ids of its open jobs. */
 
-import { batched } from "../../base/batched.ts";
+import { batched } from "../../base/collections/batched.ts";
 import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
 import type { SavedResults, SavedWork } from "../../queue/client/jobs/work_groups.ts";
 import { type ResultPage, saveIdsMethod, saveResultsMethod } from "../../queue/protocol/mod.ts";

@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { BACKUP_ROUTINE_LEVEL, levelTooLowError } from "../../base/levels.ts";
-import { formatDuration, roundedDuration } from "../../base/units.ts";
+import { formatDuration, roundedDuration } from "../../base/text/units.ts";
 import { isOverdue } from "../../monitor/explain/backup_findings.ts";
 import type { Client } from "../../queue/client/client.ts";
 import {

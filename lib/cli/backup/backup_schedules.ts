@@ -1,7 +1,7 @@
 /** This module writes the schedules of all topics into a backup. */
 
 import { SCHEDULES_LEVEL } from "../../base/levels.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { isCoordinatorTopicMissing } from "../../queue/client/connection/coordinators.ts";
 import {
   COORDINATOR_PARTITIONS,

@@ -3,7 +3,7 @@
  * outbox with the cut, so that the pages have exactly the messages that the copied partitions lack.
  */
 
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import {
   bytesOfMessage,
   bytesOfNotice,

@@ -1,7 +1,7 @@
 /** This module writes the key-value store into a backup, and reads its keys back for a restore. */
 
 import { STORE_LEVEL } from "../../base/levels.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { hasStore, StoreView } from "../../queue/client/store/store_backup.ts";
 import type { KeyValue } from "../../queue/protocol/store_format.ts";

@@ -5,14 +5,14 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { printError, printResult, type ResultOutput } from "../../terminal/terminal.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { countsOf, countsText, warningLine } from "./backup.ts";
 import type { BackupFile } from "./backup_file.ts";
 import { readStream, STREAM_ARGUMENT } from "./backup_stream.ts";
@@ -34,7 +34,7 @@ import {
 } from "./restore_summary.ts";
 import { pausedGroupsOf, selectForCluster } from "./restore_only.ts";
 import { selectTopics } from "./restore_selection.ts";
-import { RESTORE_CLIENT_NAME } from "../../queue/protocol/closed_cluster.ts";
+import { RESTORE_CLIENT_NAME } from "../../queue/protocol/backups/closed_cluster.ts";
 
 type RestoreFlags = QueueFlags & {
   readonly check: boolean;

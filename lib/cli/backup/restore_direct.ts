@@ -9,7 +9,7 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
-import { Retry } from "../../base/retry.ts";
+import { Retry } from "../../base/async/retry.ts";
 import { type BatchHeader, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { recordsOf } from "../../queue/batch/batch_reader.ts";
 import type { Compression } from "../../queue/batch/compression.ts";
@@ -33,7 +33,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { type BackedUpTopic, levelOfBackup, type Part } from "./backup_file.ts";
 import type { SavedOffset } from "./backup_source.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import {
   type ManagerCall,
   managerCaller,

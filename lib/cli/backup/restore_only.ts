@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, OFFSET_RANGES_LEVEL } from "../../base/levels.ts";
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { settingsOfWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
 import * as protocol from "../../queue/protocol/mod.ts";

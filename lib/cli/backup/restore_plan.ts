@@ -12,8 +12,8 @@
 import { revisionAfterLoss } from "../../apps/kv/commands/skip.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { pack, type Packable } from "../../base/msgpack.ts";
-import { utf8 } from "../../base/bytes.ts";
+import { pack, type Packable } from "../../base/encoding/msgpack.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
 import type { PartitionRequest } from "../../queue/client/connection/access.ts";
@@ -26,13 +26,16 @@ import type {
   UserRecord,
   WorkSettings,
 } from "../../queue/protocol/mod.ts";
-import { MAX_SKIPPED_REVISION, restoreKeysMethod } from "../../queue/protocol/store_backups.ts";
-import { counted, groupedNumber } from "../../base/units.ts";
+import {
+  MAX_SKIPPED_REVISION,
+  restoreKeysMethod,
+} from "../../queue/protocol/backups/store_backups.ts";
+import { counted, groupedNumber } from "../../base/text/units.ts";
 import { clipBatch } from "./backup_batches.ts";
 import { type BackedUpTopic, type BackupFile, type Part } from "./backup_file.ts";
 import type { SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys } from "./backup_store.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
 import { jumpingTopicsOf } from "./restore_range.ts";
 import { selectedParts } from "./restore_selection.ts";

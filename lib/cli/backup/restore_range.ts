@@ -5,7 +5,7 @@
 
 import { createHash } from "node:crypto";
 import { isUntilDone, LAST_RANGE, rangeOf } from "../../queue/protocol/mod.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import type { BackedUpTopic } from "./backup_file.ts";
 import type { BackupSummary } from "./restore_summary.ts";
 

@@ -13,8 +13,8 @@ import {
   OFFSET_RANGES_LEVEL,
   RESTORE_ORIGINS_LEVEL,
 } from "../../base/levels.ts";
-import { listed } from "../../base/listed.ts";
-import { counted } from "../../base/units.ts";
+import { listed } from "../../base/text/listed.ts";
+import { counted } from "../../base/text/units.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
 import { StoreRestore } from "../../queue/client/store/store_backup.ts";
@@ -26,7 +26,7 @@ import { levelOfBackup } from "./backup_file.ts";
 import type { BackupContext, SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys, sizeOfKeys } from "./backup_store.ts";
 import { mapConcurrently, Pipeline } from "./concurrency.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
 import { drawRange } from "./restore_range.ts";

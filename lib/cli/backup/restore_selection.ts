@@ -1,9 +1,9 @@
 /** This module narrows a backup to the queues and topics that `restore --only` names. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import type { StepsPage } from "../../queue/protocol/mod.ts";
-import { topicsOfHistory } from "../../queue/protocol/work_features.ts";
+import { topicsOfHistory } from "../../queue/protocol/jobs/work_features.ts";
 import { type Part, readBackup } from "./backup_file.ts";
 import type { BackupSummary, SavedGroup } from "./restore_summary.ts";
 

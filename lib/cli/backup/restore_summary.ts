@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { validationRefusal } from "../../apps/kv/refusals.ts";
 import { keyOf } from "../../apps/kv/stored_bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import { validateStored } from "../../queue/batch/batch_reader.ts";
 import { LARGEST_LIMITS } from "../../queue/batch/size_limits.ts";
 import {
@@ -22,7 +22,7 @@ import {
   readBackup,
   throwCorrupt,
 } from "./backup_file.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { decodeIdPage } from "../../queue/partition/id_table.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;

@@ -4,10 +4,10 @@
  * acknowledgements.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { utf8 } from "../../base/bytes.ts";
-import { sleep } from "../../base/clock.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
+import { sleep } from "../../base/time/clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";

@@ -4,9 +4,9 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { printResult, type ResultOutput } from "../../terminal/terminal.ts";
-import { groupedNumber } from "../../base/units.ts";
+import { groupedNumber } from "../../base/text/units.ts";
 
 /** The total number of operations, and the number that run concurrently. */
 export interface Workload {

@@ -3,8 +3,8 @@
  * topic.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { compressions } from "../../queue/batch/compression.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Producer } from "../../queue/client/producer/producer.ts";

@@ -2,9 +2,9 @@
 
 import { AtmClient } from "../../apps/bank/client.ts";
 import { KvClient, KvRemoteBackend } from "../../apps/kv/client.ts";
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { RemoteBackend } from "../../consensus/node/backends.ts";
 import { withCaller } from "../apps/app_command.ts";

@@ -4,10 +4,10 @@
  * the server advertises, and fails without a useful error.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import { resolvesWithin } from "../../base/retry.ts";
-import { systemClock } from "../../base/system_clock.ts";
-import { printable } from "../../base/visible.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
+import { printable } from "../../base/text/visible.ts";
 import type { RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printError } from "../../terminal/terminal.ts";

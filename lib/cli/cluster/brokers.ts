@@ -9,7 +9,7 @@ import {
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";
 import { printResult, type ResultOutput } from "../../terminal/terminal.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { type ManagerCall, newRequestId, readCurrentStatus } from "../shared/managers_client.ts";
 
 /**

@@ -11,7 +11,7 @@ import {
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
-import { roundedDuration } from "../../base/units.ts";
+import { roundedDuration } from "../../base/text/units.ts";
 import { type ManagerCall, rethrowAsUnsupported } from "../shared/managers_client.ts";
 
 const DEADLINE_MS = 4_000;

@@ -3,9 +3,9 @@
  * until its change is complete.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { MemberChange, MemberState } from "../../consensus/node/protocol.ts";
 import type { Managers } from "../../queue/client/connection/managers.ts";

@@ -4,15 +4,15 @@
  * still alive.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, SALVAGE_LEVEL } from "../../base/levels.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, printResult } from "../../terminal/terminal.ts";
-import { groupedNumber } from "../../base/units.ts";
+import { groupedNumber } from "../../base/text/units.ts";
 import {
   type ClusterStatus,
   COORDINATOR_TOPIC,
@@ -35,7 +35,7 @@ import {
 } from "../shared/managers_client.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";
 import { parsePartition } from "../shared/log_position.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { hasLosses, readSalvages, type SalvagedSurvivor, salvageLines } from "./salvage.ts";
 
 const SURVIVOR_QUERY_MS = 3_000;

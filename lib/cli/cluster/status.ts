@@ -3,18 +3,18 @@
  * move`.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { sleep } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
-import { printable } from "../../base/visible.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
+import { printable } from "../../base/text/visible.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { hasDesiredVoters, movePartitionMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation, OutputContext, RequiredArgs } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";
 import { printError, printResult, type Terminal } from "../../terminal/terminal.ts";
-import { roundedDuration } from "../../base/units.ts";
+import { roundedDuration } from "../../base/text/units.ts";
 import { wrapped } from "../../terminal/width.ts";
 import { CLUSTER_STATES, partitionRows } from "../../monitor/explain/cluster_state.ts";
 import { type Evidence, evidenceOf } from "../../monitor/explain/evidence.ts";

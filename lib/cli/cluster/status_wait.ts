@@ -4,10 +4,10 @@
  * one poll.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { type Clock, sleep } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { roundedDuration } from "../../base/units.ts";
+import { roundedDuration } from "../../base/text/units.ts";
 import type { Evidence } from "../../monitor/explain/evidence.ts";
 import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
 

@@ -4,7 +4,7 @@
  * completions.
  */
 
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { clusterStatusMethod, listGroupsMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";

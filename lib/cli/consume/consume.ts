@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { ConsumerOptions } from "../../queue/client/consumer/consumer_options.ts";
 import { type LogPosition, lossesFrom } from "../../queue/client/consumer/group_offsets.ts";

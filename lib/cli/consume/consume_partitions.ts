@@ -3,9 +3,9 @@
  * position.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { ChangeNotifier } from "../../base/change_notifier.ts";
-import type { Clock } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { ChangeNotifier } from "../../base/async/change_notifier.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";

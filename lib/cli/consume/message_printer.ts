@@ -1,7 +1,7 @@
 /** This module prints messages on stdout in the output formats of `trilog consume`. */
 
-import { printable } from "../../base/visible.ts";
-import { concatBytes, displayText, textOf, utf8 } from "../../base/bytes.ts";
+import { printable } from "../../base/text/visible.ts";
+import { concatBytes, displayText, textOf, utf8 } from "../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import type { Terminal } from "../../terminal/terminal.ts";

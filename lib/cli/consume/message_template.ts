@@ -3,7 +3,7 @@
  * kcat.
  */
 
-import { concatBytes, utf8 } from "../../base/bytes.ts";
+import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import { userHeaders } from "../../queue/client/producer/lines.ts";

@@ -5,10 +5,10 @@
  * once the reader must have received it, and messages still in a broken pipe are delivered again.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import { every } from "../../base/periodic.ts";
-import { systemClock } from "../../base/system_clock.ts";
-import { RunningTime } from "../../base/running_time.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { every } from "../../base/async/periodic.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
+import { RunningTime } from "../../base/time/running_time.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Consumer } from "../../queue/client/consumer/consumer.ts";
 import type { Message, MessageBatch } from "../../queue/client/consumer/message.ts";

@@ -1,6 +1,6 @@
 /** This module creates the RPC client with which commands call servers. */
 
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { systemRandom } from "../../base/system_random.ts";
 import { newCounters } from "../../consensus/net/counters.ts";
 import { clientPolicy } from "../../consensus/net/handshake.ts";

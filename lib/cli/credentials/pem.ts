@@ -4,9 +4,9 @@
  * these checks, the runtime would report only a failed handshake.
  */
 
-import { charactersOf } from "../../base/bytes.ts";
+import { charactersOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { isUtf16 } from "../../base/text_encoding.ts";
+import { isUtf16 } from "../../base/text/text_encoding.ts";
 
 export type PemKind = "certificate" | "key";
 

@@ -6,7 +6,7 @@
  */
 
 import { dirname, join } from "@std/path";
-import { hexOf } from "../../base/bytes.ts";
+import { hexOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { randomBytes } from "../../base/system_random.ts";
 import {

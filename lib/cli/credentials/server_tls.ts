@@ -1,7 +1,7 @@
 /** This module holds a server's certificate and CAs, and replaces them while it runs. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { type Certificate, checkCertificate, TlsSockets } from "../../consensus/net/tls.ts";

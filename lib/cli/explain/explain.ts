@@ -3,7 +3,7 @@
  * report (the *evidence*), and prints the conclusions drawn from that state (the *findings*).
  */
 
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { raftViewMethod } from "../../consensus/node/raft_view.ts";
 import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";

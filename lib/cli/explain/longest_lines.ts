@@ -3,7 +3,7 @@
  * belong to messages, so no metric carries them, and a user without `consume` gets no answer.
  */
 
-import { displayText } from "../../base/bytes.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
 import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
 import { type ClusterStatus, COORDINATOR_TOPIC, listKeysMethod } from "../../queue/protocol/mod.ts";
 import type { CallServer } from "../../monitor/explain/collect_evidence.ts";

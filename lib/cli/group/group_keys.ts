@@ -1,8 +1,8 @@
 /** This module implements `trilog group keys`, which lists the keys of a work group's jobs. */
 
-import { equalBytes, utf8 } from "../../base/bytes.ts";
-import { counted, groupedNumber } from "../../base/units.ts";
-import { printable } from "../../base/visible.ts";
+import { equalBytes, utf8 } from "../../base/encoding/bytes.ts";
+import { counted, groupedNumber } from "../../base/text/units.ts";
+import { printable } from "../../base/text/visible.ts";
 import type { JobKeyCounts } from "../../queue/client/jobs/job_keys.ts";
 import { MAX_LISTED_KEYS } from "../../queue/protocol/mod.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";

@@ -11,7 +11,7 @@ import { featureFlags, featureOptionsOf, requireNoFeatureConflict } from "./feat
 import { concurrencyOf, conflict, rateOf } from "./setting_values.ts";
 import { settingsLines } from "./work_view.ts";
 import { lookUpQueueKind } from "../../queue/client/queues/queue_lookup.ts";
-import { groupLabel, queueKindOf } from "../../queue/protocol/queue_terms.ts";
+import { groupLabel, queueKindOf } from "../../queue/protocol/jobs/queue_terms.ts";
 
 export const setFlags = {
   topic: { type: "names", help: "topics to add to the group", completion: "topic" },

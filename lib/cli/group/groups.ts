@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
 import { deadLetterLagOf } from "../../queue/client/jobs/dead_letters.ts";
 import {
@@ -26,7 +26,7 @@ import {
   workGroups,
 } from "../../queue/client/jobs/work_groups.ts";
 import { withTopicRetention } from "../../queue/client/jobs/group_configuration.ts";
-import { displayGroupName, storedGroupName } from "../../queue/protocol/group_names.ts";
+import { displayGroupName, storedGroupName } from "../../queue/protocol/groups/group_names.ts";
 import {
   deleteGroupMethod,
   describeGroupMethod,
@@ -39,7 +39,7 @@ import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { printError, printLines, printResult, printResults } from "../../terminal/terminal.ts";
-import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { counted, groupedNumber, roundedDuration } from "../../base/text/units.ts";
 import { requirePosition } from "../shared/log_position.ts";
 import { lossText } from "../shared/reading_progress.ts";
 import { newRequestId } from "../shared/managers_client.ts";

@@ -1,7 +1,7 @@
 /** This module parses the values of the flags of `trilog group set`. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { parseDuration, withoutSeparators } from "../../base/units.ts";
+import { parseDuration, withoutSeparators } from "../../base/text/units.ts";
 import type { JobRate } from "../../queue/client/jobs/job_types.ts";
 
 export function rateOf(flag: string, text: string): JobRate | null {

@@ -13,7 +13,7 @@ import {
   type JobCounts,
   type LetterLag,
 } from "../../queue/protocol/mod.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import {
   counted,
@@ -21,8 +21,8 @@ import {
   formatSize,
   groupedNumber,
   roundedDuration,
-} from "../../base/units.ts";
-import { groupLabel, queueKindOf } from "../../queue/protocol/queue_terms.ts";
+} from "../../base/text/units.ts";
+import { groupLabel, queueKindOf } from "../../queue/protocol/jobs/queue_terms.ts";
 
 /**
  * Returns the description of a work group. A job is *open* until it is finished or dead. `ageMs` is

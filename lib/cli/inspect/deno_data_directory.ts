@@ -6,7 +6,7 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import {
   raftGroupName,
   readReplicaManifest,

@@ -3,7 +3,7 @@
  * their state.
  */
 
-import { equalBytes } from "../../base/bytes.ts";
+import { equalBytes } from "../../base/encoding/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import type { GroupInspection } from "../../consensus/storage/inspect.ts";

@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { printable } from "../../base/visible.ts";
+import { printable } from "../../base/text/visible.ts";
 import { readReplicaManifest } from "../../queue/broker/replicas/replica_manifest.ts";
 import { parsePosition } from "../shared/log_position.ts";
 import { compare } from "./difference.ts";
@@ -15,7 +15,7 @@ import type { OutputContext } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { printLines } from "../../terminal/terminal.ts";
-import { roundedSize } from "../../base/units.ts";
+import { roundedSize } from "../../base/text/units.ts";
 import { EntryKind, type Membership } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import {

@@ -3,7 +3,7 @@
  * topics or offsets.
  */
 
-import { displayText, EMPTY_BYTES } from "../../base/bytes.ts";
+import { displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { formatCents } from "../../apps/bank/amounts.ts";
 import { bankApp } from "../../apps/bank/application.ts";
 import { BankMachine } from "../../apps/bank/machine.ts";

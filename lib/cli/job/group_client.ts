@@ -1,10 +1,10 @@
 /** This module connects the subcommands of `trilog job`, and explains a name that is an event's. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { listJobGroups } from "../../queue/client/jobs/job_group.ts";
-import { eventOfGroup } from "../../queue/protocol/subscriptions.ts";
+import { eventOfGroup } from "../../queue/protocol/groups/subscriptions.ts";
 import type { ClientFlags, ConnectOptions } from "../shared/queue_client.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
 

@@ -1,8 +1,8 @@
 /** This module shows a job from its group's history, for `trilog job show`. */
 
-import { displayText } from "../../base/bytes.ts";
-import { counted } from "../../base/units.ts";
-import { printable } from "../../base/visible.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
+import { counted } from "../../base/text/units.ts";
+import { printable } from "../../base/text/visible.ts";
 import { statusWith } from "../../queue/coordinator/work_groups/results/job_status.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import type { StoredHistory } from "../../queue/client/search/job_history.ts";
@@ -12,7 +12,7 @@ import type { WireJobStatus } from "../../queue/protocol/mod.ts";
 import { timestampText } from "../consume/message_printer.ts";
 import { timelineLines, timelineObject } from "./job_timeline.ts";
 import { attemptLines, indented, jobObject, resultLines, statusObject } from "./job_view.ts";
-import { groupLabel } from "../../queue/protocol/queue_terms.ts";
+import { groupLabel } from "../../queue/protocol/jobs/queue_terms.ts";
 
 const SHOWN_LOG_LINES = 20;
 

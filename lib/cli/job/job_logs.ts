@@ -1,7 +1,7 @@
 /** This module implements `trilog job logs`. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { printable, printableJson } from "../../base/visible.ts";
+import { printable, printableJson } from "../../base/text/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
 import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";

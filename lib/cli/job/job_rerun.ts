@@ -1,7 +1,7 @@
 /** This module implements `trilog job rerun`. */
 
-import { counted } from "../../base/units.ts";
-import { printable, printableJson } from "../../base/visible.ts";
+import { counted } from "../../base/text/units.ts";
+import { printable, printableJson } from "../../base/text/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { prepareRerun } from "../../queue/client/rerun/bulk_rerun.ts";
 import { rerunJob } from "../../queue/client/rerun/rerun_job.ts";

@@ -1,10 +1,10 @@
 /** This module implements `trilog job wait` and `trilog job results`, and shows a finished job. */
 
-import { utf8 } from "../../base/bytes.ts";
-import type { Clock } from "../../base/clock.ts";
-import { compactJson, optionalJsonText, serializeJson } from "../../base/json_text.ts";
-import { counted, formatDuration, roundedDuration } from "../../base/units.ts";
-import { printable } from "../../base/visible.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { compactJson, optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
+import { counted, formatDuration, roundedDuration } from "../../base/text/units.ts";
+import { printable } from "../../base/text/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { successorOf, supersededFields } from "../../queue/client/jobs/superseded.ts";
 import { resultTextOf } from "../../queue/client/jobs/job_handle.ts";

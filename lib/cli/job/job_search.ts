@@ -1,14 +1,14 @@
 /** This module implements `trilog job search`. Control characters never reach the terminal. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { serializeJson } from "../../base/json_text.ts";
-import { readTime } from "../../base/times.ts";
-import { counted, parseDuration, roundedDuration } from "../../base/units.ts";
-import { printable, withoutControls } from "../../base/visible.ts";
+import { serializeJson } from "../../base/encoding/json_text.ts";
+import { readTime } from "../../base/time/times.ts";
+import { counted, parseDuration, roundedDuration } from "../../base/text/units.ts";
+import { printable, withoutControls } from "../../base/text/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { publicJobOf, resultJsonOf, searchJobs } from "../../queue/client/search/job_search.ts";
 import type { SearchedJob } from "../../queue/client/search/source_reads.ts";
-import { SEARCHED_STATES } from "../../queue/protocol/search.ts";
+import { SEARCHED_STATES } from "../../queue/protocol/topics/search.ts";
 import type { JobSearchFilter, JobSearchOmission } from "../../queue/client/search/search_types.ts";
 import { MAX_FOUND_JOBS } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";

@@ -1,8 +1,8 @@
 /** This module implements `trilog job signal`. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { describeInvalidJson } from "../../base/json.ts";
-import { visible } from "../../base/visible.ts";
+import { describeInvalidJson } from "../../base/encoding/json.ts";
+import { visible } from "../../base/text/visible.ts";
 import { sendSignal } from "../../queue/client/steps/job_signals.ts";
 import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
 import { exceededLimitOf, MAX_RESULT_BYTES } from "../../queue/protocol/mod.ts";

@@ -1,8 +1,8 @@
 /** This module draws the steps, waits, children and failed attempts of a job for `trilog job show`. */
 
-import { optionalJsonText } from "../../base/json_text.ts";
-import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/units.ts";
-import { printable } from "../../base/visible.ts";
+import { optionalJsonText } from "../../base/encoding/json_text.ts";
+import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/text/units.ts";
+import { printable } from "../../base/text/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import { publicTimelineOf } from "../../queue/client/steps/job_signals.ts";
 import type { JobDetails } from "../../queue/client/jobs/job_types.ts";

@@ -1,17 +1,17 @@
 /** This module formats jobs for `trilog job`. Control characters never reach the terminal. */
 
-import { displayText, textOf } from "../../base/bytes.ts";
-import { indentedJson, optionalJsonText, serializeJson } from "../../base/json_text.ts";
-import { counted, formatDuration, roundedDuration } from "../../base/units.ts";
-import { printable } from "../../base/visible.ts";
+import { displayText, textOf } from "../../base/encoding/bytes.ts";
+import { indentedJson, optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
+import { counted, formatDuration, roundedDuration } from "../../base/text/units.ts";
+import { printable } from "../../base/text/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import type { JobAttempt, JobDetails } from "../../queue/client/jobs/job_types.ts";
 import { successorOf, supersededFields } from "../../queue/client/jobs/superseded.ts";
 import type { GroupJob, WireJobStatus } from "../../queue/protocol/mod.ts";
-import { PARENT_HEADER } from "../../queue/protocol/parent_link.ts";
+import { PARENT_HEADER } from "../../queue/protocol/jobs/parent_link.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { timestampText } from "../consume/message_printer.ts";
-import { groupLabel } from "../../queue/protocol/queue_terms.ts";
+import { groupLabel } from "../../queue/protocol/jobs/queue_terms.ts";
 
 /** The maximum length of a job's value or error in the job table, in characters. */
 const CELL_CHARACTERS = 60;

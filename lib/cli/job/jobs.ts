@@ -1,9 +1,9 @@
 /** This module implements the subcommands of `trilog job`, which inspect, retry and cancel jobs. */
 
-import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
+import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { counted } from "../../base/units.ts";
-import { visible } from "../../base/visible.ts";
+import { counted } from "../../base/text/units.ts";
+import { visible } from "../../base/text/visible.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { UNSCANNED_REASON } from "../../queue/client/jobs/key_selection.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";

@@ -9,9 +9,9 @@ import {
 } from "../../apps/kv/client.ts";
 import { formatChange } from "../../apps/kv/commands/watch.ts";
 import type { OwnNode } from "../../apps/replicated_app/isolation_commands.ts";
-import { unlessAborted } from "../../base/abort.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
 import { limits } from "../../base/limits.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { MIN_CALL_MS } from "../../consensus/node/attempts.ts";
 import type { Context } from "../../terminal/command.ts";

@@ -1,10 +1,10 @@
 /** This module implements `trilog lock`, which runs a command while it holds a lock. */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { type Clock, sleep } from "../../base/clock.ts";
-import { deferred } from "../../base/deferred.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { formatDuration } from "../../base/units.ts";
+import { formatDuration } from "../../base/text/units.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
 import type { Lock } from "../../queue/client/store/lock_types.ts";
 import { MIN_LOCK_TTL_MS } from "../../queue/client/store/lock_options.ts";

@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { BatchBuilder } from "../../queue/batch/batch_writer.ts";
 import type { Client } from "../../queue/client/client.ts";

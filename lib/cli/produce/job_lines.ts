@@ -1,12 +1,12 @@
 /** This module implements `trilog produce --input jobs`, in which each line describes one job. */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { utf8 } from "../../base/bytes.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { compactJson, partsOfJson } from "../../base/json_text.ts";
-import { readTime } from "../../base/times.ts";
-import { counted, parseDuration } from "../../base/units.ts";
-import { visible } from "../../base/visible.ts";
+import { compactJson, partsOfJson } from "../../base/encoding/json_text.ts";
+import { readTime } from "../../base/time/times.ts";
+import { counted, parseDuration } from "../../base/text/units.ts";
+import { visible } from "../../base/text/visible.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { type EncodedJob, encodeJob, topicForDelay } from "../../queue/client/jobs/enqueue.ts";
 import { enqueueBatch } from "../../queue/client/jobs/enqueue_batch.ts";

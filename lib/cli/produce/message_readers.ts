@@ -2,12 +2,12 @@
  * This module converts a line of stdin into a message, in each input format of `trilog produce`.
  */
 
-import { textOf, utf8 } from "../../base/bytes.ts";
+import { textOf, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { describeInvalidJson, parseJson } from "../../base/json.ts";
-import { nearestWord } from "../../base/suggest.ts";
-import { readTime } from "../../base/times.ts";
-import { visible } from "../../base/visible.ts";
+import { describeInvalidJson, parseJson } from "../../base/encoding/json.ts";
+import { nearestWord } from "../../base/text/suggest.ts";
+import { readTime } from "../../base/time/times.ts";
+import { visible } from "../../base/text/visible.ts";
 import { type JobProperties, withJobHeaders } from "../../queue/client/jobs/job_message.ts";
 import { OPEN_LINE } from "../../queue/client/producer/lines.ts";
 import type { OutgoingHeader, OutgoingMessage } from "../../queue/client/producer/outgoing.ts";

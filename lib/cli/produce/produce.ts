@@ -3,12 +3,12 @@
  * acknowledgements.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { utf8 } from "../../base/bytes.ts";
-import { type Clock, sleep } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { detectUtf16, textChunks } from "../../base/text_encoding.ts";
-import { readTime } from "../../base/times.ts";
+import { detectUtf16, textChunks } from "../../base/text/text_encoding.ts";
+import { readTime } from "../../base/time/times.ts";
 import { compressions } from "../../queue/batch/compression.ts";
 import type { SizeLimits } from "../../queue/batch/size_limits.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../../queue/client/jobs/job_ids.ts";
@@ -21,7 +21,7 @@ import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
-import { counted, groupedNumber } from "../../base/units.ts";
+import { counted, groupedNumber } from "../../base/text/units.ts";
 import { clockOf, withClient } from "../shared/queue_client.ts";
 import { ReceiptFile } from "../verify/deno_receipt_file.ts";
 import { receiptLine } from "../verify/receipts.ts";

@@ -16,7 +16,7 @@ import {
 import type { Client } from "../../queue/client/client.ts";
 import { encodeMessage } from "../../queue/client/producer/outgoing.ts";
 import { messageLimitOf } from "../../queue/protocol/mod.ts";
-import { howToRaiseLimit } from "../../queue/protocol/message_limit.ts";
+import { howToRaiseLimit } from "../../queue/protocol/topics/message_limit.ts";
 import { readLineBatches } from "../../terminal/lines.ts";
 import { managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 import type { MessageReader } from "./message_readers.ts";

@@ -3,7 +3,7 @@
  * message is not stored if the topic still remembers an earlier job with the same id.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";

@@ -5,7 +5,7 @@
 
 import { kvApp } from "../../apps/kv/application.ts";
 import { CONDITIONAL_WRITES_LEVEL, levelOf } from "../../base/levels.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { encodeCommand } from "../../queue/metadata/command.ts";
 import { skipVersions } from "../../queue/metadata/recovery_skip.ts";

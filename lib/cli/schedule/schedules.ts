@@ -1,10 +1,10 @@
 /** This module implements the subcommands of `trilog schedule`, and formats schedules for display. */
 
-import { displayText, textOf } from "../../base/bytes.ts";
-import { printable } from "../../base/visible.ts";
+import { displayText, textOf } from "../../base/encoding/bytes.ts";
+import { printable } from "../../base/text/visible.ts";
 import type { Schedule } from "../../queue/client/jobs/schedule_options.ts";
 import { PRIORITIES } from "../../queue/protocol/mod.ts";
-import { noSuchSchedule } from "../../queue/protocol/schedules.ts";
+import { noSuchSchedule } from "../../queue/protocol/jobs/schedules.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";

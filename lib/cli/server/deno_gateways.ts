@@ -2,7 +2,7 @@
  * This module finds the default gateways of this machine or container in the Linux routing tables.
  */
 
-import { displayText } from "../../base/bytes.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
 
 const TABLES = ["/proc/net/route", "/proc/net/ipv6_route"];
 

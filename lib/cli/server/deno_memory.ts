@@ -1,16 +1,16 @@
 /** This module finds the memory that a server may use, and applies it to the process. */
 
-import { limitUnusedBuffers } from "../../base/buffer_pool.ts";
-import { displayText } from "../../base/bytes.ts";
+import { limitUnusedBuffers } from "../../base/encoding/buffer_pool.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import {
   availableMemory,
   cgroupLimitFiles,
   MemoryBudget,
   MIN_BUDGET_BYTES,
-} from "../../base/memory_budget.ts";
-import { roundedSize } from "../../base/units.ts";
+} from "../../base/load/memory_budget.ts";
+import { roundedSize } from "../../base/text/units.ts";
 import { bodyRoom } from "../../queue/broker/memory/body_room.ts";
 import type { MemoryOptions } from "../../queue/broker/memory/broker_memory.ts";
 import type { RuntimeMemory } from "../../queue/broker/memory/process_guard.ts";

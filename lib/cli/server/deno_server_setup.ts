@@ -4,9 +4,9 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import { type MetricFamily } from "../../base/metrics.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { queueStderr } from "../../terminal/deno_stderr.ts";
 import { keepOnlyPermissions } from "../../terminal/deno_permissions.ts";

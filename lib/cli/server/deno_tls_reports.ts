@@ -1,12 +1,12 @@
 /** This module reports the state of a server's TLS in its log and metrics, and handles SIGHUP. */
 
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import { labelledMetric, metric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
-import { every } from "../../base/periodic.ts";
-import { RateLimitedLog } from "../../base/rate_limited_log.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { every } from "../../base/async/periodic.ts";
+import { RateLimitedLog } from "../../base/logging/rate_limited_log.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { dateProblemOf } from "../credentials/certificates.ts";
 import type { ServerTls } from "../credentials/server_tls.ts";
 

@@ -5,8 +5,8 @@
 
 import { join as joinPath } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
-import { resolvesWithin } from "../../base/retry.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { isWildcard } from "../../consensus/net/address.ts";
 import { errorInDirectory, inDirectory } from "../../consensus/storage/corrupt_file.ts";

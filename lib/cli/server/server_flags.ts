@@ -6,7 +6,7 @@
 import { resolve } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { formatSize } from "../../base/units.ts";
+import { formatSize } from "../../base/text/units.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { isWildcard, parseAddress } from "../../consensus/net/address.ts";
 import type { BrokerOptions } from "../../queue/broker/broker.ts";
@@ -18,7 +18,7 @@ import type { DescriptorShares } from "./deno_descriptors.ts";
 import { refuseUnprotected, type ServerFlags } from "./deno_server_setup.ts";
 import type { ServerTls } from "../credentials/server_tls.ts";
 import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
-import { MIN_BUDGET_BYTES } from "../../base/memory_budget.ts";
+import { MIN_BUDGET_BYTES } from "../../base/load/memory_budget.ts";
 
 const dashboardOperations = {
   type: "boolean",

@@ -1,9 +1,9 @@
 /** This module creates the log of a server, which never waits for its reader. */
 
-import { createLogger, type Logger, type LoggerOptions } from "../../base/logger.ts";
+import { createLogger, type Logger, type LoggerOptions } from "../../base/logging/logger.ts";
 import { labelledMetric, metric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { LogQueue } from "../../terminal/log_queue.ts";
 
 export interface ServerLog {

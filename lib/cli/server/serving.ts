@@ -1,10 +1,10 @@
 /** This module runs a server command until it receives a signal to stop. */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { setCrc32cFold } from "../../base/crc32c.ts";
-import { webAssemblyFold } from "../../base/crc32c_fold.ts";
-import type { EventLoopDelay } from "../../base/event_loop_delay.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { setCrc32cFold } from "../../base/encoding/crc32c.ts";
+import { webAssemblyFold } from "../../base/encoding/crc32c_fold.ts";
+import type { EventLoopDelay } from "../../base/load/event_loop_delay.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { denoHeap, keepHeapSmall } from "../../terminal/deno_heap.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module parses the `--backoff` flag of `trilog work` and `trilog group set`. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { parseDuration } from "../../base/units.ts";
+import { parseDuration } from "../../base/text/units.ts";
 
 /** Parses `1s..10m`, or a single duration for a constant delay. */
 export function backoffOf(text: string): [first: number, longest: number] {

@@ -20,7 +20,7 @@ import { growthOf } from "../../monitor/explain/growth.ts";
 import { storeUsageOf, usageText } from "../../monitor/explain/store_findings.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
-import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/units.ts";
+import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/text/units.ts";
 import {
   type BrokerStatus,
   type ClusterStatus,

@@ -3,11 +3,11 @@
  * share it.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { sleep } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { every } from "../../base/periodic.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { every } from "../../base/async/periodic.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Consumer } from "../../queue/client/consumer/consumer.ts";
 import type { ConsumerOptions } from "../../queue/client/consumer/consumer_options.ts";

@@ -4,10 +4,10 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { readTime } from "../../base/times.ts";
+import { readTime } from "../../base/time/times.ts";
 import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
 import type { LogPosition } from "../../queue/client/consumer/group_offsets.ts";
-import { withoutSeparators } from "../../base/units.ts";
+import { withoutSeparators } from "../../base/text/units.ts";
 
 /**
  * Parses `earliest`, `latest`, an offset, `-N` or a time. Returns null for anything else. Throws

@@ -1,9 +1,9 @@
 /** This module sends requests to the managers, for commands that need no connection to brokers. */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
 import { Managers } from "../../queue/client/connection/managers.ts";

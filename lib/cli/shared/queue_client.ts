@@ -1,11 +1,11 @@
 /** This module connects the commands that are clients of the queue to a cluster. */
 
-import { unlessAborted } from "../../base/abort.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { listed } from "../../base/listed.ts";
-import { every } from "../../base/periodic.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { listed } from "../../base/text/listed.ts";
+import { every } from "../../base/async/periodic.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { Client, type ClientOptions } from "../../queue/client/client.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";

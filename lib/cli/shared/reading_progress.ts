@@ -3,13 +3,13 @@
  * waiting, and any messages that were lost.
  */
 
-import { listed } from "../../base/listed.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { listed } from "../../base/text/listed.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Loss } from "../../queue/client/consumer/consumer_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import type { ResultOutput } from "../../terminal/terminal.ts";
-import { groupedNumber } from "../../base/units.ts";
+import { groupedNumber } from "../../base/text/units.ts";
 
 export function lossText({ topic, partition, from, to }: Loss): string {
   return `${topic}/${partition}: messages from offset ${groupedNumber(from)} on were lost in a ` +

@@ -35,7 +35,7 @@ import {
   formatSize,
   groupedNumber,
   roundedSize,
-} from "../../base/units.ts";
+} from "../../base/text/units.ts";
 import { partitionRows } from "../../monitor/explain/cluster_state.ts";
 import {
   type ManagerCall,

@@ -1,13 +1,13 @@
 /** This module starts, monitors and stops the processes of a cluster on this machine. */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { listed } from "../../base/listed.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { listed } from "../../base/text/listed.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { Child, commandLine } from "../../terminal/children.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
 import { Client } from "../../queue/client/client.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import type { ClientAccess } from "../credentials/caller.ts";
 import type { Plan, Server } from "./deno_cluster_plan.ts";
 

@@ -4,9 +4,9 @@
  */
 
 import { join } from "@std/path";
-import { unlessAborted } from "../../base/abort.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
 import { LOCK_FILE } from "../../consensus/storage/layout.ts";
 import { ManagerChanges } from "../cluster/managers.ts";

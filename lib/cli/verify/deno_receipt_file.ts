@@ -3,11 +3,11 @@
  * --receipts`.
  */
 
-import { displayText, utf8 } from "../../base/bytes.ts";
-import type { Timer } from "../../base/clock.ts";
+import { displayText, utf8 } from "../../base/encoding/bytes.ts";
+import type { Timer } from "../../base/time/clock.ts";
 import { limits } from "../../base/limits.ts";
-import { textChunks } from "../../base/text_encoding.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { textChunks } from "../../base/text/text_encoding.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { lineContent, readLineBatches } from "../../terminal/lines.ts";
 import { attempt } from "../../terminal/system_errors.ts";
 import { Receipts } from "./receipts.ts";

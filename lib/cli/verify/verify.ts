@@ -9,7 +9,7 @@ import type { Invocation, OutputContext } from "../../terminal/command.ts";
 import { type QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, printLines, printResults } from "../../terminal/terminal.ts";
-import { counted, groupedNumber } from "../../base/units.ts";
+import { counted, groupedNumber } from "../../base/text/units.ts";
 import { checks, existingDataDirectory, faultLine } from "../inspect/deno_data_directory.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { readReceipts } from "./deno_receipt_file.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../queue/client/connection/coordinators.ts";
 import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
 import { saveWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
-import { MAX_JOB_TIME_MS } from "../../queue/protocol/delays.ts";
+import { MAX_JOB_TIME_MS } from "../../queue/protocol/jobs/delays.ts";
 import {
   committedOffsetMethod,
   COORDINATOR_TOPIC,

@@ -3,11 +3,11 @@
  * message, when each replica stored it, and who received it.
  */
 
-import { displayText } from "../../base/bytes.ts";
-import { printable } from "../../base/visible.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
+import { printable } from "../../base/text/visible.ts";
 import type { Receiver } from "../../queue/protocol/mod.ts";
-import { counted, groupedNumber } from "../../base/units.ts";
-import { displayGroupName } from "../../queue/protocol/group_names.ts";
+import { counted, groupedNumber } from "../../base/text/units.ts";
+import { displayGroupName } from "../../queue/protocol/groups/group_names.ts";
 import type { GroupTrace, MessageTrace, ReplicaTrace } from "./trace.ts";
 
 /** A row of the trace table, which has no header. */

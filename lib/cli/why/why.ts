@@ -3,7 +3,7 @@
  * sent the message, when each replica stored it, and who received it.
  */
 
-import { textOf } from "../../base/bytes.ts";
+import { textOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";

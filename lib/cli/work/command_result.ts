@@ -1,11 +1,11 @@
 /** This module turns what a command prints into the result and the progress of its job. */
 
-import { textOf } from "../../base/bytes.ts";
+import { textOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { describeInvalidJson } from "../../base/json.ts";
-import { compactJson, JsonText } from "../../base/json_text.ts";
+import { describeInvalidJson } from "../../base/encoding/json.ts";
+import { compactJson, JsonText } from "../../base/encoding/json_text.ts";
 import { jsonOf } from "../../queue/client/jobs/job_json.ts";
-import { MAX_RESULT_BYTES } from "../../queue/protocol/job_results.ts";
+import { MAX_RESULT_BYTES } from "../../queue/protocol/jobs/job_results.ts";
 
 export const RESULT_FORMATS = ["text", "json", "none"] as const;
 export type ResultFormat = typeof RESULT_FORMATS[number];

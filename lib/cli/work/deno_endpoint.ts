@@ -1,6 +1,6 @@
 /** This module sends the requests of `trilog work --url` with the runtime's HTTP client. */
 
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Endpoint, EndpointResponse } from "./job_poster.ts";
 import type { WebhookRequest } from "./webhook_request.ts";

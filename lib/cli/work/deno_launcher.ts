@@ -3,10 +3,10 @@
  * session, so that Ctrl-C does not reach it and its descendants can be killed with it.
  */
 
-import { concatBytes, displayText, EMPTY_BYTES } from "../../base/bytes.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
+import { concatBytes, displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { resolvesWithin } from "../../base/retry.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
 import { keepOnlyPermissions } from "../../terminal/deno_permissions.ts";
 import { CapturedOutput, copyStream, lineSplitter, NEWLINE } from "./deno_output.ts";
 import { OrphanReaper } from "./deno_orphan_reaper.ts";

@@ -3,9 +3,9 @@
  * that a slow reader delays a command but not the renewal of its lease.
  */
 
-import { concatBytes, displayText, EMPTY_BYTES } from "../../base/bytes.ts";
-import { type Clock, sleep } from "../../base/clock.ts";
-import { resolvesWithin } from "../../base/retry.ts";
+import { concatBytes, displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
 
 type Destination = Pick<typeof Deno.stdout, "write">;
 

@@ -1,6 +1,6 @@
 /** This module signals a command together with all processes of the session that it leads. */
 
-import { displayText } from "../../base/bytes.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
 import { FIND_GROUPS_SCRIPT, KILL_GROUPS_SCRIPT } from "./session_groups.ts";
 
 export class Session {

@@ -3,8 +3,8 @@
  * reports a missing interpreter in the same way as a missing program.
  */
 
-import { displayText } from "../../base/bytes.ts";
-import { visible } from "../../base/visible.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
+import { visible } from "../../base/text/visible.ts";
 
 /** Kernels read at most this much of a script's first line. */
 const FIRST_LINE_BYTES = 256;

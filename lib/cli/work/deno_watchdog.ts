@@ -7,7 +7,7 @@
  * and the other groups of their sessions.
  */
 
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { KILL_GROUPS_SCRIPT } from "./session_groups.ts";
 
 export const WATCHDOG_SCRIPT = `trap '' HUP INT TERM

@@ -3,7 +3,7 @@
  * then aborts their signals, upon which a runner interrupts the jobs and releases them.
  */
 
-import { afterLongDelay, type Clock, type Timer } from "../../base/clock.ts";
+import { afterLongDelay, type Clock, type Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Job } from "../../queue/client/workers/job.ts";
 import type { JobRunner, Verdict } from "./job_runner.ts";

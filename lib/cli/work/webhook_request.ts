@@ -6,7 +6,7 @@
 
 import { Buffer } from "node:buffer";
 import { createHmac } from "node:crypto";
-import { displayText, textOf, utf8 } from "../../base/bytes.ts";
+import { displayText, textOf, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { VERSION } from "../../base/version.ts";
 import type { Job } from "../../queue/client/workers/job.ts";

@@ -3,10 +3,10 @@
  * runs a command for them, or posts them to a URL.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { every } from "../../base/periodic.ts";
-import { RunningTime } from "../../base/running_time.ts";
+import { every } from "../../base/async/periodic.ts";
+import { RunningTime } from "../../base/time/running_time.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { kubernetesGraceMs } from "../../queue/client/workers/grace_period.ts";
 import type { Job } from "../../queue/client/workers/job.ts";
@@ -17,7 +17,7 @@ import { queueFlags } from "../../terminal/common_flags.ts";
 import { keepOnlyPermissions } from "../../terminal/deno_permissions.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { printError } from "../../terminal/terminal.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { backoffOf } from "../shared/backoff_flag.ts";
 import { reportOutages } from "../shared/queue_client.ts";
 import { RESULT_FORMATS } from "./command_result.ts";

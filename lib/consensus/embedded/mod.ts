@@ -3,7 +3,7 @@
  * folder explains how to use it.
  */
 
-export type { Clock, Timer } from "../../base/clock.ts";
+export type { Clock, Timer } from "../../base/time/clock.ts";
 export { Prng, type Random } from "../../base/prng.ts";
 export { type Handler, Network, type NetworkOptions } from "./network.ts";
 export { MemoryPersister, type Persister } from "./persister.ts";

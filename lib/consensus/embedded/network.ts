@@ -4,10 +4,10 @@
  * test can use real or simulated time.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Random } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { systemRandom } from "../../base/system_random.ts";
 import type { Peer } from "./types.ts";
 

@@ -7,7 +7,7 @@
  *     number     0      1   2   2      3      (commands up to and including the index)
  */
 
-import { binarySearch } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
 import { assert } from "../../base/assert.ts";
 import { type Entry, EntryKind, type Index, type LogId } from "../raft/types.ts";
 

@@ -4,7 +4,7 @@
  * `replace` overwrites.
  */
 
-import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 
 /**
  * The storage of one server. Every call returns only when its effect is durable. A crash during

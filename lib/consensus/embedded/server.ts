@@ -7,12 +7,12 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { oncePerTurn } from "../../base/periodic.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { oncePerTurn } from "../../base/async/periodic.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { systemRandom } from "../../base/system_random.ts";
 import { Raft } from "../raft/raft.ts";
 import {

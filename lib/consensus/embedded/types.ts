@@ -5,7 +5,7 @@
  * The service is the application that uses Raft to replicate its state.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/prng.ts";
 
 /** The connection to one other server. */

@@ -16,10 +16,18 @@
  * write never completed and no server relies on it.
  */
 
-import { viewOf } from "../../base/bytes.ts";
-import { binary, type Codec, list, nullable, record, token, whole } from "../../base/codec.ts";
+import { viewOf } from "../../base/encoding/bytes.ts";
+import {
+  binary,
+  type Codec,
+  list,
+  nullable,
+  record,
+  token,
+  whole,
+} from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { messageFromWire, messageToWire } from "../raft/message.ts";
 import type { Entry, EntryKind, HardState, Message, ReplicaId, Term } from "../raft/types.ts";
 import { type Base, NumberedLog } from "./numbered_log.ts";

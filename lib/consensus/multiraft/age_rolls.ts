@@ -4,8 +4,8 @@
  * busy log keeps writing to its old segment until it is its turn.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { LogMs } from "../../base/time_kinds.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { LogMs } from "../../base/time/time_kinds.ts";
 import { isCorrupt } from "../storage/corrupt_file.ts";
 import { isDiskFull } from "../storage/disk.ts";
 import type { LogStore, RollPacing } from "../storage/store.ts";

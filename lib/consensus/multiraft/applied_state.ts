@@ -5,7 +5,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { levelOf } from "../../base/levels.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { decodeMembership } from "../raft/membership.ts";
 import { type Entry, EntryKind, type Index, type SnapshotMeta, type Term } from "../raft/types.ts";
 import { isFirstReleaseTerm } from "../storage/first_terms.ts";

@@ -1,8 +1,8 @@
 /** This module finds the entries of a log that were written between a jump and its time step. */
 
-import { binarySearch } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { precedesStep, type TimeStep } from "../../base/time_step.ts";
+import { precedesStep, type TimeStep } from "../../base/time/time_step.ts";
 import { type Entry, EntryKind, type Index } from "../raft/types.ts";
 import type { LogStore } from "../storage/store.ts";
 

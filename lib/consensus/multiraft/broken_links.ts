@@ -4,8 +4,8 @@
  * it. A process that is late misses timeouts on sound links, so its failures prove nothing.
  */
 
-import type { EventLoopDelay } from "../../base/event_loop_delay.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { EventLoopDelay } from "../../base/load/event_loop_delay.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import type { LinkState } from "../net/peers.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { LastingFault } from "./lasting_fault.ts";

@@ -29,10 +29,10 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import type { Index, LogId, SnapshotMeta } from "../raft/types.ts";
 import { isCorrupt } from "../storage/corrupt_file.ts";
 import { isDiskFull, unlessFull } from "../storage/disk.ts";

@@ -5,9 +5,15 @@
  * time.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Dates, DateState } from "../../base/dates.ts";
-import type { ClusterMs, DateMs, LogMs, MonotonicMs, SettledMs } from "../../base/time_kinds.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Dates, DateState } from "../../base/time/dates.ts";
+import type {
+  ClusterMs,
+  DateMs,
+  LogMs,
+  MonotonicMs,
+  SettledMs,
+} from "../../base/time/time_kinds.ts";
 import type { ClockExchange, ClockReading } from "../net/clock_readings.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { ClockJump } from "../storage/clock_jump.ts";

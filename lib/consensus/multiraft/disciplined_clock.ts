@@ -4,7 +4,7 @@
  * after some hours they would be seconds away from a wall clock that is right, and would overrule it.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 
 /** The largest difference between the rates of the two clocks that counts as drift. */
 const MAX_DRIFT = 0.002;

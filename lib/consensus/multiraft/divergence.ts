@@ -49,9 +49,9 @@
  *   again.
  */
 
-import { type Decoded, flag, record, whole } from "../../base/codec.ts";
+import { type Decoded, flag, record, whole } from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import { quorumVote } from "../raft/quorum.ts";
 import {
   type Entry,

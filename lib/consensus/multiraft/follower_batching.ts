@@ -10,7 +10,7 @@
  * entries at once, and the two exchange their roles.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Input, ReplicaId } from "../raft/types.ts";
 

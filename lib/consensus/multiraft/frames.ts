@@ -3,10 +3,17 @@
  * message, encoded by raft/message.ts, or a pair `[kind, content]`.
  */
 
-import { binary, type Codec, type Decoded, list, record, whole } from "../../base/codec.ts";
+import {
+  binary,
+  type Codec,
+  type Decoded,
+  list,
+  record,
+  whole,
+} from "../../base/encoding/codec.ts";
 import { limits } from "../../base/limits.ts";
 import { TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { decodeMembership, encodeMembership } from "../raft/membership.ts";
 import { messageToWire } from "../raft/message.ts";
 import {

@@ -4,13 +4,13 @@
  * "Servers that cannot lead" in DESIGN.md.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
-import type { EventLoopDelay } from "../../base/event_loop_delay.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
+import type { EventLoopDelay } from "../../base/load/event_loop_delay.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import { labelledMetric, metric, type Series } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
-import { every } from "../../base/periodic.ts";
+import { every } from "../../base/async/periodic.ts";
 import {
   type DiskReport,
   NO_DISK_REPORT,

@@ -17,8 +17,8 @@
  * accepted jump.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { LogMs, MonotonicMs, WallMs } from "../../base/time_kinds.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { LogMs, MonotonicMs, WallMs } from "../../base/time/time_kinds.ts";
 
 /** The largest step of the wall clock that is followed immediately, in milliseconds. */
 export const MAX_STEP_MS = 10_000;

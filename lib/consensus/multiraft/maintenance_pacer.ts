@@ -5,7 +5,7 @@
  * and cause elections, so all groups of a process share one budget of time.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 
 /** The inverse of the fraction of time that the tasks may take. */
 const COST_FACTOR = 4;

@@ -3,7 +3,7 @@
  * error messages.
  */
 
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import type { Membership, ReplicaId } from "../raft/types.ts";
 
 /**

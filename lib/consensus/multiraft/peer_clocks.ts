@@ -1,6 +1,6 @@
 /** This module stores the clock readings of a process's peers, and finds their middle values. */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { ClockReading } from "../net/clock_readings.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { MAX_STEP_MS } from "./log_clock.ts";

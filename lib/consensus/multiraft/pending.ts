@@ -5,7 +5,7 @@
  */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Entry, Index, LogId, Outcome, RejectReason, ReplicaId } from "../raft/types.ts";
 import type { Applied } from "./replica_types.ts";
 

@@ -6,10 +6,10 @@
  */
 
 import type { StoredKey } from "../net/keys.ts";
-import { AppendQueue } from "../../base/append_queue.ts";
-import { type Clock, sleep, type Timer, withWallTime } from "../../base/clock.ts";
+import { AppendQueue } from "../../base/load/append_queue.ts";
+import { type Clock, sleep, type Timer, withWallTime } from "../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { EventLoopDelay } from "../../base/event_loop_delay.ts";
+import { EventLoopDelay } from "../../base/load/event_loop_delay.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { MetricFamily } from "../../base/metrics.ts";

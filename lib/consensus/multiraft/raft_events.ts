@@ -5,7 +5,7 @@
  * input costs only a few comparisons.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Input, Membership, Message, Ready, ReplicaId, Role } from "../raft/types.ts";
 import type { ReplicaObserver } from "./replica_types.ts";

@@ -49,9 +49,9 @@
  *   transfer leadership after every round.
  */
 
-import type { Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import { quorumVote } from "../raft/quorum.ts";
 import type { Entry, Index, ReplicaId } from "../raft/types.ts";
 import { isCorrupt } from "../storage/corrupt_file.ts";

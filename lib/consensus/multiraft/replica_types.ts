@@ -1,6 +1,6 @@
 /** This module defines the options, results and observers of a replica. */
 
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Index, Input, LogId, RaftOptions, Ready } from "../raft/types.ts";
 import type { LogStore } from "../storage/store.ts";

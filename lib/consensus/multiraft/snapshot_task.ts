@@ -4,7 +4,7 @@
  * unsynced data.
  */
 
-import { type Clock, type Timer, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, type Timer, yieldToEventLoop } from "../../base/time/clock.ts";
 import type { SnapshotWriter } from "../storage/store.ts";
 
 /** The number of bytes that are written between two syncs. */

@@ -15,11 +15,11 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import type { Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { ReplicaId, SnapshotMeta } from "../raft/types.ts";
 import { isCorrupt } from "../storage/corrupt_file.ts";
 import { unlessFull } from "../storage/disk.ts";

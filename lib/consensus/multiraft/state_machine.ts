@@ -6,8 +6,8 @@
  */
 
 import type { HasFeatureLevel } from "../../base/levels.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import type { LogMs } from "../../base/time_kinds.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import type { LogMs } from "../../base/time/time_kinds.ts";
 import type { Index, Term } from "../raft/types.ts";
 
 /**

@@ -11,9 +11,9 @@
  * stream of the inner one.
  */
 
-import { concatBytes, viewOf } from "../../base/bytes.ts";
+import { concatBytes, viewOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 const MARK = 0xc1;

@@ -1,11 +1,11 @@
 /**
- * This module records the time steps (`base/time_step.ts`) of one of the two times that logs follow.
+ * This module records the time steps (`base/time/time_step.ts`) of one of the two times that logs follow.
  * A leader must know of a step even if it did not lead or run at the time, so the record is stored
  * in a file, and peers tell each other of it.
  */
 
-import { correctedFor, precedesStep, type TimeStep } from "../../base/time_step.ts";
-import type { LogMs, MonotonicMs, WallMs } from "../../base/time_kinds.ts";
+import { correctedFor, precedesStep, type TimeStep } from "../../base/time/time_step.ts";
+import type { LogMs, MonotonicMs, WallMs } from "../../base/time/time_kinds.ts";
 import type { StepReport } from "../net/clock_readings.ts";
 import type { Lag, StepRecord } from "../storage/time_step_file.ts";
 import { MAX_STEP_MS, type SteadyTime } from "./log_clock.ts";

@@ -8,11 +8,11 @@
  */
 
 import { errorToWire, type TrilogError } from "../../base/errors.ts";
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
-import { type Packable } from "../../base/msgpack.ts";
-import { packStandard } from "../../base/standard_msgpack.ts";
+import { type Packable } from "../../base/encoding/msgpack.ts";
+import { packStandard } from "../../base/encoding/standard_msgpack.ts";
 import {
   awaitsFirstUsers,
   isCurrentVerifier,

@@ -15,7 +15,7 @@
  */
 
 import { errorToWire, TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 
 export const Channel = {

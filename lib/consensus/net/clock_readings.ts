@@ -1,8 +1,8 @@
 /** This module defines the clock readings that peers exchange in their pings and pongs. */
 
-import * as t from "../../base/codec.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { timeStep } from "../../base/time_step.ts";
+import * as t from "../../base/encoding/codec.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { timeStep } from "../../base/time/time_step.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { asCount, asFrame, asText } from "./channels.ts";
 

@@ -17,12 +17,12 @@
  */
 
 import { AssertionError } from "../../base/assert.ts";
-import { type Clock, TIME_SLICE_MS, type Timer, yieldToEventLoop } from "../../base/clock.ts";
-import { deferred } from "../../base/deferred.ts";
+import { type Clock, TIME_SLICE_MS, type Timer, yieldToEventLoop } from "../../base/time/clock.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { isError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { UNTHROTTLED_BYTES } from "../../base/request_throttle.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { UNTHROTTLED_BYTES } from "../../base/load/request_throttle.ts";
 import type { NetCounters } from "./counters.ts";
 import { FrameDecoder, FrameEncoder } from "./frame.ts";
 import { isTls, protocolOf } from "./other_protocols.ts";

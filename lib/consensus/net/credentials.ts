@@ -4,7 +4,7 @@
  * connection.
  */
 
-import { equalBytes, hexOf } from "../../base/bytes.ts";
+import { equalBytes, hexOf } from "../../base/encoding/bytes.ts";
 
 /** The authenticated identity of the other side of a connection. */
 export type Principal =

@@ -5,7 +5,7 @@
 
 import { type ErrorCode, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
-import { pack, type Packable } from "../../base/msgpack.ts";
+import { pack, type Packable } from "../../base/encoding/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import * as handshake from "./handshake.ts";
 import { hmac } from "./keys.ts";

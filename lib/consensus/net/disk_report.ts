@@ -1,6 +1,6 @@
 /** This module defines the state of its disk and its memory that a process reports in its pings. */
 
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 
 export interface DiskReport {
   /** Whether the broker has no space for new messages and keys. */

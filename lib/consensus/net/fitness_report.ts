@@ -3,7 +3,7 @@
  * "Servers that cannot lead" in `../multiraft/DESIGN.md`.
  */
 
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { asCount, asFrame, asText } from "./channels.ts";
 

@@ -3,10 +3,10 @@
  * followed by that many bytes of MessagePack. DESIGN.md lists the size limits.
  */
 
-import { acquireBuffer, releaseBuffer } from "../../base/buffer_pool.ts";
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { acquireBuffer, releaseBuffer } from "../../base/encoding/buffer_pool.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { type Packable, packShared } from "../../base/msgpack.ts";
+import { type Packable, packShared } from "../../base/encoding/msgpack.ts";
 import { borrow, type Borrowed, OutgoingBytes } from "./outgoing_bytes.ts";
 
 /** The size of the length field before each payload. */

@@ -12,12 +12,12 @@
  * `[advertised, kafka|null, isOutside]`.
  */
 
-import { type Codec, flag, nullable, record, token } from "../../base/codec.ts";
+import { type Codec, flag, nullable, record, token } from "../../base/encoding/codec.ts";
 import { type ErrorCode, TrilogError, type WireError } from "../../base/errors.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { FIRST_LEVEL, type HasFeatureLevel, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { isValidName, NAME_RULE } from "../../base/limits.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { Isolation } from "./isolation.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { Principal } from "./credentials.ts";

@@ -4,7 +4,7 @@
  */
 
 import { createHmac } from "node:crypto";
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { hexOf, utf8 } from "../../base/encoding/bytes.ts";
 import type { UserDirectory } from "./credentials.ts";
 import type { LoginAttempts } from "./login_attempts.ts";
 import { passwordForms, PasswordKeys } from "./scram.ts";

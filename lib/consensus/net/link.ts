@@ -4,12 +4,12 @@
  * is down, and an RPC link (`rpc_client.ts`) dials on demand.
  */
 
-import { Backoff } from "../../base/backoff.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
+import { Backoff } from "../../base/async/backoff.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { isError, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { type Packable, unpack } from "../../base/msgpack.ts";
+import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { asFrame, closeFrame } from "./channels.ts";

@@ -4,7 +4,7 @@
  * Other addresses, and other users at the same address, are not affected.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 

@@ -6,11 +6,11 @@
  * client can reach that server. It sends all calls for the server to that address.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { deferred } from "../../base/deferred.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { resolvesWithin } from "../../base/retry.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
 import { isWildcard, parseAddress, withHost } from "./address.ts";
 import type { RemoteIdentity } from "./handshake.ts";
 import type { LinkOptions } from "./link.ts";

@@ -5,16 +5,16 @@
  */
 
 import { AssertionError } from "../../base/assert.ts";
-import { type Clock, sleep, type Timer, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, sleep, type Timer, yieldToEventLoop } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
-import { ByteReservations, type Release } from "../../base/byte_reservations.ts";
+import { ByteReservations, type Release } from "../../base/load/byte_reservations.ts";
 import { frameTooLarge } from "./frame.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
-import { type Packable, unpack } from "../../base/msgpack.ts";
-import { RateLimitedLog } from "../../base/rate_limited_log.ts";
-import { requestThrottle } from "../../base/request_throttle.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
+import { RateLimitedLog } from "../../base/logging/rate_limited_log.ts";
+import { requestThrottle } from "../../base/load/request_throttle.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { AcceptHandshake } from "./accept_handshake.ts";
 import { asFrame, asText, Channel, checkFrame, closeFrame, malformedFrame } from "./channels.ts";

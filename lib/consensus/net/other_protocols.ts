@@ -9,9 +9,9 @@
  * client, so the server waits up to a minute for the remaining bytes.
  */
 
-import type { ByteReservations, Release } from "../../base/byte_reservations.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
-import { deferred } from "../../base/deferred.ts";
+import type { ByteReservations, Release } from "../../base/load/byte_reservations.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { ClientOrigin } from "./client_origin.ts";

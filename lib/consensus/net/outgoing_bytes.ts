@@ -5,8 +5,12 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { areBuffersChecked, releaseBuffer, withdrawFromPool } from "../../base/buffer_pool.ts";
-import { crc32c } from "../../base/crc32c.ts";
+import {
+  areBuffersChecked,
+  releaseBuffer,
+  withdrawFromPool,
+} from "../../base/encoding/buffer_pool.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
 
 export interface Borrowed {
   /** The number of copied bytes that precede the value. */

@@ -11,11 +11,11 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import type { Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/time/clock.ts";
 import type { TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { every } from "../../base/periodic.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { every } from "../../base/async/periodic.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { Channel, malformedFrame, type PeerFrame } from "./channels.ts";
 import { closeError } from "./clients.ts";

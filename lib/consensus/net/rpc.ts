@@ -5,11 +5,11 @@
  */
 
 import { AssertionError } from "../../base/assert.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { type ErrorCode, errorToWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { asCount, asText, Channel, checkFrame, malformedFrame } from "./channels.ts";
 import { closeError } from "./clients.ts";
 import type { Connection } from "./connection.ts";

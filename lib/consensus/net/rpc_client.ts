@@ -10,13 +10,13 @@
  * to 1 s. Half of the backoff is random.
  */
 
-import type { Timer } from "../../base/clock.ts";
-import { deferred } from "../../base/deferred.ts";
+import type { Timer } from "../../base/time/clock.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { errorReason, ISOLATED_REASON } from "../../base/failures.ts";
+import { errorReason, ISOLATED_REASON } from "../../base/async/failures.ts";
 import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { asCount, Channel, checkFrame, malformedFrame } from "./channels.ts";
 import type { Connection } from "./connection.ts";
 import { readWireError, type RemoteIdentity } from "./handshake.ts";

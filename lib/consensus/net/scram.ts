@@ -6,7 +6,7 @@
  */
 
 import { createHash, createHmac, pbkdf2Sync, timingSafeEqual } from "node:crypto";
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import {
   MIN_ITERATIONS,
   type UserDirectory,

@@ -1,7 +1,7 @@
 /** This module wraps a socket in the stream interface that Node's HTTP and TLS servers expect. */
 
 import { Duplex } from "node:stream";
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
 import { parseAddress } from "./address.ts";
 import type { Socket } from "./socket.ts";
 

@@ -3,9 +3,9 @@
  * while the process runs. Open connections keep the certificate with which they started.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { rejectionOf } from "../../base/tls_rejection.ts";
 import { type Address, formatAddress, parseAddress } from "./address.ts";
 import { type Listener, type Socket, type Sockets, wrappedSocket } from "./socket.ts";

@@ -6,7 +6,7 @@
 
 import type { Server, Socket as NodeSocket } from "node:net";
 import { createServer, type TlsOptions } from "node:tls";
-import { deferred } from "../../base/deferred.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { limits } from "../../base/limits.ts";
 import type { Address } from "./address.ts";
 import type { Socket } from "./socket.ts";

@@ -4,7 +4,7 @@
  * loses, delays, reorders and duplicates frames.
  */
 
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 
 /**

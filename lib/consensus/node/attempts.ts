@@ -3,9 +3,9 @@
  * operation can share a deadline and the knowledge of whether any attempt may have taken effect.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { TrilogError } from "../../base/errors.ts";
-import { Retry } from "../../base/retry.ts";
+import { Retry } from "../../base/async/retry.ts";
 
 /**
  * No attempt is made with less time than this, because its outcome would most likely be unknown.

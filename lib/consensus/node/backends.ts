@@ -3,12 +3,12 @@
  * process, or over a connection to one of several remote nodes.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Codec } from "../../base/codec.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Codec } from "../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { ServerFailures } from "../../base/failures.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { ServerFailures } from "../../base/async/failures.ts";
 import type { Caller } from "../net/rpc_client.ts";
 import type { GroupService } from "./group_service.ts";
 import type { MemberService } from "./member_service.ts";

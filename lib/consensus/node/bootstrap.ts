@@ -18,12 +18,20 @@
  * bootstrap together, only one of them becomes a voter.
  */
 
-import { binary, type Decoded, list, nullable, record, token, word } from "../../base/codec.ts";
-import { sleep } from "../../base/clock.ts";
+import {
+  binary,
+  type Decoded,
+  list,
+  nullable,
+  record,
+  token,
+  word,
+} from "../../base/encoding/codec.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { decodeMembership, encodeMembership, NO_MEMBERS, withLevel } from "../raft/membership.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";

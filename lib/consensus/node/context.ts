@@ -3,10 +3,10 @@
  * leader and forward requests to it.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { Caller } from "../net/rpc_client.ts";
 import type { ReplicaId } from "../raft/types.ts";

@@ -5,9 +5,9 @@
  * at debug level (see `rate_limited_log.ts`).
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { LogFields, Logger } from "../../base/logger.ts";
-import { RateLimitedLog } from "../../base/rate_limited_log.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { LogFields, Logger } from "../../base/logging/logger.ts";
+import { RateLimitedLog } from "../../base/logging/rate_limited_log.ts";
 import type { Raft } from "../raft/raft.ts";
 import {
   type Entry,

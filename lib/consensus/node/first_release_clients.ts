@@ -4,8 +4,8 @@
  * membership change.
  */
 
-import { binary, flag, record } from "../../base/codec.ts";
-import { pack, type Packable } from "../../base/msgpack.ts";
+import { binary, flag, record } from "../../base/encoding/codec.ts";
+import { pack, type Packable } from "../../base/encoding/msgpack.ts";
 import type { Handler, RpcServer } from "../net/rpc.ts";
 import type { Node } from "./node.ts";
 import { MEMBER_METHOD, STATUS_METHOD, timeoutCodec } from "./protocol.ts";

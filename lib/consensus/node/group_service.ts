@@ -8,14 +8,14 @@
  * respond.
  */
 
-import { binary, record } from "../../base/codec.ts";
-import { Backoff, type BackoffRange } from "../../base/backoff.ts";
+import { binary, record } from "../../base/encoding/codec.ts";
+import { Backoff, type BackoffRange } from "../../base/async/backoff.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
-import { Retry, withTimeout } from "../../base/retry.ts";
+import { Retry, withTimeout } from "../../base/async/retry.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import { estimatedBytesOf, QueryRunner } from "./query_runner.ts";
 import { forwardToLeader, type NodeContext } from "./context.ts";

@@ -17,8 +17,8 @@ import {
   record,
   token,
   whole,
-} from "../../base/codec.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+} from "../../base/encoding/codec.ts";
+import { pack, unpack } from "../../base/encoding/msgpack.ts";
 
 /** The time for which an invitation is valid. */
 const INVITATION_MS = 10 * 60_000;

@@ -15,12 +15,12 @@ import {
   since,
   text,
   whole,
-} from "../../base/codec.ts";
+} from "../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, OBSTACLES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { RunningTime } from "../../base/running_time.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { RunningTime } from "../../base/time/running_time.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
 import { raiseGroupLevel } from "../multiraft/raise_level.ts";
 import type { Replica } from "../multiraft/replica.ts";

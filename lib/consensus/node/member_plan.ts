@@ -34,7 +34,7 @@
  */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
-import type { LogMs } from "../../base/time_kinds.ts";
+import type { LogMs } from "../../base/time/time_kinds.ts";
 import { isJoint } from "../raft/membership.ts";
 import type { Membership, MembershipTarget, RaftStatus, ReplicaId } from "../raft/types.ts";
 import {

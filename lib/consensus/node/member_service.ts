@@ -4,10 +4,10 @@
  * and forwards it to the leader.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { RunningTime } from "../../base/running_time.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { RunningTime } from "../../base/time/running_time.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { Call } from "../net/rpc.ts";
 import { encodeMembership } from "../raft/membership.ts";

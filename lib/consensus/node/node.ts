@@ -4,13 +4,13 @@
  * commands and answers queries.
  */
 
-import type { Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/time/clock.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { RateLimitedLog } from "../../base/rate_limited_log.ts";
-import { every } from "../../base/periodic.ts";
+import { RateLimitedLog } from "../../base/logging/rate_limited_log.ts";
+import { every } from "../../base/async/periodic.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { NO_MEMBERS, withLevel } from "../raft/membership.ts";
 import type { Membership, NodeInfo, RaftStatus } from "../raft/types.ts";
 import { compareGroups } from "../storage/groups.ts";

@@ -3,8 +3,15 @@
  * and status.
  */
 
-import { binary, type Codec, type Decoded, flag, list, nullable } from "../../base/codec.ts";
-import { name, record, text, token, whole, word } from "../../base/codec.ts";
+import {
+  binary,
+  type Codec,
+  type Decoded,
+  flag,
+  list,
+  nullable,
+} from "../../base/encoding/codec.ts";
+import { name, record, text, token, whole, word } from "../../base/encoding/codec.ts";
 import { errorFromWire, errorToWire, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { readWireError } from "../net/handshake.ts";

@@ -2,11 +2,11 @@
  * This module runs clients' queries against the state machine, within limits on memory and time.
  */
 
-import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { KeyedMutex } from "../../base/keyed_mutex.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { TURN_BYTES, TurnBudget } from "../../base/turn_budget.ts";
+import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { TURN_BYTES, TurnBudget } from "../../base/load/turn_budget.ts";
 import type { StateMachine } from "../multiraft/state_machine.ts";
 import type { Outcome } from "./turn_batches.ts";
 

@@ -12,7 +12,7 @@ import {
   text,
   token,
   whole,
-} from "../../base/codec.ts";
+} from "../../base/encoding/codec.ts";
 import { followerLag } from "../multiraft/follower_lag.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
 import type { Principal } from "../net/credentials.ts";

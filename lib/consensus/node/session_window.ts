@@ -5,7 +5,7 @@
  * command gets a number, and excess commands wait in order.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 

@@ -6,13 +6,13 @@
  * replicated state and its snapshots.
  */
 
-import { concatBytes } from "../../base/bytes.ts";
-import { binary, type Decoded, list, packed, record, whole } from "../../base/codec.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
+import { binary, type Decoded, list, packed, record, whole } from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf, TIME_STEPS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { mix, mixOf, mixValue } from "../../base/mix.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { mix, mixOf, mixValue } from "../../base/encoding/mix.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { Invitations } from "./invitations.ts";
 import type { ApplyContext, BackdatedEntries, StateMachine } from "../multiraft/state_machine.ts";
 import { frozenState, restoreState, StateReader, streamOf } from "../multiraft/state_stream.ts";

@@ -3,11 +3,11 @@
  * is settled individually, with its own response or error.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import { deferred } from "../../base/deferred.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { oncePerTurn } from "../../base/periodic.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { oncePerTurn } from "../../base/async/periodic.ts";
 
 /** The outcome of one command or query: the state machine's response, or an error. */
 export type Outcome = Packable | TrilogError;

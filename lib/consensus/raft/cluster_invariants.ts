@@ -7,7 +7,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { equalBytes } from "../../base/bytes.ts";
+import { equalBytes } from "../../base/encoding/bytes.ts";
 import {
   type Entry,
   EntryKind,

@@ -4,7 +4,7 @@
  * See commit.ts for the leader's log and replication.ts for its followers.
  */
 
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { advanceCommit, appendEntry, appendMembership, uncommittedBytes } from "./commit.ts";
 import { type Core, Leadership } from "./core.ts";
 import { broadcastHeartbeat, postponeHeartbeat } from "./heartbeat.ts";

@@ -11,9 +11,9 @@
  * A term run is a range of consecutive entries that have the same term.
  */
 
-import { binarySearch } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
 import { assert } from "../../base/assert.ts";
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import type { Entry, Index, InitialState, LogId, SnapshotMeta, Term, TermRun } from "./types.ts";
 
 /**

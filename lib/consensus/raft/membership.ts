@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL, levelOf, newerLevelError } from "../../base/levels.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { Index, Membership, MembershipTarget, NodeInfo, ReplicaId } from "./types.ts";
 
 /** The maximum number of members, which guards against hostile or mistaken input. */

@@ -10,7 +10,7 @@
  * The file is not synced, and counts as missing if it is corrupt.
  */
 
-import { viewOf } from "../../base/bytes.ts";
+import { viewOf } from "../../base/encoding/bytes.ts";
 import { unlessCorrupt } from "./corrupt_file.ts";
 import { type Disk, tryWrite, withFile } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";

@@ -10,8 +10,8 @@
  * committed.
  */
 
-import { binarySearch } from "../../base/binary_search.ts";
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import {
   type Entry,
   EntryKind,

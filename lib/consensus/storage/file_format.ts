@@ -15,7 +15,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { textOf, utf8, viewOf } from "../../base/bytes.ts";
+import { textOf, utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { type Disk, type DiskFile, type ReadableFile, withFile } from "./disk.ts";

@@ -59,11 +59,11 @@ import {
   text,
   token,
   whole,
-} from "../../base/codec.ts";
+} from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type HasFeatureLevel, HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
-import { unpack } from "../../base/msgpack.ts";
-import { packStandard } from "../../base/standard_msgpack.ts";
+import { unpack } from "../../base/encoding/msgpack.ts";
+import { packStandard } from "../../base/encoding/standard_msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { type Disk, type DiskLock, isDiskFull, tryWrite } from "./disk.ts";
 import {

@@ -26,7 +26,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { utf8, viewOf } from "../../base/bytes.ts";
+import { utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { getUint64, setUint64 } from "./record.ts";
 import type { Start } from "./start_count.ts";
 

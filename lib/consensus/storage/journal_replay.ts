@@ -21,7 +21,7 @@
  * (start_count.ts).
  */
 
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
 import { DeferredSyncs } from "./deferred_syncs.ts";
 import { type Disk, type DiskFile, tryWrite } from "./disk.ts";
 import type { JournaledWrite, Row } from "./journal_batch.ts";

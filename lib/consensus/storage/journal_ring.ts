@@ -21,7 +21,7 @@
  * durable.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type Disk, type DiskFile, isDiskFull, tryWrite } from "./disk.ts";
 import { Magic, preamble } from "./file_format.ts";
 import {

@@ -14,7 +14,7 @@
  * a sync of the segment file itself.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type Disk, type DiskFile, isDiskFull, tryWrite } from "./disk.ts";
 import { DiskLayer, FileLayer } from "./disk_layer.ts";

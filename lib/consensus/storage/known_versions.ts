@@ -16,7 +16,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { equalBytes, utf8, viewOf } from "../../base/bytes.ts";
+import { equalBytes, utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import { type Disk, tryWrite, withFile } from "./disk.ts";

@@ -4,7 +4,7 @@
  * group's memberships, only the feature levels are kept.
  */
 
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { decodeMembership, encodeMembership, withLevel } from "../raft/membership.ts";
 import { type Entry, EntryKind, type Membership, type Term } from "../raft/types.ts";

@@ -25,8 +25,8 @@
 
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
-import { acquireBuffer, acquireBytes, releaseBuffer } from "../../base/buffer_pool.ts";
-import { utf8, viewOf } from "../../base/bytes.ts";
+import { acquireBuffer, acquireBytes, releaseBuffer } from "../../base/encoding/buffer_pool.ts";
+import { utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { readOrCorrupt } from "./corrupt_file.ts";
 import type { ReadableFile } from "./disk.ts";
 import { RecordSearch } from "./record_search.ts";

@@ -13,7 +13,7 @@
  * A marker is a record that holds nothing but the number of synced bytes in its segment.
  */
 
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import type { HardState, Membership, SnapshotMeta } from "../raft/types.ts";
 import { readOrCorrupt } from "./corrupt_file.ts";
 import { type DiskFile, withFile } from "./disk.ts";

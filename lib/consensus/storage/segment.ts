@@ -16,11 +16,11 @@ import {
   record,
   text,
   whole,
-} from "../../base/codec.ts";
-import { displayText, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+} from "../../base/encoding/codec.ts";
+import { displayText, EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import { pack, unpack } from "../../base/encoding/msgpack.ts";
 import { membershipFromWire, membershipToWire } from "../raft/membership.ts";
 import type { HardState, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
 import { type DiskFile, type ReadableFile, unlessFull } from "./disk.ts";

@@ -10,12 +10,19 @@
  * is scanned.
  */
 
-import { binarySearch } from "../../base/binary_search.ts";
-import { binary, type Decoded, list, record as fields, text, whole } from "../../base/codec.ts";
-import { viewOf } from "../../base/bytes.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
+import {
+  binary,
+  type Decoded,
+  list,
+  record as fields,
+  text,
+  whole,
+} from "../../base/encoding/codec.ts";
+import { viewOf } from "../../base/encoding/bytes.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
-import type { Logger } from "../../base/logger.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import { pack, unpack } from "../../base/encoding/msgpack.ts";
 import { decodeMembership } from "../raft/membership.ts";
 import {
   type Entry,

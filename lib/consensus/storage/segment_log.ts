@@ -23,7 +23,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { type Logger, silentLogger } from "../../base/logger.ts";
+import { type Logger, silentLogger } from "../../base/logging/logger.ts";
 import { NO_MEMBERS } from "../raft/membership.ts";
 import type { Entry, HardState, Index, Membership, SnapshotMeta, Term } from "../raft/types.ts";
 import { type Disk, isDiskFull, tryWrite } from "./disk.ts";

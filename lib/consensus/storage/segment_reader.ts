@@ -1,6 +1,6 @@
 /** This module reads log entries from segments, and keeps a few segment files open. */
 
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../raft/types.ts";
 import { corrupt, CorruptFileError } from "./corrupt_file.ts";
 import { countOf, RecordKind, RecordReader, type StoredRecord } from "./record.ts";

@@ -12,8 +12,8 @@
 
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
-import { EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
+import { EMPTY_BYTES, viewOf } from "../../base/encoding/bytes.ts";
+import { pack, unpack } from "../../base/encoding/msgpack.ts";
 import type { LogId, SnapshotMeta } from "../raft/types.ts";
 import type { Disk, DiskFile } from "./disk.ts";
 import { joinPath, snapshotName } from "./layout.ts";

@@ -16,7 +16,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { utf8, viewOf } from "../../base/bytes.ts";
+import { utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { type Disk, tryWrite, withFile } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
 import { STARTS_FILE } from "./layout.ts";

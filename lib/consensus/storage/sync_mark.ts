@@ -14,7 +14,7 @@
  * only hide corruption at the end of the log, and never makes an intact log look corrupt.
  */
 
-import { viewOf } from "../../base/bytes.ts";
+import { viewOf } from "../../base/encoding/bytes.ts";
 import { type DiskFile, tryWrite, withFile } from "./disk.ts";
 import { checkedPayload, encodeChecked, Magic, readWhole } from "./file_format.ts";
 import { joinPath, SYNC_MARK_FILE } from "./layout.ts";

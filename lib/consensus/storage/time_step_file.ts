@@ -4,9 +4,9 @@
  * of `multiraft/time_steps.ts` as MessagePack, and counts as missing if it is corrupt.
  */
 
-import * as t from "../../base/codec.ts";
-import { pack, unpack } from "../../base/msgpack.ts";
-import { timeStep } from "../../base/time_step.ts";
+import * as t from "../../base/encoding/codec.ts";
+import { pack, unpack } from "../../base/encoding/msgpack.ts";
+import { timeStep } from "../../base/time/time_step.ts";
 import { unlessCorrupt } from "./corrupt_file.ts";
 import { type Disk, tryWrite } from "./disk.ts";
 import { encodeChecked, Magic, readChecked, replaceFile } from "./file_format.ts";

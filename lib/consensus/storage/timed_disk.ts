@@ -1,6 +1,6 @@
 /** This module wraps a disk and records the duration of its syncs as a metric. */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { limits } from "../../base/limits.ts";
 import { Histogram } from "../../base/metrics.ts";
 import type { Disk, DiskFile } from "./disk.ts";

@@ -6,10 +6,10 @@
 
 import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
-import { suggestion } from "../../base/suggest.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { suggestion } from "../../base/text/suggest.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
-import { printable, printableJson } from "../../base/visible.ts";
+import { printable, printableJson } from "../../base/text/visible.ts";
 import { attempt } from "../../terminal/system_errors.ts";
 import { failureOf } from "../../verify/failure/failure.ts";
 import { pageParts } from "../lab/deno_page.ts";

@@ -4,7 +4,7 @@
  */
 
 import { SHARED_FILES } from "../../monitor/web/files.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { escaped } from "../../verify/failure/view.ts";
 import {
   exceptionText,

@@ -7,10 +7,10 @@
 
 import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { readTail } from "../../terminal/lines.ts";
-import { roundedDuration } from "../../base/units.ts";
+import { roundedDuration } from "../../base/text/units.ts";
 import {
   type PlayerReport,
   type PlayRequest,
@@ -18,7 +18,7 @@ import {
   type SubmissionException,
   unfinishedScenario,
 } from "./results.ts";
-import { awaitedLater } from "../../base/deferred.ts";
+import { awaitedLater } from "../../base/async/deferred.ts";
 
 export interface PlayerOptions {
   /** The directory that contains `player.js` and the copy of the submission. */

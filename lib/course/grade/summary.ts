@@ -1,7 +1,7 @@
 /** This module formats the grades of one submission for a terminal. */
 
-import { counted } from "../../base/units.ts";
-import { printable } from "../../base/visible.ts";
+import { counted } from "../../base/text/units.ts";
+import { printable } from "../../base/text/visible.ts";
 import { exceptionText, type GradedSubmission, passedCount } from "./results.ts";
 
 const MAX_EXCEPTIONS = 3;

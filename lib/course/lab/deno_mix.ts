@@ -1,7 +1,7 @@
 /** This module implements the parts of `trilog sim` that only the mix and its presets have. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { readTextFile, writeTextFile } from "../../terminal/deno_text_file.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
 import { isFeature, planWith } from "../../verify/sim/mix/features.ts";

@@ -7,7 +7,7 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError } from "../../terminal/terminal.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { ACTIONS } from "../../verify/sim/mix/catalog.ts";
 import { PRESETS } from "../../verify/sim/mix/presets.ts";
 import { explainPlan, nextSeedWith, readPlan } from "./deno_mix.ts";

@@ -1,6 +1,6 @@
 /** This module sums up the runs of one call of `trilog sim`. */
 
-import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
+import { counted, groupedNumber, roundedDuration } from "../../base/text/units.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { Coverage } from "../../verify/sim/mix/coverage.ts";
 import { MAIN_FEATURES } from "../../verify/sim/mix/features.ts";

@@ -4,7 +4,7 @@
  */
 
 import { pathToFileURL } from "node:url";
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import {
   type ApplyMessage,
   make,

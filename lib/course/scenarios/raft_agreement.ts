@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, fail } from "@std/assert";
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { TIME_UNIT_MS } from "./fleet.ts";
 import { RaftCluster } from "./raft_cluster.ts";
 import type { Scenario, World } from "./world.ts";

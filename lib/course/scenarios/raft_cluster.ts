@@ -7,7 +7,7 @@
  */
 
 import { assert, fail } from "@std/assert";
-import { textOf, utf8 } from "../../base/bytes.ts";
+import { textOf, utf8 } from "../../base/encoding/bytes.ts";
 import type { ApplyMessage } from "../../consensus/embedded/mod.ts";
 import { Fleet, TIME_UNIT_MS } from "./fleet.ts";
 import type { World } from "./world.ts";

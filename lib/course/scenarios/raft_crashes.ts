@@ -3,7 +3,7 @@
  */
 
 import { assert } from "@std/assert";
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { TIME_UNIT_MS } from "./fleet.ts";
 import { RaftCluster } from "./raft_cluster.ts";
 import type { Scenario, World } from "./world.ts";

@@ -3,7 +3,7 @@
  * page can replay a failure.
  */
 
-import { displayText } from "../../base/bytes.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
 import type { ApplyMessage, Peer } from "../../consensus/embedded/mod.ts";
 import { readableText } from "../lab/engine/recording.ts";
 import type {

@@ -6,9 +6,9 @@
 
 import { assert } from "@std/assert";
 import { inspect } from "node:util";
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
 import { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Recording } from "../../verify/failure/recording.ts";
 import { Scheduler } from "../../verify/sim/scheduler.ts";
 import { type Implementation, referenceImplementation } from "./implementation.ts";

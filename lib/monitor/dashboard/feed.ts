@@ -3,8 +3,8 @@
  * as changes. While no page is open, no data is collected or kept.
  */
 
-import { unlessAborted } from "../../base/abort.ts";
-import { sleep } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { RequestHash } from "../../queue/http/identities.ts";
 import type { Json } from "../../queue/http/message.ts";
 import { ChangeTracker } from "./changes.ts";

@@ -1,6 +1,6 @@
 /** This module finds the keys that a viewer may read, so that the Store view can offer them. */
 
-import { EMPTY_BYTES, equalBytes, utf8 } from "../../base/bytes.ts";
+import { EMPTY_BYTES, equalBytes, utf8 } from "../../base/encoding/bytes.ts";
 import { type Access, CLUSTER, type Principal } from "../../queue/access/access.ts";
 import { isKeyGrant, KEY_GRANT_PREFIX } from "../../queue/protocol/users.ts";
 

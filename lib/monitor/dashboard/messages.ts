@@ -3,8 +3,8 @@
  * searches it by key. Long values are truncated.
  */
 
-import { equalBytes, utf8 } from "../../base/bytes.ts";
-import { TurnBudget } from "../../base/turn_budget.ts";
+import { equalBytes, utf8 } from "../../base/encoding/bytes.ts";
+import { TurnBudget } from "../../base/load/turn_budget.ts";
 import {
   type BatchRecord,
   endOffsetOf,

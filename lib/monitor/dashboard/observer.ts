@@ -3,9 +3,9 @@
  * An observer lives only while a dashboard page is open.
  */
 
-import { BackgroundTasks } from "../../base/background_tasks.ts";
-import type { Clock } from "../../base/clock.ts";
-import type { Logger } from "../../base/logger.ts";
+import { BackgroundTasks } from "../../base/async/background_tasks.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { workGroups } from "../../queue/client/jobs/work_groups.ts";

@@ -21,7 +21,7 @@ import { neededBrokers, partitionRows } from "../explain/cluster_state.ts";
 import { evidenceOf } from "../explain/evidence.ts";
 import { explainLoss } from "../explain/subjects.ts";
 import { withBootstrapFlag } from "../explain/format_findings.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 
 interface Operation {
   readonly command: string;

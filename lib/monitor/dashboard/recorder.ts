@@ -5,10 +5,10 @@
  */
 
 import { toTrilogError } from "../../base/errors.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
-import { every } from "../../base/periodic.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import { every } from "../../base/async/periodic.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { type ClusterStatus, listGroupsMethod, messagesBetween } from "../../queue/protocol/mod.ts";
 import { brokerState, isUserPartition } from "../explain/cluster_state.ts";

@@ -3,7 +3,7 @@
  * sees only what its grants cover.
  */
 
-import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
 import type { Access } from "../../queue/access/access.ts";
 import type { Client } from "../../queue/client/client.ts";
 import {

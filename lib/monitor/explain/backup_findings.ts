@@ -1,7 +1,7 @@
 /** PURE. This module reports that the routine backups of a cluster have stopped. */
 
 import type { MetricFamily } from "../../base/metrics.ts";
-import { formatDuration, roundedDuration } from "../../base/units.ts";
+import { formatDuration, roundedDuration } from "../../base/text/units.ts";
 import type { RoutineStatus } from "../../queue/protocol/mod.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import type { Evidence, Finding } from "./evidence.ts";

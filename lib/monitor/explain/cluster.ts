@@ -4,7 +4,7 @@
  * of which states a problem, the observation that supports the statement, and a remedy.
  */
 
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import {
   type BrokerStatus,
   type ClusterStatus,
@@ -12,7 +12,7 @@ import {
   type ManagerStatus,
   type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
-import { counted, roundedDuration } from "../../base/units.ts";
+import { counted, roundedDuration } from "../../base/text/units.ts";
 import { explainBackups } from "./backup_findings.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import {

@@ -13,7 +13,7 @@ import {
   messagesBetween,
   type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { FINDINGS } from "./catalog/mod.ts";
 import type { Impairment } from "./fitness_findings.ts";
 import { growthOf } from "./growth.ts";

@@ -1,6 +1,6 @@
 /** PURE. This module reports the servers that are running out of disk space, and its effect on compaction. */
 
-import { roundedSize } from "../../base/units.ts";
+import { roundedSize } from "../../base/text/units.ts";
 import type { PartitionStatus } from "../../queue/protocol/mod.ts";
 import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
 import { isUserPartition } from "./cluster_state.ts";

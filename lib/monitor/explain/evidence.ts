@@ -105,7 +105,7 @@ export interface PartitionLag extends Omit<GroupLag, "trend"> {
 }
 
 /**
- * A consumer group that will miss messages of a partition; see `queue/protocol/epoch_offsets.ts`.
+ * A consumer group that will miss messages of a partition; see `queue/protocol/topics/epoch_offsets.ts`.
  */
 export interface GroupMissingMessages {
   readonly kind: "beyond_end" | "losses";

@@ -7,7 +7,7 @@
 
 import { limits } from "../../base/limits.ts";
 import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/protocol/mod.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { brokerState, isOutOfContact } from "./cluster_state.ts";
 import type { Evidence } from "./evidence.ts";
 import { brokenLinksOf } from "./fitness_findings.ts";

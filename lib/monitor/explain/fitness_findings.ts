@@ -1,7 +1,7 @@
 /** PURE. This module reports the broken links and slow disks for which servers give up leaderships. */
 
 import { limits } from "../../base/limits.ts";
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import type { Contact, Evidence, Finding } from "./evidence.ts";

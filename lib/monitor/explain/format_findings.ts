@@ -1,7 +1,7 @@
 /** PURE. This module formats findings as text for a terminal. */
 
 import { bootstrapFlags } from "../../terminal/common_flags.ts";
-import { roundedDuration } from "../../base/units.ts";
+import { roundedDuration } from "../../base/text/units.ts";
 import { wrapped } from "../../terminal/width.ts";
 import type { Severity } from "./catalog/definition.ts";
 import type { Finding } from "./evidence.ts";

@@ -4,8 +4,8 @@
  * which are statements about the group with their causes and remedies.
  */
 
-import { ISOLATED_REASON } from "../../base/failures.ts";
-import { counted } from "../../base/units.ts";
+import { ISOLATED_REASON } from "../../base/async/failures.ts";
+import { counted } from "../../base/text/units.ts";
 import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
 import { bySeverity, type Finding } from "./evidence.ts";
 

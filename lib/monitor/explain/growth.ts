@@ -4,15 +4,15 @@
  * voter for some time.
  */
 
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import type {
   BrokerStatus,
   ClusterStatus,
   ManagerStatus,
   PartitionStatus,
 } from "../../queue/protocol/mod.ts";
-import { votersOf } from "../../queue/protocol/voters.ts";
-import { counted } from "../../base/units.ts";
+import { votersOf } from "../../queue/protocol/cluster/voters.ts";
+import { counted } from "../../base/text/units.ts";
 
 /** The smallest number of voters that keeps a majority after one failure. */
 export const MIN_FAULT_TOLERANT_VOTERS = 3;

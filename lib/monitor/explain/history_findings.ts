@@ -1,6 +1,6 @@
 /** PURE. This module diagnoses the histories of work groups from `history_reports.ts`. */
 
-import { counted, roundedDuration } from "../../base/units.ts";
+import { counted, roundedDuration } from "../../base/text/units.ts";
 import { HISTORY_FINDINGS } from "./catalog/job_history.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import type { Finding } from "./evidence.ts";

@@ -3,11 +3,11 @@
  * of one work group in one topic, and the subject of its findings is that topic.
  */
 
-import { counted, groupedNumber, roundedDuration } from "../../base/units.ts";
-import { visible } from "../../base/visible.ts";
-import { JOB_STATES } from "../../queue/protocol/jobs.ts";
-import { sqsGroupOf } from "../../queue/protocol/sqs.ts";
-import { eventOfGroup } from "../../queue/protocol/subscriptions.ts";
+import { counted, groupedNumber, roundedDuration } from "../../base/text/units.ts";
+import { visible } from "../../base/text/visible.ts";
+import { JOB_STATES } from "../../queue/protocol/jobs/jobs.ts";
+import { sqsGroupOf } from "../../queue/protocol/sqs/sqs.ts";
+import { eventOfGroup } from "../../queue/protocol/groups/subscriptions.ts";
 import type { FindingDefinition } from "./catalog/definition.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import { clientCommand } from "./commands.ts";
@@ -22,7 +22,7 @@ import type {
 } from "./job_reports.ts";
 import { explainHistory } from "./history_findings.ts";
 import { explainSteps } from "./step_findings.ts";
-import { inQueueTerms, queueKindOf } from "../../queue/protocol/queue_terms.ts";
+import { inQueueTerms, queueKindOf } from "../../queue/protocol/jobs/queue_terms.ts";
 
 /** Restricts a diagnosis to one topic or one group. */
 export interface JobScope {

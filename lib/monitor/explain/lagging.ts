@@ -5,7 +5,7 @@
 
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
 import type { GroupSummary } from "../../queue/protocol/mod.ts";
-import { counted, roundedDuration } from "../../base/units.ts";
+import { counted, roundedDuration } from "../../base/text/units.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import { clientCommand } from "./commands.ts";
 import type { Evidence, Finding, GroupLag, PartitionLag } from "./evidence.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module reports servers that have dropped log lines. */
 
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
-import { groupedNumber, roundedDuration } from "../../base/units.ts";
+import { groupedNumber, roundedDuration } from "../../base/text/units.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import type { DroppedLines, Evidence, Finding } from "./evidence.ts";
 

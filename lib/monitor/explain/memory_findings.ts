@@ -1,7 +1,7 @@
 /** PURE. This module reports the servers that are running out of memory. */
 
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
-import { roundedSize } from "../../base/units.ts";
+import { roundedSize } from "../../base/text/units.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import type { Evidence, Finding, MemoryUsage } from "./evidence.ts";
 

@@ -3,9 +3,9 @@
  * of the partition leaders.
  */
 
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import type { Evidence, Finding, GroupMissingMessages } from "./evidence.ts";
 

@@ -5,9 +5,9 @@
  * about individual causes.
  */
 
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import { isStorePartition, type PartitionStatus } from "../../queue/protocol/mod.ts";
-import { groupedNumber } from "../../base/units.ts";
+import { groupedNumber } from "../../base/text/units.ts";
 import { brokerState, isUserPartition } from "./cluster_state.ts";
 import type { Evidence } from "./evidence.ts";
 

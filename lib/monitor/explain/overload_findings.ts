@@ -2,7 +2,7 @@
 
 import { limits } from "../../base/limits.ts";
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
-import { roundedDuration } from "../../base/units.ts";
+import { roundedDuration } from "../../base/text/units.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import type { Contact, Evidence, Finding } from "./evidence.ts";
 import { hasEnded } from "./outage.ts";

@@ -2,7 +2,7 @@
 
 import { limits } from "../../base/limits.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
-import { counted, roundedSize } from "../../base/units.ts";
+import { counted, roundedSize } from "../../base/text/units.ts";
 import { isStorePartition } from "../../queue/protocol/mod.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import { clientCommand } from "./commands.ts";

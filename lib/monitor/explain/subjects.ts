@@ -5,14 +5,14 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import {
   type BrokerStatus,
   isStorePartition,
   type ManagerStatus,
   type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
-import { counted, roundedDuration } from "../../base/units.ts";
+import { counted, roundedDuration } from "../../base/text/units.ts";
 import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
 import {
   explainBroker,
@@ -38,7 +38,7 @@ import {
   storeUsageOf,
   usageText,
 } from "./store_findings.ts";
-import { partitionLabel } from "../../queue/protocol/partition_label.ts";
+import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 
 /**
  * Returns the findings about a subject, which is `cluster`, a server name, a topic, a work group,

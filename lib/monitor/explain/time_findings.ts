@@ -1,7 +1,7 @@
 /** PURE. This module reports clocks that disagree and schedules that do not tick. */
 
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
-import { roundedDuration } from "../../base/units.ts";
+import { roundedDuration } from "../../base/text/units.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import { clientCommand } from "./commands.ts";
 import type { Contact, Evidence, Finding } from "./evidence.ts";

@@ -1,8 +1,8 @@
 /** PURE. This module reports certificates that expire or are rejected, and `--allow-plaintext`. */
 
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
-import { counted, roundedDuration } from "../../base/units.ts";
+import { counted, roundedDuration } from "../../base/text/units.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import type { Evidence, Finding, TlsReport } from "./evidence.ts";
 

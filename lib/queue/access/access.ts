@@ -9,8 +9,8 @@
  * only clients that log in, its own servers, and holders of its token.
  */
 
-import { charactersOf, displayText } from "../../base/bytes.ts";
-import { visible } from "../../base/visible.ts";
+import { charactersOf, displayText } from "../../base/encoding/bytes.ts";
+import { visible } from "../../base/text/visible.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   MIN_ITERATIONS,
@@ -25,7 +25,7 @@ import {
   type Permission,
   type UserRecord,
 } from "../protocol/users.ts";
-import { COORDINATOR_TOPIC } from "../protocol/work.ts";
+import { COORDINATOR_TOPIC } from "../protocol/jobs/work.ts";
 import { type OpenPoll, PollSignal, type PollSignalOptions } from "./poll_signal.ts";
 
 export type { Permission, Principal };

@@ -6,7 +6,7 @@
  * act on behalf of another caller.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { REPEATED_CHECKS_LEVEL } from "../../base/levels.ts";
 import {

@@ -3,9 +3,9 @@
  * restarted in a loop, so repetitions are left out and each user has a limit.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { recordAuditMethod } from "../protocol/users.ts";
 import { principalName } from "./access.ts";

@@ -1,7 +1,7 @@
 /** This module keeps the records that the audit log could not take, for example during an outage. */
 
 import { toTrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import type { AuditEntry } from "../protocol/users.ts";
 
 /**

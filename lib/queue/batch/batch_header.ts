@@ -20,10 +20,17 @@
  * change. In them, "it" is the batch, and "not known here" means that trilog lacks support.
  */
 
-import { int16At, int32At, int64At, setInt32At, setInt64At, viewOf } from "../../base/bytes.ts";
+import {
+  int16At,
+  int32At,
+  int64At,
+  setInt32At,
+  setInt64At,
+  viewOf,
+} from "../../base/encoding/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import { type Compression, compressionCodes, compressionOf } from "./compression.ts";
-import { crc32c } from "../../base/crc32c.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
 import { invalidBatch } from "./varint.ts";
 
 /** The number of bytes before the first record. */

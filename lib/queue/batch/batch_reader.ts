@@ -4,7 +4,7 @@
  * Each error reason follows the prefix "Cannot read record batch:", so "it" refers to the batch.
  */
 
-import { displayText, EMPTY_BYTES } from "../../base/bytes.ts";
+import { displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import {
   BATCH_HEADER_BYTES,
@@ -15,7 +15,7 @@ import {
 } from "./batch_header.ts";
 import type { RecordHeader } from "./batch_writer.ts";
 import { type Compression, decompress } from "./compression.ts";
-import { crc32c } from "../../base/crc32c.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
 import { LARGEST_LIMITS, type SizeLimits, STANDARD_LIMITS } from "./size_limits.ts";
 import {
   CorruptBatchError,

@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from "./batch_header.ts";

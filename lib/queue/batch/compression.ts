@@ -4,7 +4,7 @@
  */
 
 import * as zlib from "node:zlib";
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
 import { isError, TrilogError } from "../../base/errors.ts";
 import { decodeLz4, encodeLz4, encodeLz4InSteps } from "./lz4.ts";
 import { decodeSnappy, encodeSnappy, encodeSnappyInSteps } from "./snappy.ts";

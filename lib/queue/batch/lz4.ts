@@ -13,7 +13,7 @@
  * with a 16-bit distance. The last sequence has only literals.
  */
 
-import { concatBytes, viewOf } from "../../base/bytes.ts";
+import { concatBytes, viewOf } from "../../base/encoding/bytes.ts";
 import { DecodedBytes, type EncodingSteps, findMatches, LAST_MATCH_BYTES, runAll } from "./lz77.ts";
 import { invalidBatch } from "./varint.ts";
 import { xxHash32 } from "./xxhash32.ts";

@@ -15,7 +15,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { viewOf } from "../../base/bytes.ts";
+import { viewOf } from "../../base/encoding/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import { BATCH_MAGIC, field } from "./batch_header.ts";
 import { BatchBuilder } from "./batch_writer.ts";

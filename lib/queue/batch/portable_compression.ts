@@ -4,7 +4,7 @@
  * checks never decompress anything, because they run for every batch that is fetched.
  */
 
-import { int32At, viewOf } from "../../base/bytes.ts";
+import { int32At, viewOf } from "../../base/encoding/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import {
   BATCH_HEADER_BYTES,

@@ -7,7 +7,7 @@
  * of an element's first byte select a literal, or a match with a distance of 11, 16 or 32 bits.
  */
 
-import { int32At, viewOf } from "../../base/bytes.ts";
+import { int32At, viewOf } from "../../base/encoding/bytes.ts";
 import { DecodedBytes, type EncodingSteps, findMatches, runAll } from "./lz77.ts";
 import { invalidBatch } from "./varint.ts";
 

@@ -3,7 +3,7 @@
  * frames.
  */
 
-import { viewOf } from "../../base/bytes.ts";
+import { viewOf } from "../../base/encoding/bytes.ts";
 
 const PRIME_1 = 0x9e3779b1;
 const PRIME_2 = 0x85ebca77;

@@ -5,15 +5,15 @@
  * creates and removes replicas to match them.
  */
 
-import { type Clock, type Timer, yieldToEventLoop } from "../../base/clock.ts";
-import { ResponseThrottle } from "../../base/response_throttle.ts";
+import { type Clock, type Timer, yieldToEventLoop } from "../../base/time/clock.ts";
+import { ResponseThrottle } from "../../base/load/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { deferred } from "../../base/deferred.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { labelledMetric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
-import { every } from "../../base/periodic.ts";
+import { every } from "../../base/async/periodic.ts";
 import type { PartitionRequest } from "../client/connection/access.ts";
 import { Client } from "../client/client.ts";
 import { TopicDirectory } from "../client/connection/topic_directory.ts";
@@ -113,7 +113,7 @@ import { CoordinatorPartition } from "../coordinator/service/coordinator_partiti
 import { ServedReplica } from "../replica/served_replica.ts";
 import { forwardedOffsets } from "./compat/offset_forwarding.ts";
 import { offsetsForMigration, unmigratedOffsets } from "./compat/offset_migration.ts";
-import { searchMethod } from "../protocol/search.ts";
+import { searchMethod } from "../protocol/topics/search.ts";
 import { SearchTurns } from "../replica/search_turns.ts";
 import { searchPartition } from "./search/partition_search.ts";
 import { fetchRanges } from "./fetch/range_fetching.ts";

@@ -10,10 +10,10 @@ import {
   type PartitionCommand,
 } from "../partition/commands.ts";
 import type { CompactionSettings, LostRange } from "../protocol/mod.ts";
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { KeyedMutex } from "../../base/keyed_mutex.ts";
-import { TurnBudget } from "../../base/turn_budget.ts";
+import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
+import { TurnBudget } from "../../base/load/turn_budget.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { LogId } from "../../consensus/raft/types.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
@@ -28,7 +28,7 @@ import { type BatchProposal, entriesOfLarge } from "../partition/pieces.ts";
 import { BatchTickets } from "./produce/batch_tickets.ts";
 import { Trace } from "./monitoring/tracing.ts";
 import { type PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
-import type { TableBytes } from "../../base/memory_budget.ts";
+import type { TableBytes } from "../../base/load/memory_budget.ts";
 
 /** The handler of a method that addresses one partition. */
 export type PartitionHandler<M> = (

@@ -5,12 +5,12 @@
  * A closed client refuses all further calls, so that no retry loop keeps the program running.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { ClientClosedError, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { COORDINATOR_LEVEL, isUnsupportedVersion } from "../../base/levels.ts";
 import type { Random } from "../../base/prng.ts";
-import { Retry, withTimeout } from "../../base/retry.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { Retry, withTimeout } from "../../base/async/retry.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { newCounters } from "../../consensus/net/counters.ts";
 import { clientPolicy } from "../../consensus/net/handshake.ts";

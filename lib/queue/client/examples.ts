@@ -18,7 +18,7 @@
  * @module
  */
 
-import { textOf, utf8 } from "../../base/bytes.ts";
+import { textOf, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { Client } from "./client.ts";
 import type { Consumer } from "./consumer/consumer.ts";

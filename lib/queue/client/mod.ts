@@ -125,7 +125,7 @@
  * @module
  */
 
-export type { Clock, Timer } from "../../base/clock.ts";
+export type { Clock, Timer } from "../../base/time/clock.ts";
 export {
   type AnyErrorCode,
   type ErrorCode,

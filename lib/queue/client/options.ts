@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
-import { visible } from "../../base/visible.ts";
+import { visible } from "../../base/text/visible.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 
 /** System timers take a 31-bit delay. A longer timer would fire immediately. */

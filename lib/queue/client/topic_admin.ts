@@ -1,7 +1,7 @@
 /** This module creates, alters, lists and deletes topics for applications. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import {
   AUTO_CREATE,

@@ -1,7 +1,7 @@
 /** This module sends the requests that alter a topic, for the library and the command line. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { errorReason } from "../../base/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import {
   alterTopicMethod,
   configureTopicMethod,

@@ -1,6 +1,6 @@
 /** This module warns about mistakes that released programs may make, and that therefore stay allowed. */
 
-import { visible } from "../../base/visible.ts";
+import { visible } from "../../base/text/visible.ts";
 import { printWarning } from "./system_stderr.ts";
 
 /** A subject may contain names from a program's data, so the set needs a limit. */

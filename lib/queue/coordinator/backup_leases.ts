@@ -6,9 +6,13 @@
  * delayed by a backup that is slow or dead. That backup loses its cut instead.
  */
 
-import type { Timer } from "../../base/clock.ts";
-import type { MonotonicMs } from "../../base/time_kinds.ts";
-import { BACKUP_DELAY_MS, type LeaseTerms, MAX_BACKUP_LEASE_MS } from "../protocol/backups.ts";
+import type { Timer } from "../../base/time/clock.ts";
+import type { MonotonicMs } from "../../base/time/time_kinds.ts";
+import {
+  BACKUP_DELAY_MS,
+  type LeaseTerms,
+  MAX_BACKUP_LEASE_MS,
+} from "../protocol/backups/backups.ts";
 import type { CoordinatorLeadership } from "./leadership.ts";
 
 export interface BackupLease {

@@ -6,7 +6,7 @@
  * A transaction is closed once all of its participants have acknowledged its outcome.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   DEBOUNCE_LEVEL,
@@ -18,15 +18,15 @@ import {
   SQS_LEVEL,
   TRANSACTION_TICKETS_LEVEL,
 } from "../../base/levels.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
-import { GAP_REASONS } from "../protocol/job_history.ts";
-import { failurePage } from "../protocol/jobs.ts";
-import { scheduleDefinition } from "../protocol/schedules.ts";
-import { moveTask } from "../protocol/sqs.ts";
-import { stepsPage } from "../protocol/step_backups.ts";
+import { GAP_REASONS } from "../protocol/jobs/job_history.ts";
+import { failurePage } from "../protocol/jobs/jobs.ts";
+import { scheduleDefinition } from "../protocol/jobs/schedules.ts";
+import { moveTask } from "../protocol/sqs/sqs.ts";
+import { stepsPage } from "../protocol/backups/step_backups.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
-import { resetPartition, savedSharePartition, workSettings } from "../protocol/work.ts";
+import { resetPartition, savedSharePartition, workSettings } from "../protocol/jobs/work.ts";
 import { servedReceive } from "./sqs_queues/recent_receives.ts";
 import { entryFailures } from "./work_groups/failures/failure_batch.ts";
 import { storedOrphans } from "./work_groups/failures/stored_orphans.ts";

@@ -3,15 +3,15 @@
  * coordinator partition share while this broker leads that partition in one term.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { ClusterTime } from "../../consensus/multiraft/cluster_time.ts";
 import { type CoordinatorCommand, encodeCommand } from "./commands.ts";
 import type { GroupMachine } from "./machine.ts";
 import type { Marks } from "../../base/marks.ts";
-import type { LogMs } from "../../base/time_kinds.ts";
+import type { LogMs } from "../../base/time/time_kinds.ts";
 import type { LeaderLimits } from "../../base/server_limits.ts";
 
 export interface CoordinatorLeadership {

@@ -5,8 +5,8 @@
  * jobs, never messages, and reads no clock. `commands.ts` describes each command.
  */
 
-import { concatBytes } from "../../base/bytes.ts";
-import * as t from "../../base/codec.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
@@ -26,8 +26,8 @@ import {
   SQS_LEVEL,
   TRANSACTION_OWNERS_LEVEL,
 } from "../../base/levels.ts";
-import { mixOf } from "../../base/mix.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import type { Change } from "./work_groups/table/changes.ts";
 import { FailureLog } from "./work_groups/failures/failure_log.ts";
@@ -36,7 +36,7 @@ import { type StoredOrphans, storedOrphans } from "./work_groups/failures/stored
 import { ServedRequests } from "./work_groups/requests/served_requests.ts";
 import { DetailsBuffer, type DetailsPool } from "./work_groups/history/details_buffer.ts";
 import { needsMessage } from "./work_groups/history/history_entries.ts";
-import { workSettings } from "../protocol/work.ts";
+import { workSettings } from "../protocol/jobs/work.ts";
 import { catchRefusal } from "../partition/commands.ts";
 import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./commands.ts";
 import { holdOffsetsResponse, PendingOffsets } from "./transactions/pending_offsets.ts";

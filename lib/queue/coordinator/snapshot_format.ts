@@ -4,10 +4,10 @@
  * stream: the bytes of that value in pieces, a null, and the frames of each table.
  */
 
-import { concatBytes } from "../../base/bytes.ts";
-import * as t from "../../base/codec.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { StateReader, streamOf } from "../../consensus/multiraft/state_stream.ts";
 import { CoordinatorOutbox } from "./work_groups/outbox/outbox.ts";
 import { ResultTable } from "./work_groups/results/result_table.ts";

@@ -5,7 +5,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { charactersOf, equalBytes, textOf } from "../../base/bytes.ts";
+import { charactersOf, equalBytes, textOf } from "../../base/encoding/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import type { LoginAttempts } from "../../consensus/net/login_attempts.ts";
 import { isPassword } from "../../consensus/net/scram.ts";

@@ -10,7 +10,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { visible } from "../../base/visible.ts";
+import { visible } from "../../base/text/visible.ts";
 import { type HttpRequest, requestError } from "./message.ts";
 
 type Headers = HttpRequest["headers"];

@@ -3,7 +3,7 @@
  * its cluster in a header, and a request that names another cluster has no effect.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import { originMethod } from "../protocol/mod.ts";

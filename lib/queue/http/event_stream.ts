@@ -1,6 +1,6 @@
 /** This module holds what every stream of server-sent events needs in order to pass a proxy. */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 
 /** Without the second header, nginx holds the events back until its buffer is full. */
 export const EVENT_STREAM_HEADERS = {

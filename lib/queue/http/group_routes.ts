@@ -1,7 +1,7 @@
 /** This module implements the HTTP routes that manage work groups and their jobs. */
 
-import { equalBytes } from "../../base/bytes.ts";
-import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
+import { equalBytes } from "../../base/encoding/bytes.ts";
+import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { formatJobAddress, parseJobAddress } from "../client/jobs/job_address.ts";
 import type { JobAction } from "../client/jobs/job_changes.ts";

@@ -8,7 +8,7 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { every } from "../../base/periodic.ts";
+import { every } from "../../base/async/periodic.ts";
 import type { Delivery, WorkJob, WorkResponse } from "../protocol/mod.ts";
 import type { Exchange, Queue } from "./exchange.ts";
 import { abandonPoll, MIN_WAIT_MS, requireReceiver } from "./long_poll.ts";

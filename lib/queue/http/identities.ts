@@ -4,7 +4,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { viewOf } from "../../base/bytes.ts";
+import { viewOf } from "../../base/encoding/bytes.ts";
 
 /** A SHA-256 hash of a list of values. Different lists give different hashes. */
 export class RequestHash {

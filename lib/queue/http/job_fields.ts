@@ -1,6 +1,6 @@
 /** This module converts groups, jobs and schedules to the fields of HTTP responses. */
 
-import { optionalJsonText } from "../../base/json_text.ts";
+import { optionalJsonText } from "../../base/encoding/json_text.ts";
 import { formatJobAddress } from "../client/jobs/job_address.ts";
 import { supersededFields } from "../client/jobs/superseded.ts";
 import type {

@@ -3,9 +3,9 @@
  * not the names of deliveries, because the last lines of a job may arrive after its outcome.
  */
 
-import { batched } from "../../base/batched.ts";
+import { batched } from "../../base/collections/batched.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { TurnBudget } from "../../base/turn_budget.ts";
+import { TurnBudget } from "../../base/load/turn_budget.ts";
 import { principalName } from "../access/access.ts";
 import { callCoordinatorOf } from "../client/connection/coordinators.ts";
 import { parseJobAddress } from "../client/jobs/job_address.ts";
@@ -17,7 +17,7 @@ import {
   logKeyOf,
   type LogLine,
   sizeOfLine,
-} from "../protocol/job_logs.ts";
+} from "../protocol/jobs/job_logs.ts";
 import { describeWorkMethod } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { JOB_LOG_ROUTES } from "./declarations/job_logs.ts";

@@ -4,9 +4,9 @@
  */
 
 import { type ErrorCode, isTemporary, TrilogError } from "../../base/errors.ts";
-import { type JsonText, serializeJson } from "../../base/json_text.ts";
+import { type JsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { limits } from "../../base/limits.ts";
-import { unwrapDiskFull } from "../../base/retry.ts";
+import { unwrapDiskFull } from "../../base/async/retry.ts";
 
 export interface HttpRequest {
   /** The address (`host:port`) of the client. */

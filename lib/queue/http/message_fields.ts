@@ -1,6 +1,6 @@
 /** This module encodes a message as the JSON fields of a response. */
 
-import { displayText, textOf } from "../../base/bytes.ts";
+import { displayText, textOf } from "../../base/encoding/bytes.ts";
 import { limits } from "../../base/limits.ts";
 import type { WorkJob } from "../protocol/mod.ts";
 import type { deliveredContent, deliveredValue } from "./declarations/messages.ts";

@@ -4,9 +4,9 @@
  */
 
 import type { TrilogError } from "../../base/errors.ts";
-import type { JsonSource } from "../../base/json_text.ts";
-import { suggestion } from "../../base/suggest.ts";
-import { visible } from "../../base/visible.ts";
+import type { JsonSource } from "../../base/encoding/json_text.ts";
+import { suggestion } from "../../base/text/suggest.ts";
+import { visible } from "../../base/text/visible.ts";
 import type { Json, JsonFields } from "./message.ts";
 import {
   component,

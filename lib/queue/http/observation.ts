@@ -8,7 +8,7 @@
  * Only the leader of a partition reports its metrics, so sums across servers are correct.
  */
 
-import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";
 import { metric } from "../../base/metric_catalog.ts";
 import { type MetricFamily, prometheusText } from "../../base/metrics.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";

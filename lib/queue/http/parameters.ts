@@ -11,10 +11,10 @@ import {
   exceedsJsonLimits,
   NumberTooLargeError,
   parseJson,
-} from "../../base/json.ts";
-import { JsonSource } from "../../base/json_text.ts";
-import { fileText } from "../../base/text_encoding.ts";
-import { readTime } from "../../base/times.ts";
+} from "../../base/encoding/json.ts";
+import { JsonSource } from "../../base/encoding/json_text.ts";
+import { fileText } from "../../base/text/text_encoding.ts";
+import { readTime } from "../../base/time/times.ts";
 import type { Declaration, InputOf } from "./declaration.ts";
 import { requestId } from "./declarations/messages.ts";
 import { type HttpRequest, unreadableRequestError } from "./message.ts";

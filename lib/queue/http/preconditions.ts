@@ -3,7 +3,11 @@
  * entity tag of a key is its revision, and the revision 0 stands for a key that does not exist.
  */
 
-import { hasRevision, MAX_LISTED_REVISIONS, type RevisionSet } from "../../base/revision_set.ts";
+import {
+  hasRevision,
+  MAX_LISTED_REVISIONS,
+  type RevisionSet,
+} from "../../base/collections/revision_set.ts";
 import { type HttpRequest, unreadableRequestError } from "./message.ts";
 
 /** The revisions for which each header's condition holds. A header that is absent gives null. */

@@ -1,10 +1,10 @@
 /** This module implements the HTTP routes that return the status of a job, and stored results. */
 
-import { serializeJson } from "../../base/json_text.ts";
-import type { Clock } from "../../base/clock.ts";
+import { serializeJson } from "../../base/encoding/json_text.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { isTemporary, toTrilogError } from "../../base/errors.ts";
-import { every } from "../../base/periodic.ts";
-import { resolvesWithin } from "../../base/retry.ts";
+import { every } from "../../base/async/periodic.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
 import { JobGroup } from "../client/jobs/job_group.ts";
 import {
   JobStatusReader,

@@ -1,6 +1,6 @@
 /** PURE. This module matches the path of a request against the path of a route. */
 
-import { charactersOf, utf8 } from "../../base/bytes.ts";
+import { charactersOf, utf8 } from "../../base/encoding/bytes.ts";
 import { unreadableRequestError } from "./message.ts";
 
 /** The end of a route whose last parameter is the whole rest of the path, with any slashes. */

@@ -3,12 +3,12 @@
  * which is authentication, parameters, timeouts, errors and metrics.
  */
 
-import { utf8 } from "../../base/bytes.ts";
-import type { Clock } from "../../base/clock.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { KeyedMutex } from "../../base/keyed_mutex.ts";
+import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import { AuthenticatedLogin } from "../../consensus/net/credentials.ts";
 import { withDelayedRefusal } from "../../consensus/net/login_attempts.ts";
 import type { Principal } from "../access/access.ts";

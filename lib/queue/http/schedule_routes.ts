@@ -2,7 +2,7 @@
 
 import { principalName } from "../access/access.ts";
 import { TopicSchedules } from "../client/jobs/schedules.ts";
-import { noSuchSchedule } from "../protocol/schedules.ts";
+import { noSuchSchedule } from "../protocol/jobs/schedules.ts";
 import { callerClient } from "./caller_client.ts";
 import type { SCHEDULE_ROUTES } from "./declarations/schedules.ts";
 import type { Exchange, Handlers, Queue } from "./exchange.ts";

@@ -3,12 +3,17 @@
  * describes itself in JSON Schema, so the server and `/openapi.json` cannot disagree.
  */
 
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { exceedsJsonLimits, jsonText, parseJson, withoutWholeFraction } from "../../base/json.ts";
-import { compactJson, type JsonSource } from "../../base/json_text.ts";
+import {
+  exceedsJsonLimits,
+  jsonText,
+  parseJson,
+  withoutWholeFraction,
+} from "../../base/encoding/json.ts";
+import { compactJson, type JsonSource } from "../../base/encoding/json_text.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
-import { parseDuration } from "../../base/units.ts";
+import { parseDuration } from "../../base/text/units.ts";
 import type { JsonFields } from "./message.ts";
 
 /** The JSON Schemas of the named objects of a document, by name. */

@@ -1,6 +1,6 @@
 /** This module implements the HTTP routes that search for jobs. */
 
-import { parseDuration } from "../../base/units.ts";
+import { parseDuration } from "../../base/text/units.ts";
 import { formatJobAddress } from "../client/jobs/job_address.ts";
 import { supersededFields } from "../client/jobs/superseded.ts";
 import { resultJsonOf, searchJobs } from "../client/search/job_search.ts";

@@ -4,8 +4,8 @@
  * each request to another server.
  */
 
-import { equalBytes, utf8 } from "../../base/bytes.ts";
-import type { Clock } from "../../base/clock.ts";
+import { equalBytes, utf8 } from "../../base/encoding/bytes.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { limits } from "../../base/limits.ts";
 import { hmac } from "../../consensus/net/keys.ts";
 import type { Principal } from "../access/access.ts";

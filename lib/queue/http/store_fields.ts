@@ -1,6 +1,6 @@
 /** This module converts the entries and changes of the key-value store to JSON fields. */
 
-import { concatBytes, displayText, textOf } from "../../base/bytes.ts";
+import { concatBytes, displayText, textOf } from "../../base/encoding/bytes.ts";
 import type { KvChange, KvEntry } from "../client/store/kv_types.ts";
 import type { JsonFields } from "./message.ts";
 import { invalidParameter } from "./schema.ts";

@@ -4,14 +4,14 @@
  */
 
 import { createHash } from "node:crypto";
-import { charactersOf, utf8 } from "../../base/bytes.ts";
-import type { Clock } from "../../base/clock.ts";
+import { charactersOf, utf8 } from "../../base/encoding/bytes.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type Access, principalName } from "../access/access.ts";
 import type { KeyValueStore, KvWriteOptions } from "../client/store/kv_types.ts";
 import { keyBytes, prefixBytes, quotedKey } from "../client/store/kv_values.ts";
 import { LOCK_PREFIX } from "../client/store/lock_options.ts";
-import { hasRevision, type RevisionSet } from "../../base/revision_set.ts";
+import { hasRevision, type RevisionSet } from "../../base/collections/revision_set.ts";
 import type { STORE_ROUTES, writeFields } from "./declarations/store.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";

@@ -7,7 +7,7 @@
  * its changes.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
 import { isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { KeyValueStore } from "../client/store/kv_types.ts";

@@ -7,7 +7,7 @@
  * no message.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { type Fetched, PartitionReader } from "../client/consumer/partition_reader.ts";
 import { PartitionReads } from "../client/consumer/partition_reads.ts";

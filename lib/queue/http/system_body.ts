@@ -1,8 +1,8 @@
 /** This module reads the body of an HTTP request within its limits, or discards a refused one. */
 
 import type { IncomingMessage } from "node:http";
-import { concatBytes } from "../../base/bytes.ts";
-import type { Clock } from "../../base/clock.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { unreadableRequestError } from "./message.ts";
 

@@ -9,12 +9,12 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import { type AddressInfo, connect, type Server as Listener, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { utf8 } from "../../base/bytes.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { ByteReservations, type Release } from "../../base/byte_reservations.ts";
+import { ByteReservations, type Release } from "../../base/load/byte_reservations.ts";
 import { limits } from "../../base/limits.ts";
-import { requestThrottle, UNTHROTTLED_BYTES } from "../../base/request_throttle.ts";
+import { requestThrottle, UNTHROTTLED_BYTES } from "../../base/load/request_throttle.ts";
 import { formatAddress } from "../../consensus/net/address.ts";
 import type { Certificate } from "../../consensus/net/tls.ts";
 import { limitHandshakes } from "../../consensus/net/tls_handshakes.ts";

@@ -1,6 +1,6 @@
 /** This module implements the HTTP routes with which workers lease jobs and report outcomes. */
 
-import { batched } from "../../base/batched.ts";
+import { batched } from "../../base/collections/batched.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { idempotencyKeyOf } from "../client/workers/idempotency_key.ts";
 import { reportedErrorOf } from "../client/workers/job_errors.ts";

@@ -5,14 +5,14 @@
  * connection holds at most one large response in memory.
  */
 
-import type { AppendQueue } from "../../base/append_queue.ts";
-import type { Release } from "../../base/byte_reservations.ts";
-import { concatBytes } from "../../base/bytes.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
-import { deferred } from "../../base/deferred.ts";
+import type { AppendQueue } from "../../base/load/append_queue.ts";
+import type { Release } from "../../base/load/byte_reservations.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { UNTHROTTLED_BYTES } from "../../base/request_throttle.ts";
+import { UNTHROTTLED_BYTES } from "../../base/load/request_throttle.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
 import type { Dispatcher, KafkaPeer } from "./dispatcher.ts";
 import type { UnreadResponses } from "./fetch/fetching.ts";

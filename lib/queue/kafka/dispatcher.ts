@@ -3,7 +3,7 @@
  * frame. It also answers ApiVersions, which offers exactly the APIs that have a handler.
  */
 
-import { releaseBuffer } from "../../base/buffer_pool.ts";
+import { releaseBuffer } from "../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
@@ -11,7 +11,7 @@ import type { ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { AnyApi } from "./wire/api.ts";
-import type { RecentMap } from "../../base/lru.ts";
+import type { RecentMap } from "../../base/collections/lru.ts";
 import type { AbortMarkers } from "./fetch/abort_markers.ts";
 import { kafkaError, KafkaRefusal } from "./wire/error_codes.ts";
 import { featuresAt } from "./cluster/features.ts";

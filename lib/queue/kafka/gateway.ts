@@ -3,11 +3,11 @@
  * of each API, and sets up login and permissions for each connection.
  */
 
-import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
-import { separateLine, type WaitForTurn } from "../../base/request_throttle.ts";
-import { withTimeout } from "../../base/retry.ts";
+import { separateLine, type WaitForTurn } from "../../base/load/request_throttle.ts";
+import { withTimeout } from "../../base/async/retry.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";

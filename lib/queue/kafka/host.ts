@@ -1,8 +1,8 @@
 /** This module defines what the Kafka gateway needs from the broker in which it runs. */
 
-import type { AppendQueue } from "../../base/append_queue.ts";
-import type { Clock } from "../../base/clock.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { AppendQueue } from "../../base/load/append_queue.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import type { Random } from "../../base/prng.ts";
 import type { ServerAddresses } from "../../consensus/net/client_origin.ts";
 import type { Principal } from "../../consensus/net/credentials.ts";

@@ -3,7 +3,7 @@
  * message of a response.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { kafkaError, kafkaErrorOf } from "./wire/error_codes.ts";
 import { TimeSlice } from "./time_slicing.ts";

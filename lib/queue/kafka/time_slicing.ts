@@ -4,8 +4,8 @@
  * of thousands of items. Processing them without a break would block all other work on the broker.
  */
 
-import { type Clock, TIME_SLICE_MS, yieldToEventLoop } from "../../base/clock.ts";
-import { deferred } from "../../base/deferred.ts";
+import { type Clock, TIME_SLICE_MS, yieldToEventLoop } from "../../base/time/clock.ts";
+import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 
 const MAX_CONCURRENT_ITEMS = 64;

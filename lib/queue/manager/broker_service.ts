@@ -5,8 +5,8 @@
  * that brokers must act on.
  */
 
-import { ChangeNotifier } from "../../base/change_notifier.ts";
-import type { Timer } from "../../base/clock.ts";
+import { ChangeNotifier } from "../../base/async/change_notifier.ts";
+import type { Timer } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type {

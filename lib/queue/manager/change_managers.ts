@@ -3,7 +3,7 @@
  * running. Any manager accepts the request.
  */
 
-import { prefixed, token } from "../../base/codec.ts";
+import { prefixed, token } from "../../base/encoding/codec.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import {
   type MemberChange,

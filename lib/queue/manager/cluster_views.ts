@@ -1,6 +1,6 @@
 /** This module builds the metadata for clients and the status of the cluster for operators. */
 
-import type { ResponseThrottle } from "../../base/response_throttle.ts";
+import type { ResponseThrottle } from "../../base/load/response_throttle.ts";
 import { isValidName } from "../../base/limits.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
@@ -12,7 +12,7 @@ import type { BrokerService } from "./broker_service.ts";
 import type { DefaultRetention } from "./default_retention.ts";
 import type { ManagerNode, ServiceContext } from "./leadership.ts";
 import type { Liveness } from "./liveness.ts";
-import { requireOpenCluster, RESTORE_CLIENT_NAME } from "../protocol/closed_cluster.ts";
+import { requireOpenCluster, RESTORE_CLIENT_NAME } from "../protocol/backups/closed_cluster.ts";
 
 export interface ClusterViewsOptions extends ServiceContext {
   readonly node: ManagerNode;

@@ -4,7 +4,7 @@
  */
 
 import { DEFAULT_RETENTION_LEVEL } from "../../base/levels.ts";
-import { formatDuration } from "../../base/units.ts";
+import { formatDuration } from "../../base/text/units.ts";
 import { setDefaultRetention } from "../metadata/default_retention.ts";
 import type { ServiceContext } from "./leadership.ts";
 

@@ -1,6 +1,6 @@
 /** This module defines how a higher layer adds a service to a manager, which cannot import it. */
 
-import type { ResponseThrottle } from "../../base/response_throttle.ts";
+import type { ResponseThrottle } from "../../base/load/response_throttle.ts";
 import type { CoordinatorAccess } from "../client/connection/coordinators.ts";
 import type { GatedContext } from "./gate.ts";
 

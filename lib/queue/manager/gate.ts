@@ -11,7 +11,7 @@ import { type Access, CLUSTER, principalName } from "../access/access.ts";
 import { logUnrecorded } from "../access/unrecorded_audit.ts";
 import { requireClusterId } from "../metadata/brokers.ts";
 import { refuseTooManyPartitions } from "../metadata/topics.ts";
-import { COORDINATOR_TOPIC } from "../protocol/work.ts";
+import { COORDINATOR_TOPIC } from "../protocol/jobs/work.ts";
 import { recordAuditEntries, truncateAuditText } from "../metadata/users.ts";
 import type { AuditEntry, Permission } from "../protocol/users.ts";
 import { type Handlers, requireLogin } from "../protocol/calls.ts";

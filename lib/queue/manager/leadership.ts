@@ -5,13 +5,13 @@
  */
 
 import { createHash } from "node:crypto";
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL, REPEATED_CHECKS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import { Histogram } from "../../base/metrics.ts";
-import { pack, type Packable } from "../../base/msgpack.ts";
+import { pack, type Packable } from "../../base/encoding/msgpack.ts";
 import type { ClusterTime } from "../../consensus/multiraft/cluster_time.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { MemberService } from "../../consensus/node/member_service.ts";
@@ -33,7 +33,7 @@ import type { CommandMethod, Consistency, UserRecord } from "../protocol/mod.ts"
 import type { WithRequestId } from "../protocol/method.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
 import type { Marks } from "../../base/marks.ts";
-import type { LogMs } from "../../base/time_kinds.ts";
+import type { LogMs } from "../../base/time/time_kinds.ts";
 
 /** The part of a Raft node that a manager uses. `lib/consensus/node/node.ts` implements it. */
 export interface ManagerNode {

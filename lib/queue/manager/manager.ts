@@ -8,13 +8,13 @@
  * those requests to the leader. The in-memory state is empty when a leadership begins.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
-import { ResponseThrottle } from "../../base/response_throttle.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
+import { ResponseThrottle } from "../../base/load/response_throttle.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { CLOSED_CLUSTERS_LEVEL, FIRST_LEVEL, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
-import { every } from "../../base/periodic.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import { every } from "../../base/async/periodic.ts";
 import type { RpcServer } from "../../consensus/net/rpc.ts";
 import type { LevelService } from "../../consensus/node/level_service.ts";
 import { serveDelegated } from "../access/delegation.ts";

@@ -3,8 +3,8 @@
  * operator requests a rebalance. `../metadata/move_planner.ts` plans the moves.
  */
 
-import { BackgroundTasks } from "../../base/background_tasks.ts";
-import { RunningTime } from "../../base/running_time.ts";
+import { BackgroundTasks } from "../../base/async/background_tasks.ts";
+import { RunningTime } from "../../base/time/running_time.ts";
 import type { RebalanceResponse } from "../protocol/mod.ts";
 import { applyPlannedMoves, type PlannedMove } from "../metadata/moves.ts";
 import type { ServiceContext } from "./leadership.ts";

@@ -5,8 +5,8 @@
  * their secret keys, and every other server stores a copy.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
-import { every } from "../../base/periodic.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
+import { every } from "../../base/async/periodic.ts";
 import { clusterKeys, type StoredKey } from "../../consensus/net/keys.ts";
 
 const CHECK_INTERVAL_MS = 500;

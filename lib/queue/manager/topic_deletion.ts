@@ -3,9 +3,9 @@
  * because a letter is read from that topic.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Logger } from "../../base/logging/logger.ts";
 import type { CoordinatorAccess } from "../client/connection/coordinators.ts";
 import { flushDeadLetters } from "../client/jobs/dead_letters.ts";
 import {

@@ -1,7 +1,7 @@
 /** This module serves the methods that create, change and delete topics, including the internal one. */
 
-import { ChangeNotifier } from "../../base/change_notifier.ts";
-import type { ResponseThrottle } from "../../base/response_throttle.ts";
+import { ChangeNotifier } from "../../base/async/change_notifier.ts";
+import type { ResponseThrottle } from "../../base/load/response_throttle.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import {
   COORDINATOR_LEVEL,
@@ -20,7 +20,7 @@ import {
   type DirectoryUpdate,
   topicDirectoryMethod,
   topicEntryOf,
-} from "../protocol/topic_directory.ts";
+} from "../protocol/topics/topic_directory.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { CoordinatorAccess } from "../client/connection/coordinators.ts";
 import { type GatedContext } from "./gate.ts";

@@ -3,9 +3,9 @@
  * answers them.
  */
 
-import { displayText } from "../../base/bytes.ts";
-import { ChangeNotifier } from "../../base/change_notifier.ts";
-import { sleep } from "../../base/clock.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
+import { ChangeNotifier } from "../../base/async/change_notifier.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import {
   INSPECT_PERMISSION_LEVEL,

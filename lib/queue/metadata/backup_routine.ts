@@ -4,7 +4,7 @@
  * been corrected, which would hide an overdue backup.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { BACKUP_ROUTINE_LEVEL } from "../../base/levels.ts";
 import { change } from "./command.ts";

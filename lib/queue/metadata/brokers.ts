@@ -10,7 +10,7 @@
  * replacing each other repeatedly.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import {
   CLOSED_CLUSTERS_LEVEL,

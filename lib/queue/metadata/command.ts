@@ -10,11 +10,11 @@
  * `[false, wire error]`.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { errorFromWire, errorToWire, TrilogError, type WireError } from "../../base/errors.ts";
 import { FIRST_LEVEL, levelTooLowError, REPEATED_CHECKS_LEVEL } from "../../base/levels.ts";
-import { type Packable, unpack } from "../../base/msgpack.ts";
-import { packStandard } from "../../base/standard_msgpack.ts";
+import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
+import { packStandard } from "../../base/encoding/standard_msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { reworded } from "../protocol/compat/released_refusals.ts";
 import { type Changed, changed } from "../protocol/method.ts";

@@ -4,7 +4,7 @@
  * default even if their flags differ.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { DEFAULT_RETENTION_LEVEL } from "../../base/levels.ts";
 import { leaderChange } from "./command.ts";
 

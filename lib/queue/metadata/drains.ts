@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
-import { drainBrokerMethod, removeBrokerMethod } from "../protocol/maintenance.ts";
+import { drainBrokerMethod, removeBrokerMethod } from "../protocol/cluster/maintenance.ts";
 import { change } from "./command.ts";
 import { assignReplicas } from "./moves.ts";
 import { cheapest, countServers } from "./placement.ts";

@@ -4,8 +4,8 @@
  * backup lacks it, and applications may have stored the addresses of its jobs.
  */
 
-import { movedToRange } from "../protocol/epoch_offsets.ts";
-import { isUntilDone } from "../protocol/topic_options.ts";
+import { movedToRange } from "../protocol/topics/epoch_offsets.ts";
+import { isUntilDone } from "../protocol/topics/topic_options.ts";
 import type { MetadataState } from "./state.ts";
 
 /** The partitions from `firstPartition` on must have been created by the current command. */

@@ -18,7 +18,7 @@ import {
   withLeaderReport,
   withReplicaReport,
 } from "./reports.ts";
-import type { HeartbeatBrokerRequest, LedPartition } from "../protocol/membership.ts";
+import type { HeartbeatBrokerRequest, LedPartition } from "../protocol/cluster/membership.ts";
 import type { MetadataView, Partition } from "./state.ts";
 
 /** A broker that reported in its last heartbeat that it leads a partition. */

@@ -9,11 +9,11 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
 import { BACKDATED_STATE_LEVEL, FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { mixOf } from "../../base/mix.ts";
-import { pack, type Packable, packListHead, unpack } from "../../base/msgpack.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import { pack, type Packable, packListHead, unpack } from "../../base/encoding/msgpack.ts";
 import type {
   ApplyContext,
   BackdatedEntries,

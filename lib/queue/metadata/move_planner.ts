@@ -13,7 +13,7 @@
  */
 
 import { limits } from "../../base/limits.ts";
-import { hasDesiredVoters } from "../protocol/voters.ts";
+import { hasDesiredVoters } from "../protocol/cluster/voters.ts";
 import { replicationFactorOf } from "./replication_factor.ts";
 import { mayHold, type PlannedMove, sharesServer } from "./moves.ts";
 import { cheapest, type Load, sharedRacks } from "./placement.ts";

@@ -5,7 +5,7 @@
  * assigned are marked for deletion (`reports.ts`).
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";

@@ -17,12 +17,12 @@
  *   their brokers have registered.
  */
 
-import type * as t from "../../base/codec.ts";
+import type * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf, SALVAGE_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { isNextRange, nextEpochOffset } from "../protocol/epoch_offsets.ts";
-import { recoverPartitionMethod } from "../protocol/maintenance.ts";
+import { isNextRange, nextEpochOffset } from "../protocol/topics/epoch_offsets.ts";
+import { recoverPartitionMethod } from "../protocol/cluster/maintenance.ts";
 import { change } from "./command.ts";
 import { existingPartition, mayHold } from "./moves.ts";
 import { kindOf, type MetadataState, type MetadataView, type Partition } from "./state.ts";

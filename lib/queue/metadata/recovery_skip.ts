@@ -5,7 +5,7 @@
  * twice.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { change } from "./command.ts";
 
 /**

@@ -4,7 +4,7 @@
  * with it. Ids are never reused, so an old id cannot be mistaken for a new one.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { RegistrationResponse } from "../protocol/registrations/manager_methods.ts";

@@ -10,8 +10,8 @@ import { isValidName } from "../../base/limits.ts";
 import {
   addAssignedPartitionsMethod,
   createAssignedTopicMethod,
-} from "../protocol/replica_assignments.ts";
-import { votersOf } from "../protocol/voters.ts";
+} from "../protocol/cluster/replica_assignments.ts";
+import { votersOf } from "../protocol/cluster/voters.ts";
 import { change } from "./command.ts";
 import { completePlacements, countServers } from "./placement.ts";
 import { replicationFactorOf } from "./replication_factor.ts";

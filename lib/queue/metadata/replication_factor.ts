@@ -5,7 +5,7 @@
  * servers join.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { leaderChange } from "./command.ts";

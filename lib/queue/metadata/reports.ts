@@ -23,9 +23,9 @@
  *   empty replica after the old one is deleted.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { change } from "./command.ts";
-import { leaderReportFields } from "../protocol/membership.ts";
+import { leaderReportFields } from "../protocol/cluster/membership.ts";
 import { partitionFields } from "../protocol/method.ts";
 import { type MetadataState, type Partition, tombstoneKey } from "./state.ts";
 

@@ -7,11 +7,11 @@
  * manager. The newest results are therefore kept regardless of their age.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { KEPT_REQUESTS_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { RecentRequests } from "../../base/recent_requests.ts";
+import { RecentRequests } from "../../base/collections/recent_requests.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 
 export const storedRequest = t.record({

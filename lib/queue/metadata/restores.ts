@@ -18,15 +18,15 @@ import {
   openRestoreMethod,
   type RestoredTopic,
   stageUsersMethod,
-} from "../protocol/backups.ts";
-import { recordOriginMethod } from "../protocol/restore_origins.ts";
+} from "../protocol/backups/backups.ts";
+import { recordOriginMethod } from "../protocol/backups/restore_origins.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 import { addTopic } from "./topic_options.ts";
 import { deleteTopic } from "./topics.ts";
 import { detachedUser, isClusterAdmin, USERS } from "./users.ts";
-import { LAST_RANGE } from "../protocol/epoch_offsets.ts";
-import { openClusterMethod } from "../protocol/closed_cluster.ts";
+import { LAST_RANGE } from "../protocol/topics/epoch_offsets.ts";
+import { openClusterMethod } from "../protocol/backups/closed_cluster.ts";
 
 export const createClosedTopic = change({
   name: "restores.create_topic",

@@ -4,8 +4,8 @@
  * users. `sections.ts` lists all sections.
  */
 
-import * as t from "../../base/codec.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import * as t from "../../base/encoding/codec.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { MetadataState } from "./state.ts";
 
 /** A sequence of known length whose values are encoded lazily during iteration. */

@@ -6,11 +6,11 @@
  * of the others. Unknown sections are refused, because ignoring them would make replicas diverge.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { DEFAULT_RETENTION_LEVEL, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { historySample } from "../protocol/history.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { historySample } from "../protocol/cluster/history.ts";
 import { nodeNumber, restoredTopic } from "../protocol/mod.ts";
 import { auditEntry, userRecord } from "../protocol/users.ts";
 import {
@@ -18,8 +18,8 @@ import {
   decodeVersion1Topics,
   levelOneGroupSections,
 } from "./compat/snapshot_sections.ts";
-import { topicOrigin } from "../protocol/restore_origins.ts";
-import { topicOptions } from "../protocol/topic_options.ts";
+import { topicOrigin } from "../protocol/backups/restore_origins.ts";
+import { topicOptions } from "../protocol/topics/topic_options.ts";
 import { storedRequest } from "./requests.ts";
 import {
   listSection,

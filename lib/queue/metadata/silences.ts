@@ -5,7 +5,7 @@
  * is stored only while the broker is missing heartbeats.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { leaderChange } from "./command.ts";
 
 const missedHeartbeatsCodec = t.record({

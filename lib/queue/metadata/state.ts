@@ -5,7 +5,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { COMBINED_SERVERS_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { partitionFields } from "../protocol/method.ts";
@@ -16,11 +16,11 @@ import {
   type TopicOrigin,
   topicSettings,
 } from "../protocol/mod.ts";
-import { outlivesTopic, type TopicOption } from "../protocol/topic_options.ts";
+import { outlivesTopic, type TopicOption } from "../protocol/topics/topic_options.ts";
 import { type AuditEntry, type UserRecord, userRecord } from "../protocol/users.ts";
 import { LevelOneGroupState } from "./compat/level_1_group_state.ts";
 import { RequestResults } from "./requests.ts";
-import { COORDINATOR_TOPIC } from "../protocol/work.ts";
+import { COORDINATOR_TOPIC } from "../protocol/jobs/work.ts";
 
 export const brokerCodec = t.record({
   /**

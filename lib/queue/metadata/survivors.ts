@@ -6,7 +6,7 @@
  */
 
 import type { ClusterStatus, PartitionStatus, SurveyResponse } from "../protocol/mod.ts";
-import { votersOf } from "../protocol/voters.ts";
+import { votersOf } from "../protocol/cluster/voters.ts";
 
 /** A live broker with an intact replica, and the state of that replica. */
 export interface Survivor extends SurveyResponse {

@@ -1,6 +1,6 @@
-/** MACHINE. This module keeps a time step (`base/time_step.ts`) from aging the ids of requests. */
+/** MACHINE. This module keeps a time step (`base/time/time_step.ts`) from aging the ids of requests. */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { BACKDATED_STATE_LEVEL } from "../../base/levels.ts";
 import { change } from "./command.ts";
 

@@ -1,9 +1,9 @@
 /**
  * MACHINE. This module defines the commands that set the options of topics other than retention;
- * see `../protocol/topic_options.ts`.
+ * see `../protocol/topics/topic_options.ts`.
  */
 
-import type { Decoded } from "../../base/codec.ts";
+import type { Decoded } from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { TOPIC_OPTIONS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
@@ -12,7 +12,7 @@ import {
   configureTopicMethod,
   createConfiguredTopicMethod,
   type TopicOption,
-} from "../protocol/topic_options.ts";
+} from "../protocol/topics/topic_options.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 import { alterTopic, createTopic } from "./topics.ts";

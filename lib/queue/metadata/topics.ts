@@ -6,7 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
 import { alterTopicMethod, createTopicMethod, deleteTopicMethod } from "../protocol/metadata.ts";
-import { votersOf } from "../protocol/voters.ts";
+import { votersOf } from "../protocol/cluster/voters.ts";
 import { change } from "./command.ts";
 import { replicationFactorOf } from "./replication_factor.ts";
 import {

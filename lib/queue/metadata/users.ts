@@ -4,10 +4,10 @@
  * that receives a request (`lib/queue/access/access.ts`).
  */
 
-import { concatBytes, utf8 } from "../../base/bytes.ts";
-import * as t from "../../base/codec.ts";
-import { crc32c } from "../../base/crc32c.ts";
-import { fairEvictionIndex } from "../../base/fair_share.ts";
+import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
+import * as t from "../../base/encoding/codec.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
+import { fairEvictionIndex } from "../../base/collections/fair_share.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
 import {

@@ -11,9 +11,9 @@ import type {
   PartitionStatus,
   TopicMetadata,
 } from "../protocol/mod.ts";
-import { isUntilDone } from "../protocol/topic_options.ts";
-import { isProduceOption, raisedLimitOf } from "../protocol/message_limit.ts";
-import { compactionOf } from "../protocol/compaction.ts";
+import { isUntilDone } from "../protocol/topics/topic_options.ts";
+import { isProduceOption, raisedLimitOf } from "../protocol/topics/message_limit.ts";
+import { compactionOf } from "../protocol/topics/compaction.ts";
 import type { Leader } from "./heartbeats.ts";
 import { type Broker, kindOf, type MetadataView, type Partition, type Topic } from "./state.ts";
 

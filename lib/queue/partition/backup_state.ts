@@ -8,10 +8,10 @@
  * delete anything since the pin was set.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { mixOf } from "../../base/mix.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { CommandOf } from "./commands.ts";
 
 /** The maximum number of backups that can pin one partition at a time. */

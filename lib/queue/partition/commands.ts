@@ -9,7 +9,7 @@
  * same form so that it can be compared with those of earlier releases.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
 import {
   BACKDATED_STATE_LEVEL,
@@ -30,8 +30,8 @@ import {
   TICK_GAPS_LEVEL,
   TRANSACTIONS_LEVEL,
 } from "../../base/levels.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
-import { storedDate, storedLogTime } from "../../base/time_kinds.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
+import { storedDate, storedLogTime } from "../../base/time/time_kinds.ts";
 import { reworded } from "../protocol/compat/released_refusals.ts";
 
 /**
@@ -240,7 +240,7 @@ const definitions = {
     JOB_IDS_LEVEL,
   ),
   /**
-   * Follows a time step (`base/time_step.ts`). It postpones by `stepMs` the expiry of what was
+   * Follows a time step (`base/time/time_step.ts`). It postpones by `stepMs` the expiry of what was
    * written from the log append time `fromMs` on, or from entry `firstIndex` on.
    */
   time_step: defineCommand(

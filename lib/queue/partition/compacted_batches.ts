@@ -13,11 +13,11 @@
  * horizon of KIP-534).
  */
 
-import { binarySearch } from "../../base/binary_search.ts";
-import * as t from "../../base/codec.ts";
-import { mixOf } from "../../base/mix.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { storedDate, storedLogTime } from "../../base/time_kinds.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
+import * as t from "../../base/encoding/codec.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { storedDate, storedLogTime } from "../../base/time/time_kinds.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 
 const compacted = t.record({

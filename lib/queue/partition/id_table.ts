@@ -8,16 +8,16 @@
  */
 
 import { BinaryHeap } from "@std/data-structures/binary-heap";
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { TICK_GAPS_LEVEL } from "../../base/levels.ts";
-import { mixOf } from "../../base/mix.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { groupedNumber } from "../../base/units.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { groupedNumber } from "../../base/text/units.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
 import { merged, NO_TICKS, type TickGap, tickGap, type TickHistory } from "./tick_history.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
-import type { LogMs } from "../../base/time_kinds.ts";
+import type { LogMs } from "../../base/time/time_kinds.ts";
 
 export const ID_HASH_BYTES = 16;
 /** The maximum stored size of one id, which consists of its hash and two varlongs. */

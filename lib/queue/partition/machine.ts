@@ -12,8 +12,8 @@ import {
   levelOf,
   TRANSACTIONS_LEVEL,
 } from "../../base/levels.ts";
-import { mixOf } from "../../base/mix.ts";
-import { pack, type Packable, unpack } from "../../base/msgpack.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import {
   type BatchHeader,
   FIRST_SINGLE_BATCH_PRODUCER_ID,

@@ -8,10 +8,10 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { COMPACTION_LEVEL, EXACT_DELETION_LEVEL } from "../../base/levels.ts";
-import { mixOf } from "../../base/mix.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { type CompactedBatch, CompactedBatches } from "./compacted_batches.ts";
 import {
   endIndexOf,

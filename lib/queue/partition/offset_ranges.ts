@@ -1,6 +1,6 @@
 /** PURE. This module represents a set of offsets as sorted ranges. */
 
-import { binarySearch } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
 
 export class OffsetRanges {
   /**

@@ -4,9 +4,9 @@
  * can still be unacknowledged.
  */
 
-import * as t from "../../base/codec.ts";
-import { mixOf } from "../../base/mix.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import * as t from "../../base/encoding/codec.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 
 /** The last batch that a partition has appended from the outbox of a coordinator partition. */
 export const outboxMark = t.record({

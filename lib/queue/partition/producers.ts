@@ -14,18 +14,18 @@
  * open transaction is never evicted.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { RecencyMap } from "../../base/lru.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import { RecencyMap } from "../../base/collections/lru.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import {
   type BatchHeader,
   FIRST_KAFKA_PRODUCER_ID,
   FIRST_SINGLE_BATCH_PRODUCER_ID,
 } from "../batch/batch_header.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
-import { storedLogTime } from "../../base/time_kinds.ts";
+import { storedLogTime } from "../../base/time/time_kinds.ts";
 
 const rememberedBatch = t.record({
   baseSequence: t.whole,

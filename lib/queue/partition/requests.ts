@@ -4,11 +4,11 @@
  * `FIRST_SINGLE_BATCH_PRODUCER_ID`). A retry gets the response of the original request.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { RecentRequests } from "../../base/recent_requests.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { RecentRequests } from "../../base/collections/recent_requests.ts";
 import { type BatchHeader, FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
 import { outOfOrder } from "./producers.ts";

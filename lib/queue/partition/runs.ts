@@ -9,10 +9,10 @@
  * from the previous run. A gap in the offsets starts a new block.
  */
 
-import { binarySearch } from "../../base/binary_search.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
 import { assert } from "../../base/assert.ts";
-import * as t from "../../base/codec.ts";
-import { mixOf } from "../../base/mix.ts";
+import * as t from "../../base/encoding/codec.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
 
 export const storedRun = t.record({

@@ -6,7 +6,7 @@
  * future, and the schedule continues inside it. No tick is appended twice, whatever the clocks do.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 
 /** A shorter gap is not remembered, so that failovers do not displace the long ones. */
 export const MIN_GAP_MS = 60_000;

@@ -3,8 +3,8 @@
  * search by timestamp start near its target, and gives the approximate size of the partition.
  */
 
-import * as t from "../../base/codec.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import * as t from "../../base/encoding/codec.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 
 /** The number of batch bytes after which a new point is added. */
 const POINT_BYTES = 1024 * 1024;

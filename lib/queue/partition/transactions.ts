@@ -12,14 +12,14 @@
  * no messages from that producer, and ignores any decision that is not newer.
  */
 
-import { binarySearch } from "../../base/binary_search.ts";
-import * as t from "../../base/codec.ts";
+import { binarySearch } from "../../base/collections/binary_search.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import { mixOf } from "../../base/mix.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { storedLogTime } from "../../base/time_kinds.ts";
+import { mixOf } from "../../base/encoding/mix.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { storedLogTime } from "../../base/time/time_kinds.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 import type { EndedTransaction } from "./commands.ts";
 import { MAX_PRODUCERS } from "./producers.ts";

@@ -9,7 +9,7 @@ import {
   levelOf,
   serverTooOldError,
 } from "../../base/levels.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { firstReleaseFormat } from "./compat/first_release_messages.ts";
 import type { Method } from "./method.ts";
 

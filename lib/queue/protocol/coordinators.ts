@@ -4,7 +4,7 @@
  * groups and to HTTP consumers.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { COORDINATOR_LEVEL, OPEN_JOB_COMPACTION_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
 

@@ -3,7 +3,7 @@
  * topics.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { DEFAULT_RETENTION_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
 import {
   changed,

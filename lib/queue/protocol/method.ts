@@ -10,7 +10,7 @@ import {
   record,
   token,
   whole,
-} from "../../base/codec.ts";
+} from "../../base/encoding/codec.ts";
 import type { ErrorCode } from "../../base/errors.ts";
 
 /**

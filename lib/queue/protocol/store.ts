@@ -3,10 +3,10 @@
  * responses have the formats of `store_format.ts`.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { STORE_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, withConclusive } from "./method.ts";
-import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "./work.ts";
+import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "./jobs/work.ts";
 
 /** The store is the partition of the internal topic that follows the coordinator partitions. */
 export const STORE_PARTITION = COORDINATOR_PARTITIONS;

@@ -14,10 +14,16 @@ import {
   text,
   whole,
   word,
-} from "../../base/codec.ts";
+} from "../../base/encoding/codec.ts";
 import { CONDITIONAL_WRITES_LEVEL, TIME_STEPS_LEVEL } from "../../base/levels.ts";
-import { errorCode, type Fields, Form, type Variant, Variants } from "../../base/variants.ts";
-import { expectedRevision } from "../../base/revision_set.ts";
+import {
+  errorCode,
+  type Fields,
+  Form,
+  type Variant,
+  Variants,
+} from "../../base/encoding/variants.ts";
+import { expectedRevision } from "../../base/collections/revision_set.ts";
 
 /** The number and the fields of a write. The stored command has a request id before the fields. */
 interface WriteFormat<F extends Fields> {

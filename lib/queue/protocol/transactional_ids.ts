@@ -9,7 +9,7 @@
  * `../coordinator/DESIGN.md`).
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { TRANSACTION_TICKETS_LEVEL, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { asker, partitionRef } from "./coordinators.ts";
 import {

@@ -4,7 +4,7 @@
  * coordinator is the leader of coordinator partition `producerId % COORDINATOR_PARTITIONS`.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { REPEATED_CHECKS_LEVEL, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";

@@ -2,9 +2,9 @@
  * PURE. This module declares the managers' methods for users, their permissions and the audit log.
  */
 
-import * as t from "../../base/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { CLOSED_CLUSTERS_LEVEL, INSPECT_PERMISSION_LEVEL, SQS_LEVEL } from "../../base/levels.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { queryMethod } from "./metadata.ts";
 import { changed, commandMethod, method, readMethod } from "./method.ts";
 

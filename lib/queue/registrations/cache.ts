@@ -5,7 +5,7 @@
  * in its cache any more.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import { principalName } from "../access/access.ts";
@@ -17,7 +17,7 @@ import {
   type RegistrationResponse,
 } from "../protocol/registrations/manager_methods.ts";
 import { type Exchange, type Queue, topicOf } from "../http/exchange.ts";
-import { RecentMap } from "../../base/lru.ts";
+import { RecentMap } from "../../base/collections/lru.ts";
 import { RequestHash } from "../http/identities.ts";
 import { type HttpResponse, success } from "../http/message.ts";
 

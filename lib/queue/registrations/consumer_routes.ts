@@ -12,9 +12,9 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { KeyedMutex } from "../../base/keyed_mutex.ts";
+import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
 import { limits } from "../../base/limits.ts";
-import { RecentMap } from "../../base/lru.ts";
+import { RecentMap } from "../../base/collections/lru.ts";
 import { messageFields } from "../http/message_fields.ts";
 import type { Method } from "../protocol/mod.ts";
 import {

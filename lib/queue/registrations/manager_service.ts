@@ -4,8 +4,8 @@
  * can create and look up registrations.
  */
 
-import type { Timer } from "../../base/clock.ts";
-import { every } from "../../base/periodic.ts";
+import type { Timer } from "../../base/time/clock.ts";
+import { every } from "../../base/async/periodic.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import {
   recordUses,
@@ -24,10 +24,10 @@ import {
   unregisterMethod,
 } from "../protocol/registrations/manager_methods.ts";
 import { serve } from "../protocol/calls.ts";
-import { isReservedTopic, reservedTopicError } from "../protocol/reserved_topics.ts";
+import { isReservedTopic, reservedTopicError } from "../protocol/topics/reserved_topics.ts";
 import type { GatedContext } from "../manager/gate.ts";
 import { serveCommand, type ServiceContext } from "../manager/leadership.ts";
-import { requireOpenCluster } from "../protocol/closed_cluster.ts";
+import { requireOpenCluster } from "../protocol/backups/closed_cluster.ts";
 
 interface Use {
   readonly kind: RegistrationKind;

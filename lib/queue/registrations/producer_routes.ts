@@ -1,8 +1,8 @@
 /** This module implements the HTTP routes of producers. */
 
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { limits } from "../../base/limits.ts";
-import { RecentMap } from "../../base/lru.ts";
+import { RecentMap } from "../../base/collections/lru.ts";
 import { sendOneMessage } from "../client/producer/one_message.ts";
 import { unregisterMethod } from "../protocol/registrations/manager_methods.ts";
 import type { Exchange, Queue } from "../http/exchange.ts";

@@ -1,6 +1,6 @@
 /** This module defines what a served replica knows about the memory of its Raft group. */
 
-import { MemoryBudget, type ShareName } from "../../base/memory_budget.ts";
+import { MemoryBudget, type ShareName } from "../../base/load/memory_budget.ts";
 
 export interface ReplicaMemory {
   /** Returns the smallest budget that a member of the group has reported, including this broker. */

@@ -3,9 +3,9 @@
  * begins in a new turn of the event loop, so a thousand searches delay a job no more than one does.
  */
 
-import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { KeyedMutex } from "../../base/keyed_mutex.ts";
+import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
 
 /** Each waiting search may hold about a mebibyte of what it has found. Further ones are refused. */
 const MAX_WAITING = 128;

@@ -4,15 +4,15 @@
  * of state: `ServedPartition` stores messages, and `CoordinatorPartition` stores group state.
  */
 
-import { ChangeNotifier } from "../../base/change_notifier.ts";
-import type { Clock } from "../../base/clock.ts";
+import { ChangeNotifier } from "../../base/async/change_notifier.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { PartitionRef } from "../protocol/mod.ts";
-import { partitionLabel } from "../protocol/partition_label.ts";
+import { partitionLabel } from "../protocol/topics/partition_label.ts";
 import { type ReplicaSpace, UNLIMITED_SPACE } from "./replica_space.ts";
 import { type ReplicaMemory, UNLIMITED_MEMORY } from "./replica_memory.ts";
-import type { TableBytes } from "../../base/memory_budget.ts";
+import type { TableBytes } from "../../base/load/memory_budget.ts";
 
 /** A topic partition, together with the id and the epoch of its Raft group. */
 export interface PartitionIdentity extends PartitionRef {

@@ -3,7 +3,7 @@
  * dialect is one of the two wire formats of SQS, which are JSON and Query.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import type { Permission, Principal } from "../access/access.ts";
 import type { PollSignal } from "../access/poll_signal.ts";
 import type { ManagerRequests } from "../access/delegation.ts";

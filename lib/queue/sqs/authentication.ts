@@ -1,7 +1,7 @@
 /** This module finds out who sent an SQS request. An access key is the name of a user. */
 
-import type { Clock } from "../../base/clock.ts";
-import { RecentMap } from "../../base/lru.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { RecentMap } from "../../base/collections/lru.ts";
 import { awaitsFirstUsers, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import type { Access, Principal } from "../access/access.ts";
 import { secretKeyOf, TOKEN_ACCESS_KEY } from "../access/secret_keys.ts";

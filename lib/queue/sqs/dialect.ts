@@ -1,6 +1,6 @@
 /** PURE. This module defines what the two wire formats of SQS have in common. */
 
-import { textOf } from "../../base/bytes.ts";
+import { textOf } from "../../base/encoding/bytes.ts";
 import type { HttpRequest, HttpResponse } from "../http/message.ts";
 import { SqsError } from "./errors.ts";
 import { type ActionName, SHAPES } from "./shapes.ts";

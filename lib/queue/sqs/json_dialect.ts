@@ -1,7 +1,7 @@
 /** PURE. This module reads and writes Amazon's JSON protocol, which current SDKs use. */
 
 import { limits } from "../../base/limits.ts";
-import { exceedsJsonLimits } from "../../base/json.ts";
+import { exceedsJsonLimits } from "../../base/encoding/json.ts";
 import type { HttpRequest } from "../http/message.ts";
 import { actionNamed, bodyText, type Dialect, invalidActionError } from "./dialect.ts";
 import { SqsError, type SqsException } from "./errors.ts";

@@ -1,6 +1,6 @@
 /** PURE. This module tells the requests of SQS from those of the HTTP API on the same port. */
 
-import { displayText } from "../../base/bytes.ts";
+import { displayText } from "../../base/encoding/bytes.ts";
 import type { HttpRequest, RequestHead } from "../http/message.ts";
 
 const QUEUE_PATH = /^\/\d+\/[^/]+\/?$/;

@@ -6,8 +6,8 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
-import { withTimeout } from "../../base/retry.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import { withTimeout } from "../../base/async/retry.ts";
 import { AuthenticatedLogin } from "../../consensus/net/credentials.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import type { Client } from "../client/client.ts";

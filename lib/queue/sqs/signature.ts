@@ -4,7 +4,7 @@
  */
 
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
-import { utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import type { HttpRequest } from "../http/message.ts";
 import { SqsError } from "./errors.ts";
 import { pairsOf } from "./form.ts";

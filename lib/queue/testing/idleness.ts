@@ -1,6 +1,6 @@
 /** This module decides whether the work groups of a server are idle. `DESIGN.md` has the reasoning. */
 
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import type { JobGroupSummary } from "../client/jobs/job_types.ts";
 
 export interface Observer {

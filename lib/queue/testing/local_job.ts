@@ -3,12 +3,12 @@
  * worker, so that names, values and messages are checked by the same rules.
  */
 
-import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
-import { displayText, textOf } from "../../base/bytes.ts";
+import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
+import { displayText, textOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock, turnClock } from "../../base/system_clock.ts";
-import { groupedNumber } from "../../base/units.ts";
-import { visible } from "../../base/visible.ts";
+import { systemClock, turnClock } from "../../base/time/system_clock.ts";
+import { groupedNumber } from "../../base/text/units.ts";
+import { visible } from "../../base/text/visible.ts";
 import { stepKeyOf } from "../client/workers/idempotency_key.ts";
 import { Job, type JobReport } from "../client/workers/job.ts";
 import { asError, PermanentError, reportedErrorOf } from "../client/workers/job_errors.ts";
@@ -21,10 +21,10 @@ import type { StepCall } from "../client/steps/step_host.ts";
 import { printWarning } from "../client/system_stderr.ts";
 import type { QueueHandler, QueueOptions } from "../client/queues/queue_types.ts";
 import { runnerOf } from "../client/queues/queue_worker.ts";
-import type { LogLine } from "../protocol/job_logs.ts";
-import { SENT_HEADER, type SentMessage } from "../protocol/job_messages.ts";
-import type { StepResponse } from "../protocol/job_steps.ts";
-import { encodeChildHeader } from "../protocol/parent_link.ts";
+import type { LogLine } from "../protocol/jobs/job_logs.ts";
+import { SENT_HEADER, type SentMessage } from "../protocol/jobs/job_messages.ts";
+import type { StepResponse } from "../protocol/jobs/job_steps.ts";
+import { encodeChildHeader } from "../protocol/jobs/parent_link.ts";
 import { LocalRecord } from "./local_record.ts";
 import type { ChildRun, JobRun, SentJobMessage } from "./run_types.ts";
 

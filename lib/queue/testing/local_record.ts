@@ -1,8 +1,8 @@
 /** This module keeps the steps of a job in memory, in place of a coordinator's job record. */
 
-import { utf8Length } from "../../base/bytes.ts";
-import { optionalJsonText, serializeJson } from "../../base/json_text.ts";
-import { groupedNumber } from "../../base/units.ts";
+import { utf8Length } from "../../base/encoding/bytes.ts";
+import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
+import { groupedNumber } from "../../base/text/units.ts";
 import { jsonOf, parsedJson } from "../client/jobs/job_json.ts";
 import type { ValueOptions } from "../client/values/value_options.ts";
 import {
@@ -10,7 +10,7 @@ import {
   MAX_STEPS,
   RESERVED_SHARE,
   type StepKind,
-} from "../protocol/job_steps.ts";
+} from "../protocol/jobs/job_steps.ts";
 
 export class LocalRecord {
   /** The steps that have ended, each with the JSON text of its value. */

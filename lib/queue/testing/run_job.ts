@@ -1,13 +1,13 @@
 /** This module runs a job and its children to their end without a server. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { encodeJob } from "../client/jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../client/jobs/job_json.ts";
 import type { BaseQueue, QueueHandler } from "../client/mod.ts";
 import { requireKnownOptions } from "../client/options.ts";
 import { warnAboutUnknownFields } from "../client/warnings.ts";
-import { problemOfStepName } from "../protocol/job_steps.ts";
+import { problemOfStepName } from "../protocol/jobs/job_steps.ts";
 import { hasResults, LocalJob, type LocalQueue, type Surroundings } from "./local_job.ts";
 import type { JobRun, RunJobOptions } from "./run_types.ts";
 

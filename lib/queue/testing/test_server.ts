@@ -1,8 +1,8 @@
 /** This module starts a server for a test, and controls the jobs on it. */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import {
   type BaseQueue,
   Client,
@@ -12,7 +12,7 @@ import {
   type QueueProcessOptions,
 } from "../client/mod.ts";
 import { numberOption, requireKnownOptions } from "../client/options.ts";
-import { WAKE_SIGNAL } from "../protocol/job_steps.ts";
+import { WAKE_SIGNAL } from "../protocol/jobs/job_steps.ts";
 import { activitiesOf } from "./idleness.ts";
 import { readMetrics, spawnServer } from "./system_process.ts";
 

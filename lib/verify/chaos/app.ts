@@ -6,12 +6,12 @@
  */
 
 import { TextLineStream } from "@std/streams";
-import { unlessAborted } from "../../base/abort.ts";
-import { sleep } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { every } from "../../base/periodic.ts";
+import { every } from "../../base/async/periodic.ts";
 import { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { groupProgress } from "../../queue/client/consumer/group_offsets.ts";
 import { describeWork } from "../../queue/client/jobs/work_groups.ts";
@@ -20,7 +20,7 @@ import { readTail } from "../../terminal/lines.ts";
 import { type AppVerdict, appVerdictOf } from "./app_verdict.ts";
 import { Fleet } from "./fleet.ts";
 import { QueueServers } from "./queue_servers.ts";
-import { awaitedLater } from "../../base/deferred.ts";
+import { awaitedLater } from "../../base/async/deferred.ts";
 
 export interface AppSettings {
   /** The shell command that starts the program. */

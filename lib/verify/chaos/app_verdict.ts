@@ -3,8 +3,8 @@
  * acknowledging them. Each message is a numbered order, such as `order 17`.
  */
 
-import { listed } from "../../base/listed.ts";
-import { counted } from "../../base/units.ts";
+import { listed } from "../../base/text/listed.ts";
+import { counted } from "../../base/text/units.ts";
 
 export interface AppVerdict {
   readonly orders: number;

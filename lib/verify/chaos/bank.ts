@@ -8,7 +8,7 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import { formatCents } from "../../apps/bank/amounts.ts";
 import type { HistoryEvent } from "../../apps/history/history_event.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import type { Request, TerminalResponse } from "./clients.ts";
 import { GroupServers } from "./group_servers.ts";
 import type { RunContext, Workload } from "./workload.ts";

@@ -5,10 +5,10 @@
  * requests are abandoned instead, and may take effect at any later time.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { OpenOperation, Recorder } from "../../apps/history/recorder.ts";
 import type { Value } from "../../apps/history/values.ts";
 import type { Repl } from "../../terminal/repl.ts";

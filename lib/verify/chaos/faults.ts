@@ -4,11 +4,11 @@
  * the bytes that a cut link held back, the delayed syncs, or the writes that failed on a full disk.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
-import { withTimeout } from "../../base/retry.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { withTimeout } from "../../base/async/retry.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Fleet, Server } from "./fleet.ts";
 import type { FaultName } from "./settings.ts";
 import type { ControlField, ShimControl } from "./shim.ts";

@@ -6,8 +6,8 @@
 
 import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
-import { Retry } from "../../base/retry.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { Retry } from "../../base/async/retry.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { Child } from "../../terminal/children.ts";
 import { verifyDirectory } from "../../consensus/storage/inspect.ts";
 import {

@@ -4,8 +4,8 @@
  * also called nodes.
  */
 
-import { sleep } from "../../base/clock.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { sleep } from "../../base/time/clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { AtmClient, bankRepl } from "../../apps/bank/client.ts";
 import { KvClient, KvRemoteBackend, kvRepl } from "../../apps/kv/client.ts";
@@ -13,7 +13,7 @@ import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
 import type { Repl } from "../../terminal/repl.ts";
-import { roundedDuration } from "../../base/units.ts";
+import { roundedDuration } from "../../base/text/units.ts";
 import { newCaller } from "../../cli/credentials/caller.ts";
 import { Clients, type Request, Terminal } from "./clients.ts";
 import { SEGMENT_BYTES } from "./fleet.ts";

@@ -6,7 +6,7 @@
  * like a network that drops packets for a while until TCP retransmits them.
  */
 
-import { unpack } from "../../base/msgpack.ts";
+import { unpack } from "../../base/encoding/msgpack.ts";
 
 const NAME_FIELD = 4;
 /** The maximum size of the hello frame that opens a connection. */

@@ -5,9 +5,9 @@
  * exact timing depends on the machine.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import type { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { FAULTS } from "./faults.ts";
 import type { Fleet, Server } from "./fleet.ts";
 import type { FaultSpan } from "./report.ts";

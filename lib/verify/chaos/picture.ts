@@ -4,7 +4,7 @@
  * clients completed meanwhile.
  */
 
-import { counted, roundedDuration } from "../../base/units.ts";
+import { counted, roundedDuration } from "../../base/text/units.ts";
 import { FAILURE_STYLE } from "../failure/style.ts";
 import { escaped, failureHtml } from "../failure/view.ts";
 import { SHARED_FILES } from "../../monitor/web/files.ts";

@@ -4,15 +4,15 @@
  * the end, the whole log is compared with the responses that the producers received.
  */
 
-import { textOf } from "../../base/bytes.ts";
-import { sleep } from "../../base/clock.ts";
+import { textOf } from "../../base/encoding/bytes.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client, PartitionReader, Producer } from "../../queue/client/mod.ts";
 import { auditLog, type Sent } from "../check/log_audit.ts";
 import type { OpenOperation, Recorder } from "../../apps/history/recorder.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { QueueServers } from "./queue_servers.ts";
 import { type RunContext, Workers, type Workload } from "./workload.ts";
 

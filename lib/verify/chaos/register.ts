@@ -6,7 +6,7 @@
 
 import type { Prng } from "../../base/prng.ts";
 import type { OpenOperation } from "../../apps/history/recorder.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import type { Request } from "./clients.ts";
 import { GroupServers } from "./group_servers.ts";
 import type { RunContext, Workload } from "./workload.ts";

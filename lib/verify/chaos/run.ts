@@ -4,17 +4,17 @@
  */
 
 import { join } from "@std/path";
-import { unlessAborted } from "../../base/abort.ts";
-import { sleep } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { explain } from "../check/explain.ts";
 import { failureOfHistory } from "../check/failure.ts";
 import { type Operation, operationsOf } from "../check/history.ts";
 import type { CheckReport } from "../check/linearizability.ts";
 import { HistoryRecorder } from "../../apps/history/recorder.ts";
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 import { checkHistoryAsync } from "../check/history_check.ts";
 import type { Failure } from "../failure/failure.ts";
 import { startBank } from "./bank.ts";
@@ -27,7 +27,7 @@ import { FAULT_NOUNS, type Settings, WORKLOAD_NAMES, type WorkloadName } from ".
 import { startSteps } from "./steps.ts";
 import { startStore } from "./store.ts";
 import type { RunSummary, Workload } from "./workload.ts";
-import { awaitedLater } from "../../base/deferred.ts";
+import { awaitedLater } from "../../base/async/deferred.ts";
 
 /**
  * The workloads. A run records a history, which lists the clients' requests and responses. Each

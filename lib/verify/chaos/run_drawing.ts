@@ -4,7 +4,7 @@
  */
 
 import type { Operation } from "../check/history.ts";
-import { groupedNumber, roundedDuration } from "../../base/units.ts";
+import { groupedNumber, roundedDuration } from "../../base/text/units.ts";
 import { escaped } from "../failure/view.ts";
 import type { RunReport } from "./report.ts";
 

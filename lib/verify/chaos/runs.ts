@@ -8,7 +8,7 @@ import type { OutputContext } from "../../terminal/command.ts";
 import { writeTextFile } from "../../terminal/deno_text_file.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError } from "../../terminal/terminal.ts";
-import { formatDuration } from "../../base/units.ts";
+import { formatDuration } from "../../base/text/units.ts";
 import { type AppSettings, runAppWithKills } from "./app.ts";
 import { renderPage } from "./picture.ts";
 import type { RunReport } from "./report.ts";

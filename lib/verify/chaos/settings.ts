@@ -1,7 +1,7 @@
 /** PURE. This module defines the settings of a chaos run. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { suggestion } from "../../base/suggest.ts";
+import { suggestion } from "../../base/text/suggest.ts";
 
 /** The kinds of faults, each with the noun that a verdict uses to count it. */
 export const FAULT_NOUNS = {

@@ -4,11 +4,11 @@
  * and the topics are audited.
  */
 
-import { textOf } from "../../base/bytes.ts";
-import { sleep } from "../../base/clock.ts";
+import { textOf } from "../../base/encoding/bytes.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
-import { counted } from "../../base/units.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
+import { counted } from "../../base/text/units.ts";
 import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
 import type { Client, JobHandle } from "../../queue/client/mod.ts";
 import { COORDINATOR_TOPIC, hasEnded } from "../../queue/protocol/mod.ts";

@@ -1,6 +1,6 @@
 /** PURE. This module finds the violations in what the clients of the steps workload have observed. */
 
-import { counted } from "../../base/units.ts";
+import { counted } from "../../base/text/units.ts";
 
 /** A call of `job.step` that has returned. A step's function returns a new value in each run. */
 export interface StepReturn {

@@ -4,9 +4,9 @@
  * end, so the results and messages that the order must produce are known.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import type { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Recorder } from "../../apps/history/recorder.ts";
 import { type Client, PermanentError, type Queue, type QueueJob } from "../../queue/client/mod.ts";
 import type { StepReturn } from "./steps_audit.ts";

@@ -3,10 +3,10 @@
  * the same keys in the store of `trilog server` processes, mostly with conditions on revisions.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/system_clock.ts";
-import { counted } from "../../base/units.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
+import { counted } from "../../base/text/units.ts";
 import type { Value } from "../../apps/history/values.ts";
 import { QueueServers } from "./queue_servers.ts";
 import {

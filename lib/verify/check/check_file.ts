@@ -5,15 +5,15 @@
 
 import { toArrayBuffer } from "@std/streams";
 import { TrilogError } from "../../base/errors.ts";
-import { jsonText } from "../../base/json.ts";
-import { systemClock } from "../../base/system_clock.ts";
-import { fileText } from "../../base/text_encoding.ts";
+import { jsonText } from "../../base/encoding/json.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
+import { fileText } from "../../base/text/text_encoding.ts";
 import type { ModelName } from "./models/models.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { readTextFile, writeTextFile } from "../../terminal/deno_text_file.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, printLines, type Terminal } from "../../terminal/terminal.ts";
-import { counted, roundedDuration, roundedSize } from "../../base/units.ts";
+import { counted, roundedDuration, roundedSize } from "../../base/text/units.ts";
 import { explain } from "./explain.ts";
 import { type History, readHistory } from "./history.ts";
 import { checkHistoryAsync } from "./history_check.ts";

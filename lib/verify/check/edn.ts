@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { exactNumber } from "../../base/json.ts";
+import { exactNumber } from "../../base/encoding/json.ts";
 import type { Value } from "../../apps/history/values.ts";
 
 /** The maximum nesting depth. */

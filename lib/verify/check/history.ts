@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { withNewlines } from "../../base/text_encoding.ts";
+import { withNewlines } from "../../base/text/text_encoding.ts";
 import type { HistoryEvent, Operation } from "../../apps/history/history_event.ts";
 import { detectForm, formReaders, type HistoryForm } from "./history_forms.ts";
 import { canonicalText, isList, malformed, type Value } from "../../apps/history/values.ts";

@@ -3,7 +3,7 @@
  * linearizable, without blocking the event loop.
  */
 
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Operation } from "./history.ts";
 import { checkInSlices, type CheckOptions, type CheckReport } from "./linearizability.ts";
 import type { ModelName } from "./models/models.ts";

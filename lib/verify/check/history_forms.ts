@@ -3,7 +3,7 @@
  * Jepsen's EDN maps. A history is a record of clients' requests and responses.
  */
 
-import { describeInvalidJson, parseJson } from "../../base/json.ts";
+import { describeInvalidJson, parseJson } from "../../base/encoding/json.ts";
 import { ednItems, parseEdnPrefix } from "./edn.ts";
 import type { HistoryEvent } from "../../apps/history/history_event.ts";
 import { canonicalText, isObject, malformed, type Value } from "../../apps/history/values.ts";

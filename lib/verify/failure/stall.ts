@@ -3,7 +3,7 @@
  * server stalled, and when.
  */
 
-import { listed } from "../../base/listed.ts";
+import { listed } from "../../base/text/listed.ts";
 import type { Evidence, Run } from "./findings.ts";
 import { type RecordedState, serverName } from "./recording.ts";
 import type { Explanation } from "./explanations.ts";

@@ -4,7 +4,7 @@
  * paused.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import type { SimProcess } from "./process.ts";
 
 /** The date at which wall clocks start, 2024-01-01T00:00:00Z. */

@@ -7,8 +7,8 @@ import type { Index, MembershipTarget, ReplicaId } from "../../consensus/raft/ty
 import type { Prng } from "../../base/prng.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { equalBytes } from "../../base/bytes.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import { equalBytes } from "../../base/encoding/bytes.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import { SimNetwork } from "./network.ts";
 import { type ClusterContext, type SimGroup, SimNode } from "./node.ts";
 import { DEFAULT_CLIENT_BEHAVIOR, type SimOptions } from "./options.ts";

@@ -4,8 +4,8 @@
  * which is at least the entry's index and less than the next index.
  */
 
-import { copyTemporary } from "../../base/bytes.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import { copyTemporary } from "../../base/encoding/bytes.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Index } from "../../consensus/raft/types.ts";
 import {
   type ApplyContext,

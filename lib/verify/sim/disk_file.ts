@@ -9,7 +9,7 @@
  * process wrote.
  */
 
-import { allocateTemporary, copyTemporary } from "../../base/bytes.ts";
+import { allocateTemporary, copyTemporary } from "../../base/encoding/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
 
 const SECTOR_BYTES = 512;

@@ -3,8 +3,8 @@
  * human-readable trace.
  */
 
-import type { Codec } from "../../base/codec.ts";
-import { type Packable, unpack } from "../../base/msgpack.ts";
+import type { Codec } from "../../base/encoding/codec.ts";
+import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { messageFromWire } from "../../consensus/raft/message.ts";
 import { EntryKind } from "../../consensus/raft/types.ts";
 import * as frames from "../../consensus/multiraft/frames.ts";

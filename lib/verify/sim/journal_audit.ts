@@ -4,7 +4,7 @@
  * all data that the file held must already be durable in the segments.
  */
 
-import { equalBytes } from "../../base/bytes.ts";
+import { equalBytes } from "../../base/encoding/bytes.ts";
 import * as journal from "../../consensus/storage/journal_batch.ts";
 import {
   groupDirectory,

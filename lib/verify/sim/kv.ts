@@ -5,8 +5,8 @@
  */
 
 import { assert } from "@std/assert/assert";
-import { textOf, utf8 } from "../../base/bytes.ts";
-import { silentLogger } from "../../base/logger.ts";
+import { textOf, utf8 } from "../../base/encoding/bytes.ts";
+import { silentLogger } from "../../base/logging/logger.ts";
 import type { Prng } from "../../base/prng.ts";
 import { type Command, kvApp, type KvResponse, type Query } from "../../apps/kv/application.ts";
 import type { KeyValue } from "../../apps/kv/commands/get.ts";

@@ -16,8 +16,8 @@ import {
   TrilogError,
   type WireError,
 } from "../../base/errors.ts";
-import { copyTemporary } from "../../base/bytes.ts";
-import { type Packable, packTemporary, unpack } from "../../base/msgpack.ts";
+import { copyTemporary } from "../../base/encoding/bytes.ts";
+import { type Packable, packTemporary, unpack } from "../../base/encoding/msgpack.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { PeerHandler, PeerTransport } from "../../consensus/net/transport.ts";
 import type { ReplicaId } from "../../consensus/raft/types.ts";

@@ -6,8 +6,8 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
-import { silentLogger } from "../../base/logger.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import { silentLogger } from "../../base/logging/logger.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { HardState, LogId, Membership, ReplicaId } from "../../consensus/raft/types.ts";
 import { PromiseTracker } from "../../consensus/multiraft/acknowledged.ts";

@@ -12,7 +12,7 @@
  */
 
 import { AssertionError } from "../../base/assert.ts";
-import { copyTemporary, equalBytes } from "../../base/bytes.ts";
+import { copyTemporary, equalBytes } from "../../base/encoding/bytes.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { MAX_STEP_MS, SLEW } from "../../consensus/multiraft/log_clock.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";

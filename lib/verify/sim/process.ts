@@ -4,7 +4,7 @@
  * process therefore receives its events late, and a dead one receives none.
  */
 
-import type { Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/time/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 interface PendingEvent {

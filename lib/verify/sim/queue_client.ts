@@ -4,8 +4,8 @@
  * responses. With a claim, a group member takes over a partition and fences the previous owner.
  */
 
-import { utf8 } from "../../base/bytes.ts";
-import { sleep } from "../../base/clock.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
+import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";

@@ -4,7 +4,7 @@
  * tombstone may also be removed when its retention time has passed.
  */
 
-import { textOf, utf8 } from "../../base/bytes.ts";
+import { textOf, utf8 } from "../../base/encoding/bytes.ts";
 import { patchBaseOffset, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
 import type { OutgoingMessage } from "../../queue/client/producer/outgoing.ts";

@@ -9,8 +9,8 @@
  * the previous owner.
  */
 
-import type { Packable } from "../../base/msgpack.ts";
-import { equalBytes } from "../../base/bytes.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import { equalBytes } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";

@@ -3,11 +3,11 @@
  * are no managers, so every node has a replica of every partition.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import { silentLogger } from "../../base/logger.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { silentLogger } from "../../base/logging/logger.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Prng } from "../../base/prng.ts";
 import { CoordinatorLink } from "../../queue/broker/links/coordinator_link.ts";
 import { BatchReader, FetchService } from "../../queue/broker/fetch/fetching.ts";

@@ -3,7 +3,7 @@
  * process. In a simulation, it fails the run, unless the process was already dead.
  */
 
-import { systemClock } from "../../base/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { DeadProcess } from "./process_disk.ts";
 
 export class Rejections {

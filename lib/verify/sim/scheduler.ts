@@ -10,7 +10,7 @@
 
 import { assert } from "@std/assert/assert";
 import { BinaryHeap } from "@std/data-structures/binary-heap";
-import type { Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/time/clock.ts";
 import { TraceHash } from "./trace.ts";
 
 /** The default length of the longest chain of awaits that completes within one event. */

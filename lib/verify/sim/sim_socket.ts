@@ -2,7 +2,7 @@
  * This module simulates one end of a TCP stream, with its unread input and its output in flight.
  */
 
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
 import { linkOf, type Links } from "./links.ts";

@@ -4,8 +4,8 @@
  * reference models that check the responses that the clients receive.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { Index } from "../../consensus/raft/types.ts";

@@ -28,7 +28,7 @@
  * - Compaction has no action, because the specification keeps the whole log.
  */
 
-import { crc32c } from "../../base/crc32c.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
 import {
   type Entry,
   EntryKind,

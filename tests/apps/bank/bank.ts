@@ -7,7 +7,7 @@ import {
   type Query,
 } from "../../../lib/apps/bank/application.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { type AtmClient, type BankOutcome, language } from "../../../lib/apps/bank/client.ts";
 
 type WithoutId<T> = T extends unknown ? Omit<T, "requestId"> : never;

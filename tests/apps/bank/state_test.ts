@@ -2,9 +2,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Bank, codeOf } from "./bank.ts";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack } from "../../../lib/base/msgpack.ts";
+import { pack } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { bankApp, type BankResponse, type Command } from "../../../lib/apps/bank/application.ts";
 import { Bank as BankState } from "../../../lib/apps/bank/bank.ts";

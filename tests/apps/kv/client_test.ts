@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { always, FakeBackend } from "../fake_backend.ts";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { type KvBackend, KvClient, kvRepl } from "../../../lib/apps/kv/client.ts";

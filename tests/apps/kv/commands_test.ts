@@ -1,7 +1,7 @@
 /** These tests check how the key-value store's responses and failures are formatted. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import type { KvResponse } from "../../../lib/apps/kv/application.ts";
 import { base64Language, type KvOutcome, language } from "../../../lib/apps/kv/client.ts";
 import { formatChange } from "../../../lib/apps/kv/commands/watch.ts";

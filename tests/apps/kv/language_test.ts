@@ -1,7 +1,7 @@
 /** These tests check the parsing of key-value command lines. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Request } from "../../../lib/apps/kv/application.ts";
 import { base64Language, language } from "../../../lib/apps/kv/client.ts";

@@ -2,9 +2,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { throwsWith } from "../../support/refusals.ts";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack, unpack } from "../../../lib/base/msgpack.ts";
+import { pack, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { ChangeLog } from "../../../lib/apps/kv/changes.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";

@@ -1,10 +1,10 @@
 /** These tests check how a node expires keys and serves watchers. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { CHECK_INTERVAL_MS, startExpirer } from "../../../lib/apps/kv/expirer.ts";
 import { watchCodec, WatchService } from "../../../lib/apps/kv/watch_service.ts";

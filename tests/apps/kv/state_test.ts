@@ -1,8 +1,8 @@
 /** These tests check the key-value store's point-in-time views, snapshots and size limit. */
 
 import { assert, assertEquals } from "@std/assert";
-import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
-import { pack } from "../../../lib/base/msgpack.ts";
+import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { pack } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { kvApp, type KvResponse } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
@@ -13,7 +13,7 @@ import {
   sessionResponses,
 } from "../../../lib/consensus/node/sessions.ts";
 import { streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
-import { crc32c } from "../../../lib/base/crc32c.ts";
+import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import { codeOf, restored, setCommand, START_MS, Store } from "./store.ts";
 
 Deno.test("a frozen view is not affected by commands applied while it is read", () => {

@@ -3,7 +3,7 @@
  * time.
  */
 
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import {
   type Command,
   kvApp,
@@ -11,7 +11,7 @@ import {
   type Query,
 } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 
 export const START_MS = 1_700_000_000_000;
 

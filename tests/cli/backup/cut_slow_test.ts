@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
-import { deferred } from "../../../lib/base/deferred.ts";
+import { deferred } from "../../../lib/base/async/deferred.ts";
 import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";

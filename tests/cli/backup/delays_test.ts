@@ -1,7 +1,7 @@
 /** These tests check that an application does not notice a backup, whatever happens to the backup. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { BackupLeases } from "../../../lib/queue/coordinator/backup_leases.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";

@@ -1,7 +1,7 @@
 /** These tests leave an application running while its cluster is lost and restored. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { Client } from "../../../lib/queue/client/client.ts";

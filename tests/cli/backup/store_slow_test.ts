@@ -1,7 +1,7 @@
 /** These tests back up and restore the key-value store of a cluster on virtual time. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { checkRestorable, RESTORE_LIMITS } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonKeys, ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";

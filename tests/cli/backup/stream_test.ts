@@ -1,10 +1,10 @@
 /** These tests check backups on standard output and standard input. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { backUp } from "../../../lib/cli/backup/backup.ts";
 import { readStream, StreamWriter } from "../../../lib/cli/backup/backup_stream.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";

@@ -3,8 +3,8 @@
  * what every client sent and which responses it received.
  */
 
-import { textOf } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
 import { NOT_BEFORE_HEADER, UNTIL_DONE } from "../../../lib/queue/protocol/mod.ts";

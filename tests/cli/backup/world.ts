@@ -3,7 +3,7 @@
  * tests share.
  */
 
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";

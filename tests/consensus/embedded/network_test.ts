@@ -1,7 +1,7 @@
 /** These tests check the simulated network of the embedded Raft module. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Network } from "../../../lib/consensus/embedded/mod.ts";
 import { play, type World } from "../../../lib/course/scenarios/world.ts";

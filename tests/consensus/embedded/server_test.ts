@@ -1,7 +1,7 @@
 /** These tests check the embedded Raft server through its public interface. */
 
 import { assert, assertEquals } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
   type ApplyMessage,

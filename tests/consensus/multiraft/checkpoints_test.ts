@@ -4,9 +4,9 @@
  */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
+import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { Register, TestCluster, withLeader } from "./cluster.ts";
 import { garbleSnapshots, isReceivingSnapshot, SEGMENT_BYTES } from "./late_follower.ts";

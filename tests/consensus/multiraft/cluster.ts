@@ -3,9 +3,9 @@
  * machine.
  */
 
-import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
+import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { levelOf } from "../../../lib/base/levels.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Membership } from "../../../lib/consensus/raft/types.ts";
 import type { Compaction } from "../../../lib/consensus/multiraft/checkpoints.ts";

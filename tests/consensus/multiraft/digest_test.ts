@@ -4,8 +4,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import type { Random } from "../../../lib/base/prng.ts";
 import { HeartbeatCoalescer } from "../../../lib/consensus/multiraft/heartbeat_coalescing.ts";
 import {

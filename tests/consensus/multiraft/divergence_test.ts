@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { verdictOn } from "../../../lib/consensus/multiraft/divergence.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";

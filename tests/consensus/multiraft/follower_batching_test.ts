@@ -1,7 +1,7 @@
 /** These tests check that a busy leader serves one follower in batches, and when it stops doing so. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { type Node, Register, TestCluster } from "./cluster.ts";
 
 /** A register with a checksum, so that a new leader waits until a follower confirms its state. */

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { record, since, whole } from "../../../lib/base/codec.ts";
+import { record, since, whole } from "../../../lib/base/encoding/codec.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../../lib/base/levels.ts";
 import {

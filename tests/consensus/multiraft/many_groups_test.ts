@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { type Node, TestCluster } from "./cluster.ts";
 
 /** The time that a process needs for each frame. Frames that arrive meanwhile are queued. */

@@ -1,8 +1,8 @@
 /** These tests check writes that leave their group quiescent, and the failures that wake it. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { QUIESCENT_WRITES_LEVEL } from "../../../lib/base/levels.ts";
 import { FrameKind } from "../../../lib/consensus/multiraft/frames.ts";

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import type { ReplicaContext } from "../../../lib/consensus/multiraft/replica_context.ts";
 import { DEFAULT_SCRUB_OPTIONS, Scrubber } from "../../../lib/consensus/multiraft/scrub.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 
 Deno.test("a log that grows faster than it is scrubbed does not starve the other logs", async () => {

@@ -1,7 +1,7 @@
 /** These tests check the cancellation of a snapshot that is being written. */
 
 import { assertEquals } from "@std/assert";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { SnapshotTask } from "../../../lib/consensus/multiraft/snapshot_task.ts";
 import { commands, initialMembership, openLog } from "../storage/fixtures.ts";
 import { JournalDisk } from "../storage/journal_disk.ts";

@@ -1,9 +1,9 @@
 /** These tests check snapshot transfers whose chunks are late, duplicated or no longer needed. */
 
 import { assert, assertEquals } from "@std/assert";
-import { checkBuffers } from "../../../lib/base/buffer_pool.ts";
-import { equalBytes, utf8 } from "../../../lib/base/bytes.ts";
-import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { checkBuffers } from "../../../lib/base/encoding/buffer_pool.ts";
+import { equalBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
   chunkCodec,

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
+import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { parseSnapshotName } from "../../../lib/consensus/storage/layout.ts";
 import { type Node, Register, withLeader } from "./cluster.ts";

@@ -1,9 +1,9 @@
 /** These tests check the stream format of state machine snapshots. */
 
 import { assertEquals } from "@std/assert";
-import { batched } from "../../../lib/base/batched.ts";
-import { concatBytes } from "../../../lib/base/bytes.ts";
-import { pack, type Packable } from "../../../lib/base/msgpack.ts";
+import { batched } from "../../../lib/base/collections/batched.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
+import { pack, type Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { StateReader, streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
 import { throwsWith } from "../../support/refusals.ts";
 

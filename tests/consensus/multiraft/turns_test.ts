@@ -1,8 +1,8 @@
 /** These tests check which of the host's turns wait for the event loop. */
 
 import { assertEquals, assertGreaterOrEqual } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { TIME_SLICE_MS } from "../../../lib/base/clock.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { TIME_SLICE_MS } from "../../../lib/base/time/clock.ts";
 import { before } from "../storage/hooks.ts";
 import { TestCluster } from "./cluster.ts";
 

@@ -5,19 +5,23 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { AssertionError } from "../../../lib/base/assert.ts";
-import { acquireBytes, checkBuffers, releaseBuffer } from "../../../lib/base/buffer_pool.ts";
+import {
+  acquireBytes,
+  checkBuffers,
+  releaseBuffer,
+} from "../../../lib/base/encoding/buffer_pool.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FrameEncoder, MIN_BORROWED_BYTES } from "../../../lib/consensus/net/frame.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
-import type { Clock } from "../../../lib/base/clock.ts";
+import { type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
 import { Connection } from "../../../lib/consensus/net/connection.ts";
 import { newCounters } from "../../../lib/consensus/net/counters.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { decodeFrames, encodeFrames } from "./helpers.ts";
 import { throwsWith } from "../../support/refusals.ts";
-import { concatBytes, equalBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes, equalBytes } from "../../../lib/base/encoding/bytes.ts";
 
 /** A socket whose reads and writes finish only when the test completes them. */
 class FakeSocket implements Socket {

@@ -2,10 +2,10 @@
 
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { decode as witnessDecode } from "@std/msgpack";
-import { releaseBuffer } from "../../../lib/base/buffer_pool.ts";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { releaseBuffer } from "../../../lib/base/encoding/buffer_pool.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FrameDecoder, FrameEncoder } from "../../../lib/consensus/net/frame.ts";
 import { decodeFrames, drain, encodeFrames } from "./helpers.ts";

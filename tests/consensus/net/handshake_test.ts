@@ -2,10 +2,10 @@
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { AcceptHandshake } from "../../../lib/consensus/net/accept_handshake.ts";
 import { formatAddress, parseAddress } from "../../../lib/consensus/net/address.ts";
 import type { UserDirectory } from "../../../lib/consensus/net/credentials.ts";

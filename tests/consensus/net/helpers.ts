@@ -3,13 +3,13 @@
  * that can misbehave.
  */
 
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { randomIdentity } from "../../../lib/base/system_random.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
-import type { Clock, Timer } from "../../../lib/base/clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
+import type { Clock, Timer } from "../../../lib/base/time/clock.ts";
 import { newCounters } from "../../../lib/consensus/net/counters.ts";
 import { FrameDecoder, FrameEncoder } from "../../../lib/consensus/net/frame.ts";
 import { AcceptHandshake } from "../../../lib/consensus/net/accept_handshake.ts";

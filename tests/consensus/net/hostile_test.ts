@@ -4,9 +4,9 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
+import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack, type Packable, packListHead } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable, packListHead } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
 import {

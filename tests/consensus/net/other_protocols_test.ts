@@ -1,7 +1,7 @@
 /** These tests check that a connection's first bytes decide which protocol handler serves it. */
 
 import { assert, assertEquals } from "@std/assert";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { OtherConnection, OtherProtocol } from "../../../lib/consensus/net/other_protocols.ts";
 import {

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
-import { unpack } from "../../../lib/base/msgpack.ts";
+import { unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { checkPeerRecord } from "../../../lib/consensus/net/handshake.ts";
 import { PROBE_INTERVAL_MS } from "../../../lib/consensus/net/peers.ts";

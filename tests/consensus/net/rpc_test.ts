@@ -4,8 +4,8 @@ import { assertEquals, assertLess, assertRejects, assertStringIncludes } from "@
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { serverTooOldError } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import {
   type Credential,
   tokenCredential,

@@ -1,7 +1,7 @@
 /** These tests check SCRAM proofs and the normalization of passwords. */
 
 import { assert, assertEquals } from "@std/assert";
-import { hexOf, utf8 } from "../../../lib/base/bytes.ts";
+import { hexOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import {
   fakeChallenge,
   isClientProof,

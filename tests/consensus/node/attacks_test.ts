@@ -4,11 +4,11 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { errorToWire, TrilogError } from "../../../lib/base/errors.ts";
-import { pack } from "../../../lib/base/msgpack.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
-import { hexOf, utf8 } from "../../../lib/base/bytes.ts";
+import { pack } from "../../../lib/base/encoding/msgpack.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
+import { hexOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { clientToken, tokenCredential } from "../../../lib/consensus/net/keys.ts";
 import { PROPOSE_METHOD } from "../../../lib/consensus/node/group_service.ts";
 import { encodeFrames, newClient, RawSocket } from "../net/helpers.ts";

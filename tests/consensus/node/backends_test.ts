@@ -5,10 +5,10 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
-import type { Clock } from "../../../lib/base/clock.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
 import type { Caller, CallOptions } from "../../../lib/consensus/net/rpc_client.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import {
   commandsCodec,
   nodeStatusCodec,

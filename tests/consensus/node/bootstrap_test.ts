@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { createLogger } from "../../../lib/base/logger.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import { createLogger } from "../../../lib/base/logging/logger.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { encodeMembership, NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {

@@ -3,9 +3,9 @@
  * service around it.
  */
 
-import { EMPTY_BYTES, textOf } from "../../../lib/base/bytes.ts";
+import { EMPTY_BYTES, textOf } from "../../../lib/base/encoding/bytes.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
-import type { Clock } from "../../../lib/base/clock.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import {

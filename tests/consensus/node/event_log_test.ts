@@ -1,8 +1,8 @@
 /** These tests check the log lines that a node writes for Raft events. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { createLogger, type LogLevel } from "../../../lib/base/logger.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { createLogger, type LogLevel } from "../../../lib/base/logging/logger.ts";
 import { openSessionCommand, sessionCommand } from "../../../lib/consensus/node/sessions.ts";
 import { EventLog } from "../../../lib/consensus/node/event_log.ts";
 import { type Node, TestCluster, TIMING } from "../multiraft/cluster.ts";

@@ -1,7 +1,7 @@
 /** These tests check how a node's service batches, retries and limits commands and queries. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";

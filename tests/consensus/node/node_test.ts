@@ -5,9 +5,9 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { join } from "@std/path";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
 import type { Bootstrap } from "../../../lib/consensus/node/bootstrap.ts";
 import { memberLines } from "../../../lib/consensus/node/member_commands.ts";

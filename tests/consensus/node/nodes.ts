@@ -1,7 +1,7 @@
 /** This module runs nodes of a replicated state machine on real sockets and directories. */
 
 import { join } from "@std/path";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import type { NodeInfo } from "../../../lib/consensus/raft/types.ts";
 import { Node, type NodeOptions } from "../../../lib/consensus/node/node.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";

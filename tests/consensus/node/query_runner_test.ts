@@ -2,9 +2,9 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
-import { type Clock, sleep } from "../../../lib/base/clock.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { EMPTY_BYTES, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { type Clock, sleep } from "../../../lib/base/time/clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { type QueryBatch, QueryRunner } from "../../../lib/consensus/node/query_runner.ts";

@@ -1,9 +1,9 @@
 /** These tests check that sessions execute each command exactly once, also across snapshots. */
 
 import { assertEquals } from "@std/assert";
-import { equalBytes, textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { equalBytes, textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack, type Packable } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   commandsOf,

@@ -3,7 +3,7 @@
  * traces and logs.
  */
 
-import { displayText } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import {
   type Entry,
   EntryKind,

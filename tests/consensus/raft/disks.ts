@@ -1,6 +1,6 @@
 /** This helper provides options, memberships and in-memory disks for Raft cores under test. */
 
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { decodeMembership } from "../../../lib/consensus/raft/membership.ts";
 import {
   type Entry,

@@ -5,7 +5,7 @@
  */
 
 import { assert } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { ClusterInvariants } from "../../../lib/consensus/raft/cluster_invariants.ts";
 import { checkReady, checkState, checkTransition } from "../../../lib/consensus/raft/invariants.ts";

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { encodeMembership } from "../../../lib/consensus/raft/membership.ts";
 import { messageFromWire, messageToWire } from "../../../lib/consensus/raft/message.ts";
 import { EntryKind, type Message } from "../../../lib/consensus/raft/types.ts";

@@ -2,8 +2,12 @@
 
 import { deflateSync } from "node:zlib";
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { acquireBytes, checkBuffers, releaseBuffer } from "../../../lib/base/buffer_pool.ts";
-import { equalBytes } from "../../../lib/base/bytes.ts";
+import {
+  acquireBytes,
+  checkBuffers,
+  releaseBuffer,
+} from "../../../lib/base/encoding/buffer_pool.ts";
+import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { GroupCommit } from "../../../lib/consensus/storage/group_commit.ts";

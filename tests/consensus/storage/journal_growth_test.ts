@@ -1,7 +1,7 @@
 /** These tests check that the journal grows in the background, and only as far as it is used. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { deferred } from "../../../lib/base/deferred.ts";
+import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { Prng } from "../../../lib/base/prng.ts";

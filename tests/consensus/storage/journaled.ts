@@ -1,6 +1,6 @@
 /** This helper opens logs that share a journal, and appends to them. */
 
-import type { Clock } from "../../../lib/base/clock.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
 import type { Disk } from "../../../lib/consensus/storage/disk.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";

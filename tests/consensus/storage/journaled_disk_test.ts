@@ -1,7 +1,7 @@
 /** These tests check the journal that lets many logs share one sync. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { deferred } from "../../../lib/base/deferred.ts";
+import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import { FORMAT_VERSION, preamble } from "../../../lib/consensus/storage/file_format.ts";

@@ -4,7 +4,7 @@
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { assertEquals } from "@std/assert";
-import { displayText } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { Magic, preamble, versionOfLevel } from "../../../lib/consensus/storage/file_format.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";

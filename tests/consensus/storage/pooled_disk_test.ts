@@ -1,7 +1,7 @@
 /** These tests check that a pooled disk transparently supports more files than descriptors. */
 
 import { assert, assertEquals } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   type Disk,

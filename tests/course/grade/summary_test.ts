@@ -1,7 +1,7 @@
 /** These tests check what `trilog grade` prints about one submission. */
 
 import { assertEquals } from "@std/assert";
-import { printableJson } from "../../../lib/base/visible.ts";
+import { printableJson } from "../../../lib/base/text/visible.ts";
 import type { ScenarioGrade } from "../../../lib/course/grade/results.ts";
 import { summaryOf } from "../../../lib/course/grade/summary.ts";
 

@@ -2,7 +2,7 @@
 
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { assert, assertEquals } from "@std/assert";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";
 import { Feed } from "../../../lib/monitor/dashboard/feed.ts";
 import { cluster, partition } from "../../queue/manager/status_fixture.ts";

@@ -2,7 +2,7 @@
 
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { assertEquals } from "@std/assert";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Observer } from "../../../lib/monitor/dashboard/observer.ts";
 import { dashboardStateOf } from "../../../lib/monitor/dashboard/state.ts";
 import { broker, cluster, manager } from "../../queue/manager/status_fixture.ts";

@@ -4,7 +4,7 @@ import { VirtualClock } from "../../support/virtual_time.ts";
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { recordHistorySample } from "../../../lib/queue/metadata/history.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";

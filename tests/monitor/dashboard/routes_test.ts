@@ -1,8 +1,8 @@
 /** These tests request the dashboard's files and event stream as a browser does. */
 
 import { assert, assertEquals } from "@std/assert";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { Access } from "../../../lib/queue/access/access.ts";

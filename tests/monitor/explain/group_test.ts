@@ -3,7 +3,7 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { ISOLATED_REASON } from "../../../lib/base/failures.ts";
+import { ISOLATED_REASON } from "../../../lib/base/async/failures.ts";
 import {
   type ContactedNode,
   explainGroup,

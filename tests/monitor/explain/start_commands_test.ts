@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { resolve } from "@std/path";
 import { limits } from "../../../lib/base/limits.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { flagsMetric } from "../../../lib/cli/server/reported_flags.ts";
 import { serverCommandFlags } from "../../../lib/cli/server/server.ts";
 import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";

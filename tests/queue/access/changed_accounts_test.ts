@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";

@@ -4,8 +4,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, fail } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { displayText } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { fetchRequest } from "../kafka/client.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { gzipSync } from "node:zlib";
-import { concatBytes, utf8, viewOf } from "../../../lib/base/bytes.ts";
+import { concatBytes, utf8, viewOf } from "../../../lib/base/encoding/bytes.ts";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -21,7 +21,7 @@ import {
 } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { compressions } from "../../../lib/queue/batch/compression.ts";
-import { crc32c } from "../../../lib/base/crc32c.ts";
+import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import { varintSize, writeVarint } from "../../../lib/queue/batch/varint.ts";
 import { batchWith, randomBytes, randomMessages } from "./support.ts";
 import { throwsWith } from "../../support/refusals.ts";

@@ -1,7 +1,7 @@
 /** This test checks that compressing a large batch does not block the event loop. */
 
 import { assert } from "@std/assert";
-import { equalBytes } from "../../../lib/base/bytes.ts";
+import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
 import { compressInParts, decompress } from "../../../lib/queue/batch/compression.ts";
 
 Deno.test("snappy and lz4 compress at most a mebibyte in one turn", async () => {

@@ -2,12 +2,12 @@
 
 import { assertEquals } from "@std/assert";
 import { Buffer } from "node:buffer";
-import { concatBytes, displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { concatBytes, displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { type Compression, compressionCodes } from "../../../lib/queue/batch/compression.ts";
-import { crc32c } from "../../../lib/base/crc32c.ts";
+import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import { murmur2 } from "../../../lib/queue/batch/murmur2.ts";
 import decodeBatch from "kafkajs/src/protocol/recordBatch/v0/decoder.js";
 import encoding from "kafkajs/src/protocol/recordBatch/v0/index.js";

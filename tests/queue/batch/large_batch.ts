@@ -4,7 +4,7 @@
  */
 
 import { Buffer } from "node:buffer";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { BATCH_HEADER_BYTES, writeBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { compress, type Compression } from "../../../lib/queue/batch/compression.ts";
 import encodeRecord from "kafkajs/src/protocol/recordBatch/record/v0/index.js";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { crc32 } from "node:zlib";
-import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/bytes.ts";
+import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/encoding/bytes.ts";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";

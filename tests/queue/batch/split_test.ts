@@ -1,7 +1,7 @@
 /** These tests check the splitting of large compressed batches. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";

@@ -1,7 +1,7 @@
 /** This helper compresses records in the forms that trilog accepts and some client cannot read. */
 
 import * as zlib from "node:zlib";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import {
   BATCH_HEADER_BYTES,
   readBatchHeader,

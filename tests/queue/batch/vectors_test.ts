@@ -4,9 +4,9 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { crc32c } from "../../../lib/base/crc32c.ts";
+import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import { murmur2, partitionOfKey } from "../../../lib/queue/batch/murmur2.ts";
 import {
   VarintReader,

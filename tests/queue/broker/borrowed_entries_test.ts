@@ -5,8 +5,8 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { equalBytes } from "../../../lib/base/bytes.ts";
-import { crc32c } from "../../../lib/base/crc32c.ts";
+import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
+import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { batchWith } from "../batch/support.ts";

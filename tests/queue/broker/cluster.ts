@@ -6,13 +6,13 @@
 
 import { join } from "@std/path";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
-import { type Clock, sleep } from "../../../lib/base/clock.ts";
+import { type Clock, sleep } from "../../../lib/base/time/clock.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import type { Sockets } from "../../../lib/consensus/net/socket.ts";
 import { identityFrom } from "../../../lib/verify/sim/deployment/machine.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { displayText } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { Broker } from "../../../lib/queue/broker/broker.ts";
 import {
   type AssignedReplica,

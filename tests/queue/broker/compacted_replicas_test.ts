@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { walkSync } from "@std/fs";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";

@@ -3,13 +3,13 @@
 import { assert, assertEquals } from "@std/assert";
 import { corrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { emptyBatch } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsAsStored } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import { Compaction } from "../../../lib/queue/broker/retention/compaction.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { LiveBatches } from "../../../lib/queue/partition/live_batches.ts";
 import { Applier, batchOf } from "../partition/support.ts";

@@ -1,7 +1,7 @@
 /** These tests check when a waiting fetch is woken, and that it leaves nothing behind. */
 
 import { assertEquals } from "@std/assert";
-import { ChangeNotifier } from "../../../lib/base/change_notifier.ts";
+import { ChangeNotifier } from "../../../lib/base/async/change_notifier.ts";
 import {
   CHECK_INTERVAL_MS,
   FetchWaits,

@@ -1,7 +1,7 @@
 /** These tests check which entries may use the disk space that is reserved for cleanup. */
 
 import { assertEquals } from "@std/assert";
-import { EMPTY_BYTES } from "../../../lib/base/bytes.ts";
+import { EMPTY_BYTES } from "../../../lib/base/encoding/bytes.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { prioritizeCleanup } from "../../../lib/queue/broker/space/group_space.ts";
 import { sentBy } from "../partition/support.ts";

@@ -5,10 +5,10 @@
  */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import type { Clock } from "../../../lib/base/clock.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { pack } from "../../../lib/base/msgpack.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { pack } from "../../../lib/base/encoding/msgpack.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { LatestAssignments } from "../../../lib/queue/broker/replicas/latest_assignments.ts";
 import { Hosting, type InitialState } from "../../../lib/queue/broker/replicas/hosting.ts";

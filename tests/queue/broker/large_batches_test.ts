@@ -1,7 +1,7 @@
 /** These tests check large messages on a simulated cluster whose leaders fail between pieces. */
 
 import { assert, assertEquals } from "@std/assert";
-import { equalBytes } from "../../../lib/base/bytes.ts";
+import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";

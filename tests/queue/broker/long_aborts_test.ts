@@ -1,7 +1,7 @@
 /** These tests check that no reader passes a long aborted transaction in one event-loop turn. */
 
 import { assert, assertEquals } from "@std/assert";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { BatchReader, FetchService } from "../../../lib/queue/broker/fetch/fetching.ts";

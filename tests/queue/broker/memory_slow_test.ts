@@ -4,9 +4,9 @@
  */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
-import { MemoryBudget } from "../../../lib/base/memory_budget.ts";
+import { MemoryBudget } from "../../../lib/base/load/memory_budget.ts";
 import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
 import { readFindings } from "../../../lib/verify/sim/mix/findings.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";

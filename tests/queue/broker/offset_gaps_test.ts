@@ -1,7 +1,7 @@
 /** These tests check reads of the offsets that an unclean recovery has skipped, or that are deleted. */
 
 import { assertEquals } from "@std/assert";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchReader, FetchService } from "../../../lib/queue/broker/fetch/fetching.ts";
 import { fetchRanges } from "../../../lib/queue/broker/fetch/range_fetching.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { topicsOf } from "../../../lib/cli/verify/topics.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";

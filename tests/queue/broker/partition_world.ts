@@ -3,9 +3,9 @@
  * reads its log.
  */
 
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";

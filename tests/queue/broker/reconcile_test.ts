@@ -10,7 +10,7 @@ import {
   reconcile,
 } from "../../../lib/queue/broker/replicas/reconcile.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { votersOf } from "../../../lib/queue/protocol/voters.ts";
+import { votersOf } from "../../../lib/queue/protocol/cluster/voters.ts";
 
 const self = "a";
 const group = "p/1/0";

@@ -1,8 +1,8 @@
 /** These tests check how a busy broker applies its assignments. */
 
 import { assert, assertEquals } from "@std/assert";
-import type { Clock } from "../../../lib/base/clock.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import {
   Reconciler,
   type ReconcilerOptions,

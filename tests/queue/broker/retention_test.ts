@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { dropTrimmed, Retention } from "../../../lib/queue/broker/retention/retention.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { decodeCommand } from "../../../lib/queue/partition/commands.ts";

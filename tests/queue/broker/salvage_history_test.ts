@@ -1,7 +1,7 @@
 /** These tests salvage logs that contain restarts, deletions, transactions and unfinished jobs. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
 import { NEXT_EPOCH, start } from "./salvage_world.ts";
 

@@ -1,7 +1,7 @@
 /** These tests salvage the corrupt logs of a single broker, on virtual time. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/queue/protocol/mod.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { jobCountsOf } from "../../../lib/queue/client/jobs/work_groups.ts";

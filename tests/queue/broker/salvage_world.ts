@@ -1,6 +1,6 @@
 /** This module runs a single broker on virtual time, and corrupts and salvages its logs. */
 
-import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import {
   fetchMethod,

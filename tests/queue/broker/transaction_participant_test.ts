@@ -4,8 +4,8 @@
  */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { deferred } from "../../../lib/base/deferred.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";

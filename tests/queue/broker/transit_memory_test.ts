@@ -1,8 +1,8 @@
 /** These tests check that the messages on their way through a small server fit into its memory. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
-import { MemoryBudget } from "../../../lib/base/memory_budget.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
+import { MemoryBudget } from "../../../lib/base/load/memory_budget.ts";
 import { memoryOfAll } from "../../../lib/queue/coordinator/work_groups/dispatch/message_cache.ts";
 import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";

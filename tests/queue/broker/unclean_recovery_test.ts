@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { displayText } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import {

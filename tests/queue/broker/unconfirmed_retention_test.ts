@@ -1,7 +1,7 @@
 /** These tests check retention on brokers that cannot reach the managers. */
 
 import { assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 Deno.test("a broker without managers deletes by age only after it has reconnected", async () => {

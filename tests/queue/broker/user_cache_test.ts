@@ -3,8 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { callMethod } from "../../../lib/queue/protocol/calls.ts";
 import { commitMethod, listOffsetsMethod, surveyMethod } from "../../../lib/queue/protocol/mod.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { userCredential } from "../../../lib/consensus/net/keys.ts";
 import type { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";

@@ -1,6 +1,6 @@
 /** This module has the ways to add a job, and lets a test interfere with their requests. */
 
-import { withTimeout } from "../../../lib/base/retry.ts";
+import { withTimeout } from "../../../lib/base/async/retry.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
 
 export const errorOf = (code) => new TrilogError(code, "Cannot produce: a test says so");

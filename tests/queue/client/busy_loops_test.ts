@@ -4,8 +4,8 @@
  */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { BUSY_SLICE_MS, busyLoopYielder } from "../../../lib/base/busy_loops.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { BUSY_SLICE_MS, busyLoopYielder } from "../../../lib/base/async/busy_loops.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 

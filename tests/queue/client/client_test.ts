@@ -1,9 +1,9 @@
 /** These tests check how the client routes and retries requests to partitions. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Caller } from "../../../lib/consensus/net/rpc_client.ts";
 import type { RequestOptions } from "../../../lib/queue/client/connection/access.ts";

@@ -1,10 +1,10 @@
 /** This module simulates managers, partitions and consumers in one process, on virtual time. */
 
-import { type Clock, sleep, type Timer } from "../../../lib/base/clock.ts";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { ChangeNotifier } from "../../../lib/base/change_notifier.ts";
+import { type Clock, sleep, type Timer } from "../../../lib/base/time/clock.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { ChangeNotifier } from "../../../lib/base/async/change_notifier.ts";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   emptyBatch,

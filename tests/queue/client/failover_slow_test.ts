@@ -4,7 +4,7 @@
  */
 
 import { assert } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { raftGroupName } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";

@@ -1,7 +1,7 @@
 /** These tests check producers whose state the partition has discarded. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Producer } from "../../../lib/queue/client/producer/producer.ts";

@@ -4,9 +4,9 @@
  */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { LeaderWatch } from "../../../lib/queue/client/connection/leader_watch.ts";
 import { leadersMethod } from "../../../lib/queue/protocol/mod.ts";

@@ -22,7 +22,7 @@ const OTHER_TEXTS = [
   "lib/queue/client/jobs/job_address.ts: --id",
   "lib/queue/client/queues/queue_setup.ts: --until-done",
   "lib/queue/client/store/store_backup.ts: --without-keys",
-  "lib/queue/protocol/work.ts: --drop",
+  "lib/queue/protocol/jobs/work.ts: --drop",
 ];
 
 Deno.test("every flag in the library's texts has a rewording", () => {

@@ -3,7 +3,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { eventually, type Harness, nowMs, processes } from "../../e2e/harness.ts";
 import { QueueCluster } from "../../e2e/queue_cluster.ts";

@@ -1,7 +1,7 @@
 /** These tests check the library's locks against the store's state machine, on virtual time. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { REQUEST_WINDOW } from "../../../lib/apps/replicated_app/request_memory.ts";
 import type { LockOptions } from "../../../lib/queue/client/store/lock_types.ts";

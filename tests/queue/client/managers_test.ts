@@ -1,9 +1,9 @@
 /** These tests check how the client chooses among managers and reports their failures. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { Managers } from "../../../lib/queue/client/connection/managers.ts";
 import {

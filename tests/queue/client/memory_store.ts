@@ -3,10 +3,10 @@
  * that can lose requests and responses.
  */
 
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { keyOf } from "../../../lib/apps/kv/stored_bytes.ts";

@@ -1,7 +1,7 @@
 /** These tests check when the client refreshes its metadata and which topics it requests. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { MetadataCache } from "../../../lib/queue/client/connection/metadata_cache.ts";

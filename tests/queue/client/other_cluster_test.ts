@@ -1,7 +1,7 @@
 /** This test checks a client whose known addresses have been taken over by another cluster. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { Client } from "../../../lib/queue/client/client.ts";

@@ -1,8 +1,8 @@
 /** These tests check how a producer paces its batches across many partitions, on virtual time. */
 
 import { assert } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import type { PartitionAccess } from "../../../lib/queue/client/connection/access.ts";

@@ -1,7 +1,7 @@
 /** These tests check reading one partition without a group. */
 
 import { assertEquals } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type {
   PartitionRequests,

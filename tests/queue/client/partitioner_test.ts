@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { partitionOfKey } from "../../../lib/queue/batch/murmur2.ts";
 import { Partitioner } from "../../../lib/queue/client/producer/partitioner.ts";
 

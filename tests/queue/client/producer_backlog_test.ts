@@ -1,7 +1,7 @@
 /** These tests check how a producer batches while a partition's limit of batches in flight is reached. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer/producer_options.ts";
 import { FakePartition, numbered, prepared } from "./producer_world.ts";
 import { topicOf } from "./topic_metadata.ts";

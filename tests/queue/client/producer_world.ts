@@ -1,8 +1,8 @@
 /** This module provides one fake partition for the producer tests, on virtual time. */
 
 import { assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";

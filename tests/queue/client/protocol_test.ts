@@ -3,7 +3,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   alterTopicMethod,

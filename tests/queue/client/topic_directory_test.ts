@@ -1,7 +1,7 @@
 /** These tests check a server's copy of the topics, with current and with earlier managers. */
 
 import { assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { TopicDirectory } from "../../../lib/queue/client/connection/topic_directory.ts";
 import { createCoordinatorTopicMethod } from "../../../lib/queue/protocol/mod.ts";

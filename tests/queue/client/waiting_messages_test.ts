@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Producer } from "../../../lib/queue/client/producer/producer.ts";
 import { FakePartition, numbered, prepared } from "./producer_world.ts";

@@ -1,7 +1,7 @@
 /** This test reads zstd batches as a client whose runtime has no zstd. */
 
 import { assert, assertEquals } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { MembershipState } from "../../../lib/queue/coordinator/consumer_groups/membership_state.ts";
 import { groupOf } from "../metadata/fixture.ts";

@@ -4,8 +4,8 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
-import { Batcher } from "../../../lib/base/batcher.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
+import { Batcher } from "../../../lib/base/async/batcher.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { PartitionRequests } from "../../../lib/queue/client/connection/access.ts";

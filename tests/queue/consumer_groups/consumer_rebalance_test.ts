@@ -5,8 +5,8 @@
  */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../lib/queue/client/consumer/consumer_options.ts";
 import { deleteTopicMethod, groupHeartbeatMethod } from "../../../lib/queue/protocol/mod.ts";

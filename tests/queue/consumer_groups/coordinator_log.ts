@@ -4,11 +4,11 @@
  */
 
 import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
-import type { Clock } from "../../../lib/base/clock.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
 import type { CoordinatorLeadership } from "../../../lib/queue/coordinator/leadership.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { OffsetManager } from "../../../lib/queue/coordinator/consumer_groups/offset_manager.ts";
 import { encodeCommand, type OffsetCommand } from "../../../lib/queue/partition/commands.ts";

@@ -1,8 +1,8 @@
 /** This test checks that decoding a large Kafka assignment is deterministic. */
 
 import { assertEquals } from "@std/assert";
-import { concatBytes } from "../../../lib/base/bytes.ts";
-import { assignedPartitions } from "../../../lib/queue/protocol/kafka_assignment.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
+import { assignedPartitions } from "../../../lib/queue/protocol/groups/kafka_assignment.ts";
 import { assignmentOf } from "../manager/kafka_group_fixture.ts";
 
 Deno.test("attack: managers decode a large assignment differently, depending on their stack depth", () => {

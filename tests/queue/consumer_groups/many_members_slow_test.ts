@@ -1,7 +1,7 @@
 /** This test checks a consumer group that many members join at once while a producer is running. */
 
 import { assert } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import type { Consumer } from "../../../lib/queue/client/consumer/consumer.ts";
 import { eventually, processes, sleep } from "../../e2e/harness.ts";

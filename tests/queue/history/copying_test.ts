@@ -7,7 +7,7 @@ import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coo
 import { PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { HistoryCopier } from "../../../lib/queue/coordinator/work_groups/history/history_copier.ts";
 import { HistoryWriter } from "../../../lib/queue/coordinator/work_groups/history/history_writer.ts";
-import { gapOf } from "../../../lib/queue/protocol/job_history.ts";
+import { gapOf } from "../../../lib/queue/protocol/jobs/job_history.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";
 import { scenario } from "../results/scenario.ts";

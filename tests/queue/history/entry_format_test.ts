@@ -1,8 +1,8 @@
 /** These tests cover the encoding of a history's entries and gaps, and their limits of size. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { pack } from "../../../lib/base/msgpack.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { pack } from "../../../lib/base/encoding/msgpack.ts";
 import {
   encodeEntry,
   encodeGap,
@@ -11,7 +11,7 @@ import {
   MAX_ENTRY_INPUT_BYTES,
   SUMMARY_HEADER,
   summaryOf,
-} from "../../../lib/queue/protocol/job_history.ts";
+} from "../../../lib/queue/protocol/jobs/job_history.ts";
 
 const step = (name, value) => ({
   name,

@@ -2,8 +2,8 @@
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { runJobs } from "../../../lib/cli/work/job_command.ts";
-import { utf8Length } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { utf8Length } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { parseJobAddress } from "../../../lib/queue/client/jobs/job_address.ts";
 import { LogLimit } from "../../../lib/queue/client/logs/log_limit.ts";

@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { historyLines, historyObject } from "../../../lib/cli/job/job_history.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
 import { readJobHistory } from "../../../lib/queue/client/search/job_history.ts";
-import { encodeEntry } from "../../../lib/queue/protocol/job_history.ts";
+import { encodeEntry } from "../../../lib/queue/protocol/jobs/job_history.ts";
 import { failure, smallScenario as scenario } from "../results/scenario.ts";
 import { storedHistory } from "./stored_history.ts";
 

@@ -1,7 +1,7 @@
 /** This module reads the topic of a history as it is stored, with its duplicates. */
 
-import { sleep } from "../../../lib/base/clock.ts";
-import { entryOf, gapOf } from "../../../lib/queue/protocol/job_history.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
+import { entryOf, gapOf } from "../../../lib/queue/protocol/jobs/job_history.ts";
 import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 
 export const text = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(bytes);

@@ -1,7 +1,7 @@
 /** These tests check authentication, sessions and permissions in the HTTP API. */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import { addUserMethod, type Grant } from "../../../lib/queue/protocol/users.ts";

@@ -1,9 +1,9 @@
 /** This module runs the HTTP API in front of a simulated cluster, with injected faults. */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { FIRST_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
 import { batchWith } from "../batch/support.ts";
 import { Api } from "./api_fixture.ts";

@@ -1,7 +1,7 @@
 /** These tests check the HTTP server's limits against floods from raw sockets. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { type Closable, Connections } from "../../../lib/queue/http/connections.ts";
 import { type HttpRequest, text } from "../../../lib/queue/http/message.ts";

@@ -1,7 +1,7 @@
 /** These tests check how the parameters of HTTP requests are parsed and validated. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
 import { ROUTES } from "../../../lib/queue/http/reference.ts";
 import { codeOf, throwsWith } from "../../support/refusals.ts";

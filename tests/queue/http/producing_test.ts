@@ -1,9 +1,9 @@
 /** These tests check the HTTP routes of producers, including retries and recreated topics. */
 
 import { assertEquals, assertNotEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
   FIRST_SINGLE_BATCH_PRODUCER_ID,

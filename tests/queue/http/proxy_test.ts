@@ -7,7 +7,7 @@ import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import { Admission } from "../../../lib/queue/http/admission.ts";
 import { sessionKeyOf, Sessions } from "../../../lib/queue/http/sessions.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { Api } from "./api_fixture.ts";
 
 const SHOP = { kind: "user", name: "shop" } as const;

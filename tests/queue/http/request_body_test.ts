@@ -1,7 +1,7 @@
 /** These tests check how the HTTP server treats bodies that are too large, late or costly. */
 
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { parseAddress } from "../../../lib/consensus/net/address.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";

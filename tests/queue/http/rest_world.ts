@@ -4,8 +4,8 @@
  */
 
 import { assertEquals, fail } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import type { Declaration } from "../../../lib/queue/http/declaration.ts";

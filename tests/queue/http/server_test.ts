@@ -3,11 +3,11 @@
 import { once } from "node:events";
 import type { Server } from "node:http";
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { displayText, utf8 } from "../../../lib/base/bytes.ts";
-import { type Clock, sleep } from "../../../lib/base/clock.ts";
+import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { type Clock, sleep } from "../../../lib/base/time/clock.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { eventually } from "../../support/real_time.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { listening } from "./listening.ts";

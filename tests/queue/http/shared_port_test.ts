@@ -1,10 +1,10 @@
 /** These tests check HTTP on a port that is shared with other protocols. */
 
 import { assert, assertEquals, assertStringIncludes, fail } from "@std/assert";
-import { displayText, utf8 } from "../../../lib/base/bytes.ts";
-import { type Clock, sleep } from "../../../lib/base/clock.ts";
+import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { type Clock, sleep } from "../../../lib/base/time/clock.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { parseAddress } from "../../../lib/consensus/net/address.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { HttpServer } from "../../../lib/queue/http/system_server.ts";

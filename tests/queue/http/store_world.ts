@@ -1,7 +1,7 @@
 /** This module runs the HTTP routes of the key-value store over a store in memory, on virtual time. */
 
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { storePageRoutes } from "../../../lib/monitor/dashboard/store_page.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import { storeRoutes } from "../../../lib/queue/http/api.ts";

@@ -1,7 +1,7 @@
 /** These tests check that the routes pass users' JSON on as text. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { resultOf } from "../../../lib/cli/work/command_result.ts";
 import { readJob } from "../../../lib/cli/produce/job_lines.ts";
 import { parseExactly, progressParts } from "../../../lib/monitor/dashboard/page/job_text.js";

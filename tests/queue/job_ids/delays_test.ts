@@ -1,7 +1,7 @@
 /** These tests check that a delay of any length is honoured or refused, and never changed. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { jsonReader, withSchedule } from "../../../lib/cli/produce/message_readers.ts";
 import { MAX_DELAY_MS } from "../../../lib/queue/protocol/mod.ts";
 import { World } from "../../cli/backup/world.ts";

@@ -1,6 +1,6 @@
 /** This module has helpers for the tests of job ids and schedules on a virtual cluster. */
 
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";

@@ -1,7 +1,7 @@
 /** These tests check what wrong clocks do to expiry dates, job ids and the dates of gateways. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainClocks, explainSchedules } from "../../../lib/monitor/explain/time_findings.ts";
@@ -16,7 +16,10 @@ import {
   restoreJobsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { STORE_PARTITION } from "../../../lib/queue/protocol/store.ts";
-import { restoreKeysMethod, saveKeysMethod } from "../../../lib/queue/protocol/store_backups.ts";
+import {
+  restoreKeysMethod,
+  saveKeysMethod,
+} from "../../../lib/queue/protocol/backups/store_backups.ts";
 import { cluster as statusOf } from "../manager/status_fixture.ts";
 import { post } from "../../../lib/verify/sim/deployment/http.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";

@@ -1,6 +1,6 @@
 /** This module reads what every view displays about the jobs of a run. */
 
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import { type Driver, nameIn } from "./drivers/driver.ts";
 import type { JobCluster } from "./job_cluster.ts";

@@ -3,7 +3,7 @@
  * their faults.
  */
 
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { backUp } from "../../../lib/cli/backup/backup.ts";
 import { BackupWriter } from "../../../lib/cli/backup/backup_file.ts";
 import { BACKUP_LIMITS } from "../../../lib/cli/backup/backup_source.ts";
@@ -12,7 +12,7 @@ import { ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { UNTIL_DONE } from "../../../lib/queue/protocol/topic_options.ts";
+import { UNTIL_DONE } from "../../../lib/queue/protocol/topics/topic_options.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { Deployment } from "../../../lib/verify/sim/deployment/deployment.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";

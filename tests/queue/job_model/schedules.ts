@@ -1,6 +1,6 @@
 /** This module runs a schedule beside the jobs of a run, and records its ticks in the history. */
 
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import { TICKS, WALL_START_MS } from "./drivers/driver.ts";
 import type { DriverName } from "./drivers/drivers.ts";

@@ -4,9 +4,9 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { int32At, int64At, viewOf } from "../../../lib/base/bytes.ts";
-import { TIME_SLICE_MS } from "../../../lib/base/clock.ts";
-import { crc32c } from "../../../lib/base/crc32c.ts";
+import { int32At, int64At, viewOf } from "../../../lib/base/encoding/bytes.ts";
+import { TIME_SLICE_MS } from "../../../lib/base/time/clock.ts";
+import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import {
   CRC_START,
   emptyBatch,

@@ -3,7 +3,7 @@
  * responses.
  */
 
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { FrameReader } from "../../../lib/queue/kafka/wire/frame_reader.ts";
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
 import type {

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { AppendQueue } from "../../../lib/base/append_queue.ts";
+import { AppendQueue } from "../../../lib/base/load/append_queue.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { KafkaConnection } from "../../../lib/queue/kafka/connection.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";

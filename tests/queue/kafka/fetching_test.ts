@@ -1,10 +1,10 @@
 /** These tests check the Fetch handler's treatment of offset gaps, memory and pooled buffers. */
 
 import { assert, assertEquals } from "@std/assert";
-import { int64At } from "../../../lib/base/bytes.ts";
+import { int64At } from "../../../lib/base/encoding/bytes.ts";
 import { field, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { crc32c } from "../../../lib/base/crc32c.ts";
+import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { isMarker } from "../../../lib/queue/kafka/fetch/abort_markers.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";

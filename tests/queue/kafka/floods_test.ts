@@ -5,8 +5,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { concatBytes, viewOf } from "../../../lib/base/bytes.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { concatBytes, viewOf } from "../../../lib/base/encoding/bytes.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
 import { initProducerIdHandler } from "../../../lib/queue/kafka/transactions/transactions.ts";

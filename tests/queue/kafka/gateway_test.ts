@@ -1,7 +1,7 @@
 /** These tests check the Kafka protocol at the wire level against real brokers. */
 
 import { assert, assertEquals } from "@std/assert";
-import { displayText } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { BATCH_MAGIC, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";

@@ -2,7 +2,10 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { isValidName } from "../../../lib/base/limits.ts";
-import { displayGroupName, storedGroupName } from "../../../lib/queue/protocol/group_names.ts";
+import {
+  displayGroupName,
+  storedGroupName,
+} from "../../../lib/queue/protocol/groups/group_names.ts";
 
 Deno.test("any text of up to 183 bytes can name a group, and clients see it unchanged", () => {
   const names = ["заказы-обработка-платежей-и-возвратов-москва-основной", "注".repeat(61)];

@@ -1,7 +1,7 @@
 /** These tests check the leader epochs that Kafka clients see across elections and compactions. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { batchesIn } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";

@@ -1,7 +1,7 @@
 /** These tests check the leader hints (KIP-951) in Produce and Fetch responses. */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { ClusterView } from "../../../lib/queue/kafka/cluster/cluster_view.ts";

@@ -1,7 +1,7 @@
 /** These tests check the SASL login of a Kafka connection. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/bytes.ts";
+import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Principal, UserVerifiers } from "../../../lib/consensus/net/credentials.ts";
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";

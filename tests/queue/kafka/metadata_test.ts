@@ -15,7 +15,7 @@ import {
 } from "../../../lib/queue/kafka/cluster/metadata.ts";
 import { TopicConfigs } from "../../../lib/queue/kafka/settings/topic_configs.ts";
 import { nodeNumbersMethod } from "../../../lib/queue/protocol/mod.ts";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/work.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/jobs/work.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { produceRequest } from "./client.ts";

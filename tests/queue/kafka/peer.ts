@@ -4,10 +4,10 @@
  */
 
 import { assertEquals, fail } from "@std/assert";
-import { viewOf } from "../../../lib/base/bytes.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { viewOf } from "../../../lib/base/encoding/bytes.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { noUsers, type UserDirectory } from "../../../lib/consensus/net/credentials.ts";
 import type { Dispatcher, KafkaPeer } from "../../../lib/queue/kafka/dispatcher.ts";

@@ -1,7 +1,7 @@
 /** These tests check that Fetch returns only compressed data that all of Kafka's clients can read. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
+import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {

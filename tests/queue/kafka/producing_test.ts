@@ -4,9 +4,9 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
-import { compactionOf } from "../../../lib/queue/protocol/compaction.ts";
+import { compactionOf } from "../../../lib/queue/protocol/topics/compaction.ts";
 import { batchWith } from "../batch/support.ts";
 import { batchOf, batchOfBytes } from "../partition/support.ts";
 import { produceRequest } from "./client.ts";

@@ -1,9 +1,9 @@
 /** These tests check the order of a connection's responses, their writes and their buffers. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { ByteReservations } from "../../../lib/base/byte_reservations.ts";
-import { concatBytes, int32At } from "../../../lib/base/bytes.ts";
-import { deferred } from "../../../lib/base/deferred.ts";
+import { ByteReservations } from "../../../lib/base/load/byte_reservations.ts";
+import { concatBytes, int32At } from "../../../lib/base/encoding/bytes.ts";
+import { deferred } from "../../../lib/base/async/deferred.ts";
 import { KafkaConnection } from "../../../lib/queue/kafka/connection.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { UnreadResponses } from "../../../lib/queue/kafka/fetch/fetching.ts";

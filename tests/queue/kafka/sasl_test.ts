@@ -4,7 +4,7 @@
  */
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { PasswordKeys, type ScramHash, verifiersOf } from "../../../lib/consensus/net/scram.ts";

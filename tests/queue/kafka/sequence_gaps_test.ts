@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";

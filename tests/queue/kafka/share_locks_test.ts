@@ -14,7 +14,7 @@ import {
   changeShareGroup,
   describeShareGroup,
 } from "../../../lib/queue/kafka/share_groups/share_settings.ts";
-import { workMethod, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
+import { workMethod, type WorkRequest } from "../../../lib/queue/protocol/jobs/work.ts";
 import { WorkWorld } from "../work_groups/work_world.ts";
 import { PEER } from "./peer.ts";
 

@@ -4,7 +4,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { mapInSlices, ProduceOrder, TimeSlice } from "../../../lib/queue/kafka/time_slicing.ts";
 
 const stretch = new TimeSlice(systemClock);

@@ -1,12 +1,12 @@
 /** These tests check that a topic's settings apply to every batch of a Kafka client. */
 
 import { assertEquals } from "@std/assert";
-import { equalBytes } from "../../../lib/base/bytes.ts";
+import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
-import { messageLimitChanges } from "../../../lib/queue/protocol/message_limit.ts";
+import { messageLimitChanges } from "../../../lib/queue/protocol/topics/message_limit.ts";
 import { configureTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { batchWith } from "../batch/support.ts";

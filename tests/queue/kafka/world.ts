@@ -2,7 +2,7 @@
  * This module runs real brokers with their Kafka gateways, under stub managers that have one topic.
  */
 
-import { deferred } from "../../../lib/base/deferred.ts";
+import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { isValidName } from "../../../lib/base/limits.ts";

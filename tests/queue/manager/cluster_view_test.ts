@@ -14,7 +14,7 @@ import type {
   ClusterStatus,
   PartitionStatus,
 } from "../../../lib/queue/protocol/mod.ts";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/work.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/jobs/work.ts";
 import { broker, cluster, manager, partition } from "./status_fixture.ts";
 
 Deno.test("the state of a partition follows from its leader, its voters and the live brokers", () => {

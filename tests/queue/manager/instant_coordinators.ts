@@ -4,8 +4,8 @@
  */
 
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
 import type { Call } from "../../../lib/consensus/net/rpc.ts";
 import { callOnBehalfOf } from "../../../lib/queue/access/delegation.ts";
@@ -18,7 +18,7 @@ import {
   groupRequestMethod,
   type Method,
 } from "../../../lib/queue/protocol/mod.ts";
-import type { Clock } from "../../../lib/base/clock.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
 import type { RequestOptions } from "../../../lib/queue/client/connection/access.ts";
 

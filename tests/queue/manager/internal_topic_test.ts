@@ -4,7 +4,7 @@
  */
 
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";

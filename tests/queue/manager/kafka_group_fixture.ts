@@ -3,8 +3,8 @@
  * forward to the managers, on virtual time.
  */
 
-import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import {
   joinKafkaGroupMethod,

@@ -5,10 +5,10 @@
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { pack, unpack } from "../../../lib/base/msgpack.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import { pack, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,

@@ -34,7 +34,7 @@ import {
 import { changeManagersMethod } from "../../../lib/queue/manager/change_managers.ts";
 import type { Principal } from "../../../lib/consensus/net/credentials.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Access, principalName } from "../../../lib/queue/access/access.ts";
 import { PermissionGate } from "../../../lib/queue/manager/gate.ts";
 import { type Leadership, MAX_REQUESTS_PER_USER } from "../../../lib/queue/manager/leadership.ts";
@@ -48,7 +48,7 @@ import { VirtualClock } from "../../support/virtual_time.ts";
 import { joinRequest, unlimited, verifiersOf } from "../metadata/fixture.ts";
 import { levelOneManagers, type Managers, managersWith, second } from "./manager_fixture.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import type { Clock } from "../../../lib/base/clock.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
 
 const consistency = "linearizable";
 const administers: Grant = { right: "admin", topics: "*" };

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { ErrorCode } from "../../../lib/base/errors.ts";
 import { KEPT_REQUESTS_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { declareLiveness, initialise } from "../../../lib/queue/metadata/brokers.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { alterTopic, createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";

@@ -14,7 +14,10 @@ import {
   movingPartitions,
   planMoves,
 } from "../../../lib/queue/metadata/move_planner.ts";
-import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "../../../lib/queue/protocol/work.ts";
+import {
+  COORDINATOR_PARTITIONS,
+  COORDINATOR_TOPIC,
+} from "../../../lib/queue/protocol/jobs/work.ts";
 import { type Cluster, clusterOf, leaderReport } from "./fixture.ts";
 import { processorMs } from "../../support/processor_time.ts";
 

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
-import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import {
   configureTopic,
   createConfiguredTopic,
@@ -10,7 +10,7 @@ import {
 } from "../../../lib/queue/metadata/topic_options.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { assignmentsView } from "../../../lib/queue/metadata/views.ts";
-import { AUTO_CREATE, UNTIL_DONE } from "../../../lib/queue/protocol/topic_options.ts";
+import { AUTO_CREATE, UNTIL_DONE } from "../../../lib/queue/protocol/topics/topic_options.ts";
 import { clusterOf, unlimited } from "./fixture.ts";
 
 const newTopic = { name: "t", partitions: 1, settings: unlimited };

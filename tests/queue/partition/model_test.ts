@@ -3,7 +3,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";

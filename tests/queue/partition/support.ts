@@ -1,7 +1,7 @@
 /** This module contains helpers for the tests of the partition state machine. */
 
-import { utf8 } from "../../../lib/base/bytes.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";

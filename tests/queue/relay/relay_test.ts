@@ -5,9 +5,9 @@
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { DatabaseSync } from "node:sqlite";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { resolvesWithin } from "../../../lib/base/retry.ts";
+import { resolvesWithin } from "../../../lib/base/async/retry.ts";
 import { outboxSchema, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { failure, scenario, schema, smallScenario } from "../results/scenario.ts";
 

@@ -6,7 +6,7 @@ import { command as job } from "../../../cmd/job.ts";
 import { command as schedule } from "../../../cmd/schedule.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { queueError } from "../../../lib/queue/client/queues/queue_errors.ts";
-import { inQueueTerms } from "../../../lib/queue/protocol/queue_terms.ts";
+import { inQueueTerms } from "../../../lib/queue/protocol/jobs/queue_terms.ts";
 import { parseCommand, resolveCommand } from "../../../lib/terminal/parse.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 import { SecuredCluster } from "../access/secured_cluster.ts";

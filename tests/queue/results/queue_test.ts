@@ -2,7 +2,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { assert, assertEquals, assertMatch, assertNotEquals, assertThrows } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { beforeRequests } from "../../cli/backup/world.ts";

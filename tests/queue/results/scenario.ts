@@ -1,7 +1,7 @@
 /** This module runs a program that uses a queue against a cluster on virtual time. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";

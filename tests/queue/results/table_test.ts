@@ -1,7 +1,7 @@
 /** These tests check the replicated table of results: its limits, its expiry and its snapshots. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { concatBytes } from "../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { JOB_RESULTS_LEVEL } from "../../../lib/base/levels.ts";
 import { requireKnownState } from "../../../lib/queue/broker/replicas/replica_start.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";

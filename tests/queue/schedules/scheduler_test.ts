@@ -4,13 +4,13 @@
  */
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
-import { cronWarning } from "../../../lib/queue/protocol/cron_warnings.ts";
+import { cronWarning } from "../../../lib/queue/protocol/jobs/cron_warnings.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";

@@ -1,11 +1,11 @@
 /** This test checks that a search never rules out a batch in which a text matches. */
 
 import { assert } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { BatchScreen } from "../../../lib/queue/broker/search/batch_screen.ts";
-import { ANY_JOB } from "../../../lib/queue/protocol/search.ts";
-import { JobMatcher } from "../../../lib/queue/protocol/search_matching.ts";
+import { ANY_JOB } from "../../../lib/queue/protocol/topics/search.ts";
+import { JobMatcher } from "../../../lib/queue/protocol/topics/search_matching.ts";
 
 const CHARACTERS = [...'aZk7 -."/\\<\n(üÉệßẞΣσςЖй山が한😀', "कि"];
 const escaped = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;

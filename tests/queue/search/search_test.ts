@@ -1,7 +1,7 @@
 /** These tests search for jobs through the library, in a cluster on virtual time. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import {
   callCoordinatorOf,
@@ -9,13 +9,13 @@ import {
 } from "../../../lib/queue/client/connection/coordinators.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
 import { QueueMessages } from "../../../lib/queue/coordinator/service/queue_messages.ts";
-import { encodeGap } from "../../../lib/queue/protocol/job_history.ts";
+import { encodeGap } from "../../../lib/queue/protocol/jobs/job_history.ts";
 import {
   alterTopicMethod,
   COORDINATOR_TOPIC,
   listJobsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { beginSearchMethod, searchMethod } from "../../../lib/queue/protocol/search.ts";
+import { beginSearchMethod, searchMethod } from "../../../lib/queue/protocol/topics/search.ts";
 import { awaitHistory, text } from "../history/stored_history.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 import { allPages, idsUpTo, runAll, searchOf } from "./pages.ts";

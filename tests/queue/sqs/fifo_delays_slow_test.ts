@@ -1,9 +1,9 @@
 /** These tests check that the delay of a FIFO queue keeps the order of its messages. */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { QUEUE_DELAY_HEADER } from "../../../lib/queue/protocol/sqs.ts";
-import { NOT_BEFORE_HEADER } from "../../../lib/queue/protocol/work.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { QUEUE_DELAY_HEADER } from "../../../lib/queue/protocol/sqs/sqs.ts";
+import { NOT_BEFORE_HEADER } from "../../../lib/queue/protocol/jobs/work.ts";
 import { HOUR_MS, TestQueue } from "../sqs_queues/queue_world.ts";
 import { sqsTest } from "./sqs_world.ts";
 

@@ -1,7 +1,7 @@
 /** These tests cover the SQS actions that send, receive and delete messages. */
 
 import { assert, assertEquals, assertMatch, assertObjectMatch } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";
 import { messageIdOf } from "../../../lib/queue/sqs/actions/identifiers.ts";
 import type { Input } from "../../../lib/queue/sqs/action.ts";

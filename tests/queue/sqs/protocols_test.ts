@@ -2,7 +2,7 @@
 
 import { assertEquals, assertObjectMatch } from "@std/assert";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { CliDriver } from "../job_model/drivers/cli.ts";
 import { namesOf } from "../job_model/drivers/driver.ts";

@@ -1,6 +1,6 @@
 /** This module builds and signs SQS requests for tests. */
 
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import type { HttpRequest, HttpResponse } from "../../../lib/queue/http/message.ts";
 import { digestOf, signatureOf, signingKey } from "../../../lib/queue/sqs/signature.ts";
 

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { deadLetterOf } from "../../../lib/queue/coordinator/work_groups/failures/dead_letter_message.ts";
-import { originOf } from "../../../lib/queue/protocol/sqs_origin.ts";
+import { originOf } from "../../../lib/queue/protocol/sqs/sqs_origin.ts";
 import { presenterOf } from "../../../lib/queue/sqs/actions/received_message.ts";
 
 const SENT = { key: null, value: null, headers: [], timestampMs: 1 };

@@ -1,7 +1,7 @@
 /** These tests check who may send SQS requests. */
 
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { clusterKeys } from "../../../lib/consensus/net/keys.ts";
 import { Access } from "../../../lib/queue/access/access.ts";

@@ -1,7 +1,7 @@
 /** This module runs two SQS endpoints in front of a simulated cluster on virtual time. */
 
 import { assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import type { ActionName, Input, Output, SqsMessage } from "../../../lib/queue/sqs/action.ts";

@@ -1,7 +1,7 @@
 /** This module provides an SQS service whose actions only record their calls. */
 
-import type { Clock } from "../../../lib/base/clock.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { clusterKeys } from "../../../lib/consensus/net/keys.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";

@@ -1,7 +1,7 @@
 /** These tests check the message groups of FIFO queues. A body starts with the name of its group. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { bodiesOf, HOUR_MS, TestQueue } from "./queue_world.ts";
 
 const FIFO = { isFifo: true };

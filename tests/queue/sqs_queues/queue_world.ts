@@ -1,6 +1,6 @@
 /** This module runs SQS queues in a whole cluster on virtual time, without the HTTP layer. */
 
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import {
@@ -14,7 +14,7 @@ import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../lib/queue/protocol/mod.t
 import {
   configureTopicMethod,
   SQS_OPTION_PREFIX,
-} from "../../../lib/queue/protocol/topic_options.ts";
+} from "../../../lib/queue/protocol/topics/topic_options.ts";
 import { World } from "../../cli/backup/world.ts";
 
 export const HOUR_MS = 3_600_000;

@@ -1,6 +1,6 @@
 /** This module lets the tests of backups hold back requests, and read the state of coordinators. */
 
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";

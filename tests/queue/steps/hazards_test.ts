@@ -5,7 +5,7 @@ import {
   callCoordinatorOf,
   coordinatorPartitionOf,
 } from "../../../lib/queue/client/connection/coordinators.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { JobSteps } from "../../../lib/queue/client/steps/job_steps.ts";
 import { alterTopicMethod, deliverNoticesMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";

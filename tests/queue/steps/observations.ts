@@ -1,7 +1,7 @@
 /** This module reads what the tests of steps assert. */
 
 import { assertEquals } from "@std/assert";
-import { displayText } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { PartitionReads, recordsFrom } from "../../../lib/queue/client/consumer/partition_reads.ts";
 
 /** Returns the values of all messages of a topic as text, by partition and offset. */

@@ -1,7 +1,7 @@
 /** These tests check the idempotency keys of the jobs that a job sends. */
 
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { FIFTH_LEVEL, FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { idempotencyKeyOf } from "../../../lib/queue/client/workers/idempotency_key.ts";
 import {

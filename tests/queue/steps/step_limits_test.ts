@@ -1,7 +1,7 @@
 /** These tests reach the limits of job records and of the outbox, and read what `explain` says. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";

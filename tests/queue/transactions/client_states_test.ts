@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";
 import type { Consumer } from "../../../lib/queue/client/consumer/consumer.ts";

@@ -1,7 +1,7 @@
 /** These tests check the client library's transactions on a whole cluster. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import type { Consumer } from "../../../lib/queue/client/consumer/consumer.ts";
 import { createTopicMethod } from "../../../lib/queue/protocol/mod.ts";

@@ -1,7 +1,7 @@
 /** These tests check what a fetch session with `read_committed` receives around transactions. */
 
 import { assert, assertEquals } from "@std/assert";
-import { int64At } from "../../../lib/base/bytes.ts";
+import { int64At } from "../../../lib/base/encoding/bytes.ts";
 import { BATCH_PREFIX_BYTES, field } from "../../../lib/queue/batch/batch_header.ts";
 import { encodeCommand } from "../../../lib/queue/partition/commands.ts";
 import { isMarker } from "../../../lib/queue/kafka/fetch/abort_markers.ts";

@@ -6,7 +6,7 @@
 
 import { assertEquals } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { TransactionCoordinator } from "../../../lib/queue/coordinator/transactions/coordinator.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";

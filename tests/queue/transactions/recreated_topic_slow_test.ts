@@ -1,7 +1,7 @@
 /** These tests check transactions whose topic has been recreated, or whose producer is fenced. */
 
 import { assertEquals } from "@std/assert";
-import { displayText } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { transactionalIdsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { type Connection, KafkaCluster, succeed, TOPIC } from "./kafka_cluster.ts";

@@ -4,13 +4,17 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { equalBytes } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { PRIORITIES, type WorkJob, type WorkResult } from "../../../lib/queue/protocol/work.ts";
+import {
+  PRIORITIES,
+  type WorkJob,
+  type WorkResult,
+} from "../../../lib/queue/protocol/jobs/work.ts";
 import { ask, filled, resultOf, WorkWorld } from "./work_world.ts";
 
 Deno.test("each job goes to one worker; a failed job is retried after its delay and finally becomes dead", async () => {

@@ -1,7 +1,7 @@
 /** These tests check which jobs of a debounced queue run, when they run, and how the others end. */
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { FOURTH_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { KeyLocks } from "../../../lib/queue/coordinator/work_groups/dispatch/key_locks.ts";
 import { maySupersede } from "../../../lib/queue/coordinator/work_groups/superseding.ts";

@@ -1,7 +1,7 @@
 /** These tests check deliveries that are sent before their entry is committed. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { EARLY_DELIVERY_LEVEL } from "../../../lib/base/levels.ts";
 import {
   CONFIRMATION_LIFETIME_MS,
@@ -12,7 +12,7 @@ import {
   type WorkJob,
   type WorkRequest,
   type WorkSettings,
-} from "../../../lib/queue/protocol/work.ts";
+} from "../../../lib/queue/protocol/jobs/work.ts";
 import { resultOf, WorkWorld } from "./work_world.ts";
 
 const ENTRY_MS = 50;

@@ -1,7 +1,7 @@
 /** These tests cover the stored errors of jobs, and dead letters, at one coordinator partition. */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";

@@ -1,7 +1,7 @@
 /** These tests run queues with the setting `perKey` in a cluster on virtual time. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { withLongestLines } from "../../../lib/cli/explain/longest_lines.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";

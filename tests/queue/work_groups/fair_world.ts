@@ -1,10 +1,10 @@
 /** This module simulates a group with the setting `perKey`, whose invariants each round checks. */
 
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { busiestKeys } from "../../../lib/queue/coordinator/work_groups/keys/key_list.ts";
-import type { WorkJob, WorkSettings } from "../../../lib/queue/protocol/work.ts";
-import type { PerKeySetting } from "../../../lib/queue/protocol/work_features.ts";
+import type { WorkJob, WorkSettings } from "../../../lib/queue/protocol/jobs/work.ts";
+import type { PerKeySetting } from "../../../lib/queue/protocol/jobs/work_features.ts";
 import { WorkWorld } from "./work_world.ts";
 
 export class FairWorld extends WorkWorld {

@@ -1,8 +1,8 @@
 /** These tests check how priorities, retries, fresh jobs and partitions share the deliveries. */
 
 import { assert, assertEquals } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
-import { PRIORITIES, type WorkJob } from "../../../lib/queue/protocol/work.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
+import { PRIORITIES, type WorkJob } from "../../../lib/queue/protocol/jobs/work.ts";
 import { filled, offsetsOf, TestWorker, WorkWorld } from "./work_world.ts";
 
 /** Returns how many of the jobs have each priority, highest first. */

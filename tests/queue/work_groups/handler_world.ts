@@ -11,7 +11,11 @@ import {
 } from "../../../lib/queue/client/workers/job_processor.ts";
 import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/workers/work_options.ts";
 import { Worker } from "../../../lib/queue/client/workers/worker.ts";
-import type { WorkRequest, WorkResponse, WorkResult } from "../../../lib/queue/protocol/work.ts";
+import type {
+  WorkRequest,
+  WorkResponse,
+  WorkResult,
+} from "../../../lib/queue/protocol/jobs/work.ts";
 import { WorkWorld } from "./work_world.ts";
 
 export class HandlerWorld extends WorkWorld {

@@ -1,8 +1,8 @@
 /** These tests check `client.process` and the signals of jobs against a coordinator on virtual time. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { ClientClosedError, TrilogError } from "../../../lib/base/errors.ts";
 import type { Job } from "../../../lib/queue/client/workers/job.ts";
 import { PermanentError, reportedErrorOf } from "../../../lib/queue/client/workers/job_errors.ts";

@@ -1,8 +1,8 @@
 /** These tests use `client.jobs` against a whole cluster on virtual time. */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { textOf } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { workLines } from "../../../lib/cli/group/work_view.ts";
 import { jobLines, jobRow, jobTable } from "../../../lib/cli/job/job_view.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assert } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 

@@ -1,7 +1,7 @@
 /** These tests list, retry and cancel the jobs that have a key. */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { listJobsByKey } from "../../../lib/queue/coordinator/work_groups/key_search.ts";

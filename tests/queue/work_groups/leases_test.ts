@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { UNCHANGED_SETTINGS, type WorkJob } from "../../../lib/queue/protocol/work.ts";
+import { UNCHANGED_SETTINGS, type WorkJob } from "../../../lib/queue/protocol/jobs/work.ts";
 import { findTables } from "../../verify/year/measurement.ts";
 import { ask, filled, offsetsOf, resultOf, TAKE, WorkWorld } from "./work_world.ts";
 

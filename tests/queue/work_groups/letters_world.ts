@@ -1,7 +1,7 @@
 /** This module puts a cluster into the state in which the dead letters of group `g` are in transit. */
 
 import { assert } from "@std/assert";
-import { deferred } from "../../../lib/base/deferred.ts";
+import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";

@@ -4,10 +4,10 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { JobProcessor } from "../../../lib/queue/client/workers/job_processor.ts";
 import type { WorkAccess } from "../../../lib/queue/client/workers/work_options.ts";
-import type { WorkRequest } from "../../../lib/queue/protocol/work.ts";
+import type { WorkRequest } from "../../../lib/queue/protocol/jobs/work.ts";
 import { filled, type WorkWorld } from "./work_world.ts";
 
 const LEASE_MS = 2_000;

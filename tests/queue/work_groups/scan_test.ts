@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import type { JobCounts } from "../../../lib/queue/protocol/work.ts";
+import type { JobCounts } from "../../../lib/queue/protocol/jobs/work.ts";
 import { filled, offsetsOf, TestWorker, WorkWorld } from "./work_world.ts";
 
 /** Returns the counts that are not 0, without the age. */

@@ -1,10 +1,10 @@
 /** These tests check the states and changes that feature level 3 adds to `WorkTable`. */
 
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import { hexOf } from "../../../lib/base/bytes.ts";
+import { hexOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { pack } from "../../../lib/base/msgpack.ts";
+import { pack } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   type Change,
@@ -15,7 +15,7 @@ import {
 import { jobCounts } from "../../../lib/queue/coordinator/work_groups/job_counts.ts";
 import { spanValueOf } from "../../../lib/queue/coordinator/work_groups/table/job_states.ts";
 import { STATES, WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
-import { PRIORITIES, savedSharePartition } from "../../../lib/queue/protocol/work.ts";
+import { PRIORITIES, savedSharePartition } from "../../../lib/queue/protocol/jobs/work.ts";
 
 const SECOND_LEVEL_KINDS: readonly ChangeKind[] = [
   ...["lease", "finish", "lose", "retry", "release", "reject", "defer", "revive", "pass"] as const,

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { encodeChanges } from "../../../lib/queue/coordinator/work_groups/table/changes.ts";
 import { roundedDueTime } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { type SettingsUpdate, UNCHANGED_SETTINGS } from "../../../lib/queue/protocol/work.ts";
+import { type SettingsUpdate, UNCHANGED_SETTINGS } from "../../../lib/queue/protocol/jobs/work.ts";
 import { ask, filled, resultOf, TAKE, WorkWorld } from "./work_world.ts";
 
 async function refusal(work: Promise<unknown>): Promise<string> {

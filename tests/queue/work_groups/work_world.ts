@@ -3,10 +3,10 @@
  * on virtual time.
  */
 
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { sleep } from "../../../lib/base/clock.ts";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";
@@ -23,7 +23,7 @@ import type {
   WorkRequest,
   WorkResult,
   WorkSettings,
-} from "../../../lib/queue/protocol/work.ts";
+} from "../../../lib/queue/protocol/jobs/work.ts";
 import { exactClock, SimClock } from "../../../lib/verify/sim/clock.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Worker } from "../../../lib/queue/client/workers/worker.ts";
 import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/workers/work_options.ts";
-import { UNCHANGED_SETTINGS, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
+import { UNCHANGED_SETTINGS, type WorkRequest } from "../../../lib/queue/protocol/jobs/work.ts";
 import { filled, WorkWorld } from "./work_world.ts";
 
 function startWorker(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}): Worker {

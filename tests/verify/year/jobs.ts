@@ -4,7 +4,7 @@
  * if it dies, and it must keep its place among the jobs of its key.
  */
 
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import type { Job } from "../../../lib/queue/client/workers/job.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import {

@@ -3,7 +3,7 @@
  * keeps one lock while it is suspended, and the store must refuse its write in the next period.
  */
 
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import type { Lock } from "../../../lib/queue/client/store/lock_types.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";

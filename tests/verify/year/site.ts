@@ -1,6 +1,6 @@
 /** This module runs the three servers of the simulated year, and lets time pass between its active periods. */
 
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import type { Deployment } from "../../../lib/verify/sim/deployment/deployment.ts";

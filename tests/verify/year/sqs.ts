@@ -4,7 +4,7 @@
  * in order, and a message that is never deleted must move to the dead-letter queue.
  */
 
-import { sleep } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import type { ActionName, Input, Output, SqsMessage } from "../../../lib/queue/sqs/action.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { request } from "../../../lib/verify/sim/deployment/http.ts";

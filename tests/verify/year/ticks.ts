@@ -3,7 +3,7 @@
  * `report` must add all its ticks in order, and `pulse` must be punctual in every period.
  */
 
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import type { Job } from "../../../lib/queue/client/workers/job.ts";
 import { TICK_HEADER } from "../../../lib/queue/protocol/mod.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";

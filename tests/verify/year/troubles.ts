@@ -1,7 +1,7 @@
 /** This module injects the troubles of the simulated year, and takes and restores its backups. */
 
 import { toTrilogError } from "../../../lib/base/errors.ts";
-import { unwrapDiskFull } from "../../../lib/base/retry.ts";
+import { unwrapDiskFull } from "../../../lib/base/async/retry.ts";
 import { backUp } from "../../../lib/cli/backup/backup.ts";
 import { BackupWriter } from "../../../lib/cli/backup/backup_file.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";

@@ -1,7 +1,7 @@
 /** This module runs the active periods of the simulated year. README.md describes the method. */
 
 import { dirname } from "@std/path";
-import { systemClock } from "../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { Rejections } from "../../../lib/verify/sim/rejections.ts";
 import { temporaryFile } from "../../support/surroundings.ts";

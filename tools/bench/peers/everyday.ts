@@ -3,7 +3,7 @@
  * with consumers attached, and the targets for it.
  */
 
-import { counted } from "../../../lib/base/units.ts";
+import { counted } from "../../../lib/base/text/units.ts";
 import { formatInteger } from "../figures.ts";
 import { hasGo } from "./go_client.ts";
 import { type Load, type Part, type Row } from "./part.ts";

@@ -3,10 +3,10 @@
  * name.
  */
 
-import { flag, list, text, whole } from "../../../base/codec.ts";
-import { binarySearch } from "../../../base/binary_search.ts";
+import { flag, list, text, whole } from "../../../base/encoding/codec.ts";
+import { binarySearch } from "../../../base/collections/binary_search.ts";
 import { query, ResponseForm } from "../../replicated_app/command.ts";
-import { pair } from "../../../base/variants.ts";
+import { pair } from "../../../base/encoding/variants.ts";
 import { formatCents } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 

@@ -3,9 +3,9 @@
  * also use.
  */
 
-import { text, whole } from "../../../base/codec.ts";
+import { text, whole } from "../../../base/encoding/codec.ts";
 import { isValidName } from "../../../base/limits.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { query, ResponseForm } from "../../replicated_app/command.ts";
 import { formatCents } from "../amounts.ts";
 import type { Account, Bank } from "../bank.ts";

@@ -1,10 +1,10 @@
 /** This module declares the `deposit ACCOUNT AMOUNT` command. */
 
-import { text } from "../../../base/codec.ts";
+import { text } from "../../../base/encoding/codec.ts";
 import { limits } from "../../../base/limits.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { change, type ParsedArgs } from "../../replicated_app/command.ts";
-import { anyNumber } from "../../../base/variants.ts";
+import { anyNumber } from "../../../base/encoding/variants.ts";
 import { formatCents, parseAmount } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 import { accountName, refuse, validationRefusal } from "../refusals.ts";

@@ -1,10 +1,10 @@
 /** This module declares the `history ACCOUNT` query. */
 
-import { type Decoded, list, nullable, record, text, whole } from "../../../base/codec.ts";
+import { type Decoded, list, nullable, record, text, whole } from "../../../base/encoding/codec.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
-import { groupedNumber } from "../../../base/units.ts";
+import { groupedNumber } from "../../../base/text/units.ts";
 import { query, ResponseForm } from "../../replicated_app/command.ts";
-import { anyNumber } from "../../../base/variants.ts";
+import { anyNumber } from "../../../base/encoding/variants.ts";
 import { formatCents } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 import { movement } from "../history.ts";

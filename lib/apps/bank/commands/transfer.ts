@@ -1,10 +1,10 @@
 /** This module declares the `transfer FROM TO AMOUNT` command. */
 
-import { text, whole } from "../../../base/codec.ts";
+import { text, whole } from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { change, ResponseForm } from "../../replicated_app/command.ts";
-import { anyNumber } from "../../../base/variants.ts";
+import { anyNumber } from "../../../base/encoding/variants.ts";
 import { formatCents, parseAmount } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 import { accountName, refuse, validationRefusal } from "../refusals.ts";

@@ -3,11 +3,11 @@
  * use them.
  */
 
-import type { Packable } from "../../../base/msgpack.ts";
-import { counted } from "../../../base/units.ts";
-import type { FieldsOf } from "../../../base/variants.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import { counted } from "../../../base/text/units.ts";
+import type { FieldsOf } from "../../../base/encoding/variants.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
-import { hasRevision } from "../../../base/revision_set.ts";
+import { hasRevision } from "../../../base/collections/revision_set.ts";
 import { commandForms, type writeFormats } from "../../../queue/protocol/store_format.ts";
 import { refuse, validationRefusal } from "../refusals.ts";
 import type { Store } from "../store.ts";

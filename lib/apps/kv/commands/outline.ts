@@ -3,7 +3,7 @@
  * small however large the values are, and however many keys a folder has.
  */
 
-import type { FieldsOf } from "../../../base/variants.ts";
+import type { FieldsOf } from "../../../base/encoding/variants.ts";
 import {
   type OutlineItem,
   queryForms,

@@ -3,7 +3,7 @@
  * forward. Every key keeps its remaining time to live, so that no lock expires while it is held.
  */
 
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { commandForms } from "../../../queue/protocol/store_format.ts";
 import { refuse } from "../refusals.ts";

@@ -1,10 +1,10 @@
 /** This module declares the `set KEY VALUE` command. */
 
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { responseForms, writeFormats } from "../../../queue/protocol/store_format.ts";
 import { change, ResponseForm } from "../../replicated_app/command.ts";
-import { counted } from "../../../base/units.ts";
+import { counted } from "../../../base/text/units.ts";
 import { checkSize, keyFrom, refuse, timeToLive, validationRefusal } from "../refusals.ts";
 import { keyOf } from "../stored_bytes.ts";
 import type { Store } from "../store.ts";

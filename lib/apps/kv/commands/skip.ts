@@ -4,8 +4,8 @@
  * microsecond, so every revision that the lost history has used is lower.
  */
 
-import type { Packable } from "../../../base/msgpack.ts";
-import { MAX_SKIPPED_REVISION } from "../../../queue/protocol/store_backups.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import { MAX_SKIPPED_REVISION } from "../../../queue/protocol/backups/store_backups.ts";
 import { commandForms } from "../../../queue/protocol/store_format.ts";
 import { refuse } from "../refusals.ts";
 import type { Store } from "../store.ts";

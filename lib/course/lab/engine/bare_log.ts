@@ -3,9 +3,9 @@
  * Only the leader answers requests.
  */
 
-import { textOf, utf8 } from "../../../base/bytes.ts";
+import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { pack, unpack } from "../../../base/msgpack.ts";
+import { pack, unpack } from "../../../base/encoding/msgpack.ts";
 import type { StateMachine } from "../../../consensus/multiraft/state_machine.ts";
 import type {
   HostedSystem,

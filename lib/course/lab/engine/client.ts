@@ -4,9 +4,9 @@
  * request id as the first attempt.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { Producer } from "../../../queue/client/producer/producer.ts";
 import type { Cluster } from "../../../verify/sim/cluster.ts";

@@ -1,6 +1,6 @@
 /** This module formats log entries as short texts for the lab's page. */
 
-import { textOf } from "../../../base/bytes.ts";
+import { textOf } from "../../../base/encoding/bytes.ts";
 import { bankApp } from "../../../apps/bank/application.ts";
 import { kvApp } from "../../../apps/kv/application.ts";
 import type { AnyApplication } from "../../../apps/replicated_app/application.ts";

@@ -3,7 +3,7 @@
  * formats the response.
  */
 
-import { textOf, utf8 } from "../../../base/bytes.ts";
+import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
 import { bankApp } from "../../../apps/bank/application.ts";
 import { kvApp } from "../../../apps/kv/application.ts";
 import type { AnyApplication } from "../../../apps/replicated_app/application.ts";

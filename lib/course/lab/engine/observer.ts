@@ -4,7 +4,7 @@
  * or not it is observed.
  */
 
-import { type Packable, unpack } from "../../../base/msgpack.ts";
+import { type Packable, unpack } from "../../../base/encoding/msgpack.ts";
 import { FrameKind, splitFrame } from "../../../consensus/multiraft/frames.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { messageFromWire } from "../../../consensus/raft/message.ts";

@@ -4,7 +4,7 @@
  * implementation.
  */
 
-import { displayText } from "../../../base/bytes.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
 import {
   type RecordedState,
   type Recording,

@@ -1,6 +1,6 @@
 /** This module runs key-value servers and their clients on one simulated network. */
 
-import { textOf, utf8 } from "../../../base/bytes.ts";
+import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
 import { HistoryRecorder } from "../../../apps/history/recorder.ts";
 import type { Peer } from "../../../consensus/embedded/mod.ts";
 import { Fleet } from "../fleet.ts";

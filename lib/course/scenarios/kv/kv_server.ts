@@ -4,8 +4,8 @@
  * that each request takes effect exactly once, however often it is retried.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import { textOf, utf8 } from "../../../base/bytes.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
 import type { ApplyMessage, Persister, RaftServer } from "../../../consensus/embedded/mod.ts";
 
 /** The methods that the service needs from its Raft server. */

@@ -1,6 +1,6 @@
 /** PURE. This module defines the findings about consumer groups. */
 
-import { groupedNumber } from "../../../base/units.ts";
+import { groupedNumber } from "../../../base/text/units.ts";
 import type { FindingDefinitions } from "./definition.ts";
 
 const BACKLOG_MESSAGES = 1_000;

@@ -4,7 +4,7 @@
  */
 
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { CoordinatorPreparation } from "../feature_level.ts";
 import { type Owner, ownerFields } from "../links/offset_owners.ts";
 import type { ServedPartition } from "../served_partition.ts";

@@ -5,8 +5,8 @@
  * check. Its timeout is exact, but its cancellation may be noticed only at that check.
  */
 
-import type { ChangeNotifier, Waiter } from "../../../base/change_notifier.ts";
-import type { Clock, Timer } from "../../../base/clock.ts";
+import type { ChangeNotifier, Waiter } from "../../../base/async/change_notifier.ts";
+import type { Clock, Timer } from "../../../base/time/clock.ts";
 
 /** The interval of the check. Aligning it with other periodic tasks may add half as much again. */
 export const CHECK_INTERVAL_MS = 100;

@@ -5,11 +5,11 @@
  * client can cover several partitions.
  */
 
-import { ByteReservations } from "../../../base/byte_reservations.ts";
-import { type Clock, TIME_SLICE_MS, yieldToEventLoop } from "../../../base/clock.ts";
+import { ByteReservations } from "../../../base/load/byte_reservations.ts";
+import { type Clock, TIME_SLICE_MS, yieldToEventLoop } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { TURN_BYTES, TurnBudget } from "../../../base/turn_budget.ts";
+import { TURN_BYTES, TurnBudget } from "../../../base/load/turn_budget.ts";
 import {
   type BatchHeader,
   clearTransactional,

@@ -3,7 +3,7 @@
  * that it will deliver next. It reads each affected batch once, and returns only those messages.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { maxRecordBytes } from "../../batch/batch_reader.ts";
@@ -12,7 +12,7 @@ import {
   type FetchRangesRequest,
   type FetchRangesResponse,
   MAX_FETCHED_RANGES,
-} from "../../protocol/partitions.ts";
+} from "../../protocol/topics/partitions.ts";
 import { BatchReader, endOffsetFor, needsReadBarrier, notOnDiskError } from "./fetching.ts";
 import type { ServedPartition } from "../served_partition.ts";
 

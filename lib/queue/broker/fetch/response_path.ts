@@ -1,6 +1,6 @@
 /** This module tells a fetch when the connection of a trilog client can take another response. */
 
-import { type Clock, yieldToEventLoop } from "../../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../../base/time/clock.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { ResponsePath } from "./fetching.ts";

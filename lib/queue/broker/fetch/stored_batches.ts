@@ -1,6 +1,6 @@
 /** This module reads a batch from a partition's log, whether it is in one entry or in pieces. */
 
-import { acquireBytes, releaseBuffer } from "../../../base/buffer_pool.ts";
+import { acquireBytes, releaseBuffer } from "../../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Entry } from "../../../consensus/raft/types.ts";
 import { batchIn } from "../../partition/commands.ts";

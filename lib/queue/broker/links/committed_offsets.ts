@@ -6,7 +6,7 @@
  */
 
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import {
   changeOffsetsMethod,
   coordinatorOffsetMethod,

@@ -5,7 +5,7 @@
  * immediately. The broker reports urgent changes in an additional heartbeat that does not wait.
  */
 
-import { type Clock, sleep } from "../../../base/clock.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { toTrilogError, type TrilogError } from "../../../base/errors.ts";
 import {
   FIRST_LEVEL,
@@ -13,7 +13,7 @@ import {
   isUnsupportedVersion,
   PUBLIC_ADDRESSES_LEVEL,
 } from "../../../base/levels.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import type { Managers } from "../../client/connection/managers.ts";
 import { leaderFirst } from "../../client/connection/routing.ts";
 import { HeartbeatLists } from "./heartbeat_lists.ts";

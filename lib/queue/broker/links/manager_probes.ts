@@ -4,11 +4,11 @@
  * their leadership away from the one that it cannot.
  */
 
-import type { Clock, Timer } from "../../../base/clock.ts";
+import type { Clock, Timer } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import type { EventLoopDelay } from "../../../base/event_loop_delay.ts";
-import type { Logger } from "../../../base/logger.ts";
-import { every } from "../../../base/periodic.ts";
+import type { EventLoopDelay } from "../../../base/load/event_loop_delay.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
+import { every } from "../../../base/async/periodic.ts";
 import { BrokenLinks } from "../../../consensus/multiraft/broken_links.ts";
 import type { Caller } from "../../../consensus/net/rpc_client.ts";
 import { callMethod } from "../../protocol/calls.ts";

@@ -5,7 +5,7 @@
  * broker's work.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { LedPartition } from "../../protocol/mod.ts";
 import type { Hosting } from "../replicas/hosting.ts";
 import { stableMembershipOf } from "./leader_view.ts";

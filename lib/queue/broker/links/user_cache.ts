@@ -5,12 +5,12 @@
  * permissions as before.
  */
 
-import * as t from "../../../base/codec.ts";
-import { type Clock, sleep } from "../../../base/clock.ts";
+import * as t from "../../../base/encoding/codec.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import type { Logger } from "../../../base/logger.ts";
-import { unpack } from "../../../base/msgpack.ts";
-import { packStandard } from "../../../base/standard_msgpack.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
+import { unpack } from "../../../base/encoding/msgpack.ts";
+import { packStandard } from "../../../base/encoding/standard_msgpack.ts";
 import type { Disk } from "../../../consensus/storage/disk.ts";
 import {
   encodeChecked,

@@ -5,9 +5,9 @@
  * it still replicates with brokers that know the new one.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import { every, type PeriodicTask } from "../../../base/periodic.ts";
+import { every, type PeriodicTask } from "../../../base/async/periodic.ts";
 import type { Access } from "../../access/access.ts";
 import { callMethod, type Calls } from "../../protocol/calls.ts";
 import { offerUsersToBrokerMethod, offerUsersToManagerMethod } from "../../protocol/users.ts";

@@ -3,18 +3,18 @@
  * the result to its peers and in its metrics. See DESIGN.md.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { limits } from "../../../base/limits.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import {
   MEMORY_SHARES,
   MemoryBudget,
   SHARE_NAMES,
   type ShareName,
-} from "../../../base/memory_budget.ts";
+} from "../../../base/load/memory_budget.ts";
 import { MetricCollector } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
-import { TurnBudget } from "../../../base/turn_budget.ts";
+import { TurnBudget } from "../../../base/load/turn_budget.ts";
 import { type MemoryReport, WHOLE_PROCESS } from "../../../consensus/net/disk_report.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";
 import {

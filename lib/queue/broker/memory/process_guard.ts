@@ -3,8 +3,8 @@
  * the budget, so the guard collects garbage near it. If too much survives, the process counts as full.
  */
 
-import type { Clock, Timer } from "../../../base/clock.ts";
-import { every } from "../../../base/periodic.ts";
+import type { Clock, Timer } from "../../../base/time/clock.ts";
+import { every } from "../../../base/async/periodic.ts";
 
 export interface MemoryUsage {
   readonly residentBytes: number;

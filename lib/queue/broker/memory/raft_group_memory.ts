@@ -4,7 +4,11 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { MEMORY_SHARES, type MemoryBudget, type ShareName } from "../../../base/memory_budget.ts";
+import {
+  MEMORY_SHARES,
+  type MemoryBudget,
+  type ShareName,
+} from "../../../base/load/memory_budget.ts";
 import { WHOLE_PROCESS } from "../../../consensus/net/disk_report.ts";
 import type { ReplicaId } from "../../../consensus/raft/types.ts";
 import type { ReplicaMemory } from "../../replica/replica_memory.ts";

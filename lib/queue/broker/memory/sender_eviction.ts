@@ -3,9 +3,9 @@
  * all partitions take too much memory on one of its replicas.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
 import { MEMORY_BOUNDS_LEVEL } from "../../../base/levels.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import { proposeBoundsCommand, type ServedPartition } from "../served_partition.ts";
 
 /** An eviction waits this long after it has become possible, so that one entry removes many senders. */

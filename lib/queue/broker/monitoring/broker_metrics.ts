@@ -3,8 +3,8 @@
  * per message. Gauges are computed when the metrics are requested.
  */
 
-import { int32At } from "../../../base/bytes.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { int32At } from "../../../base/encoding/bytes.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { metric, MetricCollector } from "../../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../../base/metrics.ts";
 import { field, readBatchHeader } from "../../batch/batch_header.ts";

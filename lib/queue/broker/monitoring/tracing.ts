@@ -5,10 +5,10 @@
  * are stored with less precision.
  */
 
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { NO_PRODUCER } from "../../batch/batch_header.ts";
 import { endOffsetOf } from "../../batch/batch_reader.ts";
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { ResponseOf } from "../../protocol/method.ts";
 import type { FetchRequest, FetchResponse, Receiver, traceMethod } from "../../protocol/mod.ts";

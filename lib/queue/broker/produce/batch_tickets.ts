@@ -10,11 +10,11 @@
  * `../../coordinator/DESIGN.md` describes the rules.
  */
 
-import { equalBytes } from "../../../base/bytes.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { equalBytes } from "../../../base/encoding/bytes.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { RecentMap } from "../../../base/lru.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { BatchHeader } from "../../batch/batch_header.ts";
 import { recordsAsStored } from "../../batch/batch_reader.ts";
 import { DelayedBatchStored } from "../../batch/varint.ts";

@@ -5,11 +5,11 @@
  * the success of all earlier ones, so an overtaken batch would be lost. `DESIGN.md` gives the rules.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { isTemporary, TrilogError } from "../../../base/errors.ts";
 import { FIRST_SEQUENCE_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { type BatchHeader, producerOf, readBatchHeader } from "../../batch/batch_header.ts";
 import type { PartitionMachine } from "../../partition/machine.ts";
 import { earlierBatchFirst, isKafkaProducer } from "../../partition/producers.ts";

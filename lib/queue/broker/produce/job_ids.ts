@@ -3,12 +3,12 @@
  * expired ids from partitions that have become idle.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { BACKDATED_STATE_LEVEL, JOB_IDS_LEVEL, TICK_GAPS_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
-import type { Logger } from "../../../base/logger.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Applied } from "../../../consensus/multiraft/replica.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import {

@@ -4,9 +4,9 @@
  * time be uncommitted, so that small batches always find room in the leader's log.
  */
 
-import { type Clock, sleep, yieldToEventLoop } from "../../../base/clock.ts";
+import { type Clock, sleep, yieldToEventLoop } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
 import { LARGE_BATCHES_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import {
@@ -18,8 +18,8 @@ import {
 import { recordsAsStored, recordsOf, type StoredRecord } from "../../batch/batch_reader.ts";
 import { validateLarge } from "../../batch/large_validation.ts";
 import { type SizeLimits, sizeLimitsOf, whyTooLarge } from "../../batch/size_limits.ts";
-import { howToRaiseLimit } from "../../protocol/message_limit.ts";
-import { deadLetterSourceOf } from "../../protocol/sqs_origin.ts";
+import { howToRaiseLimit } from "../../protocol/topics/message_limit.ts";
+import { deadLetterSourceOf } from "../../protocol/sqs/sqs_origin.ts";
 import { type CoordinatorPreparation, requireLevel } from "../feature_level.ts";
 import { MissingKeysError } from "./missing_keys.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";

@@ -10,7 +10,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import { mayActAs } from "../../access/stored_owners.ts";
 import {

@@ -3,7 +3,7 @@
  * batches, never single messages.
  */
 
-import { int64At } from "../../../base/bytes.ts";
+import { int64At } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import {

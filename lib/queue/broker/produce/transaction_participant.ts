@@ -8,7 +8,7 @@
  * or the Raft term changes. A new leader asks again.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { TRANSACTIONS_LEVEL } from "../../../base/levels.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";

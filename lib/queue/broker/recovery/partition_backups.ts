@@ -2,7 +2,7 @@
  * This module serves the backup and restore requests that are sent to a partition's leader. A
  * backup first takes a "cut", which records the partition's offset range and open transactions. It
  * also "pins" the partition if compaction or `--until-done` could otherwise delete messages that
- * the backup needs. `../../protocol/backups.ts` describes the protocol.
+ * the backup needs. `../../protocol/backups/backups.ts` describes the protocol.
  */
 
 import { TrilogError } from "../../../base/errors.ts";

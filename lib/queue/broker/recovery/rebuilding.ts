@@ -19,8 +19,8 @@
  * is idempotent.
  */
 
-import * as t from "../../../base/codec.ts";
-import { type Clock, sleep } from "../../../base/clock.ts";
+import * as t from "../../../base/encoding/codec.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { callMethod, type Calls } from "../../protocol/calls.ts";
 import type { AssignedReplica } from "../../protocol/mod.ts";

@@ -21,7 +21,7 @@ import { DamagedLog, type IndexRange } from "../../../consensus/storage/damaged_
 import type { LogSource, SnapshotSource } from "../../../consensus/storage/log_copy.ts";
 import { openSnapshotFile } from "../../../consensus/storage/snapshot_format.ts";
 import type { LogDirectory } from "../../../consensus/storage/store.ts";
-import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import { levelOf } from "../../../base/levels.ts";
 import { commandKindOf, decodeCommand, encodeCommand } from "../../partition/commands.ts";
 import { PartitionMachine } from "../../partition/machine.ts";

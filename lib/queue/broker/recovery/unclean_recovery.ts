@@ -11,12 +11,12 @@
  * After a crash past that point, it sets the old replica aside.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { COMPACTION_LEVEL, FIRST_LEVEL, levelOf, STORE_LEVEL } from "../../../base/levels.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import { type AssignedReplica, isStorePartition, type SurveyResponse } from "../../protocol/mod.ts";
-import { partitionLabel } from "../../protocol/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { AppliedState } from "../../../consensus/multiraft/applied_state.ts";
 import { restoreState } from "../../../consensus/multiraft/state_stream.ts";
 import { isCorrupt } from "../../../consensus/storage/corrupt_file.ts";

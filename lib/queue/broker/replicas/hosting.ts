@@ -17,7 +17,7 @@
  */
 
 import { type ErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
-import type { LogFields } from "../../../base/logger.ts";
+import type { LogFields } from "../../../base/logging/logger.ts";
 import type { LogId, Membership } from "../../../consensus/raft/types.ts";
 import type { DeferredSyncs } from "../../../consensus/storage/deferred_syncs.ts";
 import { sizeOfSegments } from "../../../consensus/storage/damaged_log.ts";
@@ -55,7 +55,7 @@ import {
 import { ignoringError, ReplicaFiles, type ReplicaFilesOptions } from "./replica_files.ts";
 import { isCoordinatorPartition, type ReplicaStartOptions, startReplica } from "./replica_start.ts";
 import { type HostedReplica, ServedPartition } from "../served_partition.ts";
-import { partitionLabel } from "../../protocol/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { PartitionIdentity, ServedReplica } from "../../replica/served_replica.ts";
 import { reopenStranded } from "../compat/stranded_replicas.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";

@@ -9,8 +9,8 @@
  * merely because it is missing from the assignments, because its group may still need its vote.
  */
 
-import type { AssignedReplica, Assignments } from "../../protocol/membership.ts";
-import { votersOf } from "../../protocol/voters.ts";
+import type { AssignedReplica, Assignments } from "../../protocol/cluster/membership.ts";
+import { votersOf } from "../../protocol/cluster/voters.ts";
 
 /** The fields of an assignment that determine the actions. */
 export type DesiredReplica =

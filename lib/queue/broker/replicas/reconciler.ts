@@ -7,13 +7,13 @@
  * A partition is "quiescent" if its Raft group is idle, and "active" otherwise.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
-import { sleep, TIME_SLICE_MS, type Timer } from "../../../base/clock.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
+import { sleep, TIME_SLICE_MS, type Timer } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import type { Logger } from "../../../base/logger.ts";
-import { every } from "../../../base/periodic.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
+import { every } from "../../../base/async/periodic.ts";
 import { type AssignedReplica, type Assignments, COORDINATOR_TOPIC } from "../../protocol/mod.ts";
-import { votersOf } from "../../protocol/voters.ts";
+import { votersOf } from "../../protocol/cluster/voters.ts";
 import type { Membership, RaftStatus, ReplicaId } from "../../../consensus/raft/types.ts";
 import { NO_MEMBERS } from "../../../consensus/raft/membership.ts";
 import { leaderViewOf, stableMembershipOf } from "../links/leader_view.ts";

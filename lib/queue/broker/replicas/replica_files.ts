@@ -5,7 +5,7 @@
  */
 
 import { type ErrorCode, toTrilogError } from "../../../base/errors.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import type { Membership } from "../../../consensus/raft/types.ts";
 import type { Disk } from "../../../consensus/storage/disk.ts";
 import type { DataDirectory } from "../../../consensus/storage/identity.ts";
@@ -28,7 +28,7 @@ import {
   writeReplicaManifest,
 } from "./replica_manifest.ts";
 import type { HostedReplica } from "../served_partition.ts";
-import { partitionLabel } from "../../protocol/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { Marks } from "../../../base/marks.ts";
 
 export interface ReplicaFilesOptions {

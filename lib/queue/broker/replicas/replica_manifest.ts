@@ -58,9 +58,9 @@
  *   recover` restores it from the third member.
  */
 
-import * as t from "../../../base/codec.ts";
-import { unpack } from "../../../base/msgpack.ts";
-import { packStandard } from "../../../base/standard_msgpack.ts";
+import * as t from "../../../base/encoding/codec.ts";
+import { unpack } from "../../../base/encoding/msgpack.ts";
+import { packStandard } from "../../../base/encoding/standard_msgpack.ts";
 import type { LogId } from "../../../consensus/raft/types.ts";
 import type { Disk } from "../../../consensus/storage/disk.ts";
 import {

@@ -3,7 +3,7 @@
  * that stores messages or to a coordinator partition.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import type { Host } from "../../../consensus/multiraft/host.ts";
 import { raftOptions } from "../../../consensus/multiraft/raft_options.ts";

@@ -24,10 +24,10 @@
  *   this one, the missing offsets become gaps (see `unclean_recovery.ts`).
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import { FailureLog } from "../../../base/failure_log.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { FailureLog } from "../../../base/logging/failure_log.ts";
 import { COMPACTION_LEVEL } from "../../../base/levels.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import type { Random } from "../../../base/prng.ts";
 import { readBatchHeader } from "../../batch/batch_header.ts";
 import { endOffsetOf, recordsAsStored, type StoredRecord } from "../../batch/batch_reader.ts";

@@ -3,7 +3,7 @@
  * batches. It yields to the event loop between reads.
  */
 
-import { type Clock, yieldToEventLoop } from "../../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Entry } from "../../../consensus/raft/types.ts";
 import { compressLarge } from "../../batch/large_compression.ts";

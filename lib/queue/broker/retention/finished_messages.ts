@@ -7,9 +7,9 @@
  * `open_job_compaction.ts` frees the segments that a few open jobs would keep.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
-import type { Clock } from "../../../base/clock.ts";
-import type { Logger } from "../../../base/logger.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import { encodeCommand, type PartitionCommand } from "../../partition/commands.ts";
 import { MAX_BATCH_ENTRIES } from "../../partition/pieces.ts";
 import { isPinned } from "../recovery/backup_pins.ts";

@@ -4,8 +4,8 @@
  * entries before that index.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
-import type { Logger } from "../../../base/logger.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import type { RpcClient } from "../../../consensus/net/rpc_client.ts";
 import { callMethod } from "../../protocol/calls.ts";
 import { logStartMethod, type ResponseOf } from "../../protocol/mod.ts";

@@ -17,11 +17,11 @@
  * compaction by key would otherwise assume that they had been removed.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
 import { COMPACTION_LEVEL } from "../../../base/levels.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import { readBatchHeader } from "../../batch/batch_header.ts";
 import { endOffsetOf } from "../../batch/batch_reader.ts";
 import {

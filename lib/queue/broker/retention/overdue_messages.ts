@@ -5,7 +5,7 @@
  * readers, and frees their space on the replicas whose segments are shorter.
  */
 
-import { binarySearch } from "../../../base/binary_search.ts";
+import { binarySearch } from "../../../base/collections/binary_search.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { type RetentionSettings, rollAfterMs } from "../../partition/retention_plan.ts";
 import type { ServedPartition } from "../served_partition.ts";

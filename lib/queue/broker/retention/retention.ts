@@ -18,7 +18,7 @@
  * machine, and they are deleted by offset.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { EXACT_DELETION_LEVEL, LARGE_BATCHES_LEVEL } from "../../../base/levels.ts";
 import type { TopicSettings } from "../../protocol/mod.ts";

@@ -4,11 +4,11 @@
  */
 
 import { Buffer } from "node:buffer";
-import { utf8 } from "../../../base/bytes.ts";
-import { pack } from "../../../base/msgpack.ts";
-import { GAP_HEADER, type InputState } from "../../protocol/job_history.ts";
-import type { SearchFilter } from "../../protocol/search.ts";
-import { foldedText } from "../../protocol/search_matching.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
+import { pack } from "../../../base/encoding/msgpack.ts";
+import { GAP_HEADER, type InputState } from "../../protocol/jobs/job_history.ts";
+import type { SearchFilter } from "../../protocol/topics/search.ts";
+import { foldedText } from "../../protocol/topics/search_matching.ts";
 
 /**
  * A part of a text without backslashes and combining marks. A backslash may or may not be escaped, and

@@ -3,8 +3,8 @@
  * ones without an index.
  */
 
-import { binarySearch } from "../../../base/binary_search.ts";
-import { type Clock, yieldToEventLoop } from "../../../base/clock.ts";
+import { binarySearch } from "../../../base/collections/binary_search.ts";
+import { type Clock, yieldToEventLoop } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { BATCH_HEADER_BYTES, type BatchHeader, readBatchHeader } from "../../batch/batch_header.ts";
 import { type BatchRecord, decodedRecordsOf } from "../../batch/batch_reader.ts";
@@ -18,8 +18,8 @@ import {
   MAX_SEARCHED_RANGES,
   type SearchRequest,
   type SearchResponse,
-} from "../../protocol/search.ts";
-import { earliestFinishMs, requireValidFilter } from "../../protocol/search_matching.ts";
+} from "../../protocol/topics/search.ts";
+import { earliestFinishMs, requireValidFilter } from "../../protocol/topics/search_matching.ts";
 import type { SearchTurns } from "../../replica/search_turns.ts";
 import { needsReadBarrier } from "../fetch/fetching.ts";
 import type { ServedPartition } from "../served_partition.ts";

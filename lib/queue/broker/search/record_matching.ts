@@ -1,6 +1,6 @@
 /** PURE. This module decides which records a search returns, and bounds their size. */
 
-import { displayText } from "../../../base/bytes.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import {
   detailsOf,
@@ -9,10 +9,10 @@ import {
   MAX_ENTRY_INPUT_BYTES,
   MAX_ENTRY_LABEL_BYTES,
   summaryOf,
-} from "../../protocol/job_history.ts";
-import { ID_HEADER } from "../../protocol/job_ids.ts";
-import type { FoundMessage, SearchRequest } from "../../protocol/search.ts";
-import { JobMatcher, mayMatchIn } from "../../protocol/search_matching.ts";
+} from "../../protocol/jobs/job_history.ts";
+import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
+import type { FoundMessage, SearchRequest } from "../../protocol/topics/search.ts";
+import { JobMatcher, mayMatchIn } from "../../protocol/topics/search_matching.ts";
 
 /** The size of the framing of a message or a header in a response. */
 const FRAMING_BYTES = 16;

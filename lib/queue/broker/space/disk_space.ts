@@ -4,8 +4,8 @@
  * See "Full disks" in DESIGN.md.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import { metric } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";

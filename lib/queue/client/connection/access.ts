@@ -3,7 +3,7 @@
  * client. Tests implement them with a fake cluster.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { TrilogError } from "../../../base/errors.ts";
 import type { Random } from "../../../base/prng.ts";
 import type { TopicMetadata } from "../../protocol/metadata.ts";

@@ -3,8 +3,8 @@
  * slot while it retries, so the number of attempts does not grow with the number of callers.
  */
 
-import { Backoff } from "../../../base/backoff.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { Backoff } from "../../../base/async/backoff.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Random } from "../../../base/prng.ts";

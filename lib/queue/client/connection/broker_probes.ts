@@ -4,7 +4,7 @@
  * a broker, so the cost does not depend on their number.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { Caller } from "../../../consensus/net/rpc_client.ts";
 import { callMethod } from "../../protocol/calls.ts";

@@ -4,9 +4,9 @@
  * would retry forever and appear to be idle.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { listed } from "../../../base/listed.ts";
+import { listed } from "../../../base/text/listed.ts";
 
 /** How long to wait for managers that do not respond at all, because they may be restarting. */
 const RESTART_GRACE_MS = 30_000;

@@ -3,7 +3,7 @@
  * that times out still occupies both, so repeating it at a fixed interval would keep them full.
  */
 
-import type { BackoffRange } from "../../../base/backoff.ts";
+import type { BackoffRange } from "../../../base/async/backoff.ts";
 import type { TrilogError } from "../../../base/errors.ts";
 
 /** It limits the wait for a leader that died without closing its connections. */

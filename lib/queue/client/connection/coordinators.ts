@@ -2,9 +2,9 @@
  * This module maps groups to their coordinator partitions and sends requests to those partitions.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import { crc32c } from "../../../base/crc32c.ts";
+import { crc32c } from "../../../base/encoding/crc32c.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,

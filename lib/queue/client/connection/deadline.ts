@@ -1,8 +1,8 @@
 /** This module defines when a call gives up, which is at a time or when its signal aborts. */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
-import { retriesExhaustedError } from "../../../base/retry.ts";
+import { retriesExhaustedError } from "../../../base/async/retry.ts";
 import type { Managers } from "./managers.ts";
 
 const SETUP_RETRY_MS = 100;

@@ -7,7 +7,7 @@
 import { assert } from "../../../base/assert.ts";
 import type { ErrorCode, TrilogError } from "../../../base/errors.ts";
 import type { Random } from "../../../base/prng.ts";
-import { Backoff, type BackoffRange } from "../../../base/backoff.ts";
+import { Backoff, type BackoffRange } from "../../../base/async/backoff.ts";
 
 /** The range of retry delays. The first delays are capped lower (see {@link ELECTION}). */
 const RETRY_BACKOFF: BackoffRange = { firstMs: 10, longestMs: 500 };

@@ -10,8 +10,8 @@
  * data arrives on them. An overdue long poll therefore also causes one request on its own connection.
  */
 
-import type { BackoffRange } from "../../../base/backoff.ts";
-import type { Clock, Timer } from "../../../base/clock.ts";
+import type { BackoffRange } from "../../../base/async/backoff.ts";
+import type { Clock, Timer } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Caller, RpcClient } from "../../../consensus/net/rpc_client.ts";
 import { callMethod } from "../../protocol/calls.ts";

@@ -2,13 +2,13 @@
  * This module sends requests to the managers. It tries one manager after another until a deadline.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Random } from "../../../base/prng.ts";
 import type { Caller } from "../../../consensus/net/rpc_client.ts";
-import { errorReason, ServerFailures } from "../../../base/failures.ts";
-import { resolvesWithin, Retry } from "../../../base/retry.ts";
+import { errorReason, ServerFailures } from "../../../base/async/failures.ts";
+import { resolvesWithin, Retry } from "../../../base/async/retry.ts";
 import { ClusterLoss } from "./cluster_loss.ts";
 import { ClusterRestoredError, type Succession } from "./succession.ts";
 import { failureOf, isConclusive } from "./unknown_outcomes.ts";

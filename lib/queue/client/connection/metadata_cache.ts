@@ -5,8 +5,8 @@
  * many failing clients do not overload the managers.
  */
 
-import { Backoff, type BackoffRange } from "../../../base/backoff.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { Backoff, type BackoffRange } from "../../../base/async/backoff.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../../base/limits.ts";
 import type { Random } from "../../../base/prng.ts";

@@ -5,8 +5,8 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { ServerFailures } from "../../../base/failures.ts";
-import { COORDINATOR_TOPIC } from "../../protocol/work.ts";
+import { ServerFailures } from "../../../base/async/failures.ts";
+import { COORDINATOR_TOPIC } from "../../protocol/jobs/work.ts";
 
 interface PartitionError {
   /** The name of the partition in messages, as `TOPIC/PARTITION`. */

@@ -7,7 +7,7 @@ import {
   metadataUpdateMethod,
   topicOptionsMethod,
 } from "../../protocol/mod.ts";
-import { type DirectoryUpdate, topicEntryOf } from "../../protocol/topic_directory.ts";
+import { type DirectoryUpdate, topicEntryOf } from "../../protocol/topics/topic_directory.ts";
 import type { Managers } from "./managers.ts";
 
 /** Returns null if the metadata has not changed since `knownVersion`. */

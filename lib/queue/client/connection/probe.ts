@@ -4,7 +4,7 @@
  * before the request.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { Caller } from "../../../consensus/net/rpc_client.ts";
 import { callMethod, type Calls } from "../../protocol/calls.ts";

@@ -3,7 +3,7 @@
  * use none, because a renewal that gives up early would lose its lease.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { ClusterMetadata, TopicMetadata } from "../../protocol/mod.ts";
 import type { PartitionRequests } from "./access.ts";
 import { Deadline, NO_ANSWER, setUpWithin } from "./deadline.ts";

@@ -3,7 +3,7 @@
  * is the case only if the new cluster was restored from a routine backup of the old one.
  */
 
-import { type Clock, yieldToEventLoop } from "../../../base/clock.ts";
+import { type Clock, yieldToEventLoop } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 
 /** For this long, a verdict also applies to further calls that fail. */

@@ -4,11 +4,11 @@
  * coordinators read this copy, so they keep working without the managers.
  */
 
-import { type Clock, sleep } from "../../../base/clock.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
-import { resolvesWithin } from "../../../base/retry.ts";
+import { resolvesWithin } from "../../../base/async/retry.ts";
 import type { Consistency } from "../../protocol/mod.ts";
-import { topicDirectoryMethod, type TopicEntry } from "../../protocol/topic_directory.ts";
+import { topicDirectoryMethod, type TopicEntry } from "../../protocol/topics/topic_directory.ts";
 import type { Managers } from "./managers.ts";
 import { pollTopics } from "./polled_topics.ts";
 

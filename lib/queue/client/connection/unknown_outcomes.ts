@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { retriesExhaustedError, type RetryResult } from "../../../base/retry.ts";
+import { retriesExhaustedError, type RetryResult } from "../../../base/async/retry.ts";
 import type { Method } from "../../protocol/method.ts";
 
 type Declaration = Pick<Method<unknown, unknown>, "isRead" | "conclusive">;

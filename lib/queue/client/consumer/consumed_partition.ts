@@ -8,9 +8,9 @@
  * delivered <= fetched`.
  */
 
-import { Backoff, type BackoffRange } from "../../../base/backoff.ts";
-import { sleep, type Timer } from "../../../base/clock.ts";
-import { deferred } from "../../../base/deferred.ts";
+import { Backoff, type BackoffRange } from "../../../base/async/backoff.ts";
+import { sleep, type Timer } from "../../../base/time/clock.ts";
+import { deferred } from "../../../base/async/deferred.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { PartitionRequest, PartitionRequests } from "../connection/access.ts";

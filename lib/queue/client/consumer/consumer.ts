@@ -5,10 +5,10 @@
  * not committed.
  */
 
-import type { Timer } from "../../../base/clock.ts";
-import { awaitedLater } from "../../../base/deferred.ts";
+import type { Timer } from "../../../base/time/clock.ts";
+import { awaitedLater } from "../../../base/async/deferred.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { every } from "../../../base/periodic.ts";
+import { every } from "../../../base/async/periodic.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { ConsumedPartition } from "./consumed_partition.ts";

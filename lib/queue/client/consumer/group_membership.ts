@@ -42,10 +42,10 @@
  *   immediately.
  */
 
-import { Backoff, type BackoffRange } from "../../../base/backoff.ts";
-import { type Clock, sleep, type Timer } from "../../../base/clock.ts";
+import { Backoff, type BackoffRange } from "../../../base/async/backoff.ts";
+import { type Clock, sleep, type Timer } from "../../../base/time/clock.ts";
 import { toTrilogError, type TrilogError } from "../../../base/errors.ts";
-import { every } from "../../../base/periodic.ts";
+import { every } from "../../../base/async/periodic.ts";
 import type { Random } from "../../../base/prng.ts";
 import type { ConsumerSettings } from "./consumer_options.ts";
 import type { GroupRequests } from "./group_requests.ts";

@@ -3,7 +3,7 @@
  * groups is split by coordinator partition, and the responses are merged.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,

@@ -4,7 +4,7 @@
  * finished its own partitions must wait to take over the killed member's partitions.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import type { GroupAccess } from "./group_membership.ts";

@@ -1,7 +1,7 @@
 /** This module tracks the running call of the handler of `consumer.each`. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { Message } from "./message.ts";
 
 const handledMessage = new AsyncLocalStorage<Message>();

@@ -4,9 +4,9 @@
  * many partitions they concern.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../base/errors.ts";
-import { Batcher } from "../../../base/batcher.ts";
+import { Batcher } from "../../../base/async/batcher.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
 import {
   COORDINATOR_PARTITIONS,

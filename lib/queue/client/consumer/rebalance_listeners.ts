@@ -3,8 +3,8 @@
  * one at a time.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import { resolvesWithin } from "../../../base/retry.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { resolvesWithin } from "../../../base/async/retry.ts";
 import type { ConsumerOptions, PartitionListener, TopicPartition } from "./consumer_options.ts";
 
 export class RebalanceListeners {

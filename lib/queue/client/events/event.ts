@@ -1,8 +1,8 @@
 /** This module defines the event, which is a topic that has a work group for each of its handlers. */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { unwrapDiskFull } from "../../../base/retry.ts";
-import { eventOfGroup, groupOfSubscription } from "../../protocol/subscriptions.ts";
+import { unwrapDiskFull } from "../../../base/async/retry.ts";
+import { eventOfGroup, groupOfSubscription } from "../../protocol/groups/subscriptions.ts";
 import { type Deadline, setUpWithin } from "../connection/deadline.ts";
 import { repeatedAfterRestore } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";

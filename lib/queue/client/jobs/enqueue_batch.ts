@@ -3,10 +3,10 @@
  * jobs of each partition are stored in their given order.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { retriesExhaustedError } from "../../../base/retry.ts";
+import { retriesExhaustedError } from "../../../base/async/retry.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../batch/batch_header.ts";
 import { BatchBuilder, checkMessage } from "../../batch/batch_writer.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";

@@ -1,13 +1,13 @@
 /** This module validates the options `perKey`, `debounce` and `history` of a group or a queue. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { MAX_DELAY_MS } from "../../protocol/delays.ts";
-import type { LimitsUpdate } from "../../protocol/jobs.ts";
+import { MAX_DELAY_MS } from "../../protocol/jobs/delays.ts";
+import type { LimitsUpdate } from "../../protocol/jobs/jobs.ts";
 import type {
   DebounceSetting,
   HistorySetting,
   PerKeySetting,
-} from "../../protocol/work_features.ts";
+} from "../../protocol/jobs/work_features.ts";
 import { integerOption, nameOption } from "../options.ts";
 import type { DebounceOptions, HistoryOptions, PerKeyOptions } from "./feature_types.ts";
 import type { JobGroupOptions } from "./job_types.ts";

@@ -1,9 +1,9 @@
 /** This module sends the settings of a work group, and looks after the topics of its history. */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { errorReason } from "../../../base/failures.ts";
+import { errorReason } from "../../../base/async/failures.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
-import { formatDuration, formatSize } from "../../../base/units.ts";
+import { formatDuration, formatSize } from "../../../base/text/units.ts";
 import {
   type ConfigureRequest,
   configureWorkMethod,
@@ -12,7 +12,7 @@ import {
   topicsOfHistory,
   type WorkSettings,
 } from "../../protocol/mod.ts";
-import { withoutRetention } from "../../protocol/work_features.ts";
+import { withoutRetention } from "../../protocol/jobs/work_features.ts";
 import type { PartitionRequest } from "../connection/access.ts";
 import {
   callCoordinatorPartition,

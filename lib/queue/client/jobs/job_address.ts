@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
-import { visible } from "../../../base/visible.ts";
+import { visible } from "../../../base/text/visible.ts";
 
 /** The parts of a job's address. */
 export interface JobAddress {

@@ -1,6 +1,6 @@
 /** This module limits the memory of the jobs that a client has accepted and not yet stored. */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 
 const MAX_TOPIC_MIB = 256;

@@ -2,7 +2,7 @@
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
-import { counted } from "../../../base/units.ts";
+import { counted } from "../../../base/text/units.ts";
 import {
   changeJobsMethod,
   COORDINATOR_PARTITIONS,
@@ -19,7 +19,7 @@ import {
   selectJobsWithoutErrorsMethod,
   type WorkSummary,
 } from "../../protocol/mod.ts";
-import { eventOfGroup } from "../../protocol/subscriptions.ts";
+import { eventOfGroup } from "../../protocol/groups/subscriptions.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import type { GroupCalls } from "./group_calls.ts";
 import { formatJobAddress } from "./job_address.ts";

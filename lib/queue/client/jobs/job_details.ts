@@ -3,12 +3,12 @@
  * of a job, so the message is read from its partition.
  */
 
-import { displayText } from "../../../base/bytes.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import { optionalJsonText } from "../../../base/json_text.ts";
+import { optionalJsonText } from "../../../base/encoding/json_text.ts";
 import { type BatchRecord, endOffsetOf, recordsOf } from "../../batch/batch_reader.ts";
-import { ID_HEADER } from "../../protocol/job_ids.ts";
-import type { ListedJob } from "../../protocol/jobs.ts";
+import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
+import type { ListedJob } from "../../protocol/jobs/jobs.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { formatJobAddress } from "./job_address.ts";
 import type { JsonReader } from "./job_json.ts";

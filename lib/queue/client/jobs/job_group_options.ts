@@ -1,9 +1,9 @@
 /** This module validates the settings and filters that applications pass to `client.jobs`. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { JOB_STATES, type JobQuery, type LimitsUpdate } from "../../protocol/jobs.ts";
-import type { SettingsUpdate, WorkSettings } from "../../protocol/work.ts";
+import { JOB_STATES, type JobQuery, type LimitsUpdate } from "../../protocol/jobs/jobs.ts";
+import type { SettingsUpdate, WorkSettings } from "../../protocol/jobs/work.ts";
 import { FEATURE_NAMES, featureUpdatesOf } from "./feature_options.ts";
 import type { JobFilter, JobGroupOptions, JobGroupSettings } from "./job_types.ts";
 import { choiceOption, integerOption, nameOption } from "../options.ts";

@@ -1,12 +1,12 @@
 /** This module defines the handle through which an application follows one job. */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { unwrapDiskFull } from "../../../base/retry.ts";
-import { counted } from "../../../base/units.ts";
-import { printable } from "../../../base/visible.ts";
+import { unwrapDiskFull } from "../../../base/async/retry.ts";
+import { counted } from "../../../base/text/units.ts";
+import { printable } from "../../../base/text/visible.ts";
 import { hasEnded, MAX_RESULT_BYTES, type WireJobStatus } from "../../protocol/mod.ts";
-import { eventOfGroup } from "../../protocol/subscriptions.ts";
+import { eventOfGroup } from "../../protocol/groups/subscriptions.ts";
 import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { jsonOf, parsedJson } from "./job_json.ts";

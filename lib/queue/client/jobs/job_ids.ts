@@ -1,7 +1,7 @@
 /** This module sends messages that have a job id, and looks up and forgets such ids. */
 
 import { createHash } from "node:crypto";
-import { utf8, viewOf } from "../../../base/bytes.ts";
+import { utf8, viewOf } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import {

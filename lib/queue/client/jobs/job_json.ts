@@ -4,9 +4,9 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { JsonText } from "../../../base/json_text.ts";
-import { printable } from "../../../base/visible.ts";
-import { exceededLimitOf } from "../../protocol/job_results.ts";
+import { JsonText } from "../../../base/encoding/json_text.ts";
+import { printable } from "../../../base/text/visible.ts";
+import { exceededLimitOf } from "../../protocol/jobs/job_results.ts";
 import { jobValue } from "./job_message.ts";
 import type { StandardSchema, StandardSchemaIssue } from "../queues/standard_schema.ts";
 import { readJson } from "../values/json_values.ts";

@@ -1,6 +1,6 @@
 /** This module lists the keys of a group's jobs. */
 
-import { displayText } from "../../../base/bytes.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
 import { listKeysMethod, MAX_LISTED_KEYS } from "../../protocol/mod.ts";
 import { integerOption, invalidOption } from "../options.ts";
 import type { GroupAccess } from "./job_changes.ts";

@@ -3,10 +3,10 @@
  * and expiry travel in headers.
  */
 
-import { utf8, utf8Length } from "../../../base/bytes.ts";
+import { utf8, utf8Length } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { ID_HEADER, MAX_ID_BYTES } from "../../protocol/job_ids.ts";
-import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
+import { ID_HEADER, MAX_ID_BYTES } from "../../protocol/jobs/job_ids.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/jobs/work.ts";
 import type { BytesOrText, OutgoingHeader } from "../producer/outgoing.ts";
 import { cannotEncode, writeJson } from "../values/json_values.ts";
 import type { ValueOptions } from "../values/value_options.ts";

@@ -1,7 +1,7 @@
 /** This module lists the stored results of a work group. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
+import { visible } from "../../../base/text/visible.ts";
 import {
   type ListedResult,
   listResultsMethod,

@@ -1,6 +1,6 @@
 /** This module stores the jobs that an application adds one at a time, and batches concurrent ones. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import type { PartitionAccess } from "../connection/access.ts";
 import type { AppendWindows } from "../connection/append_window.ts";

@@ -3,11 +3,11 @@
  * polls that outlast a failover. The library, the HTTP API and the command line share it.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { withTimeout } from "../../../base/retry.ts";
-import { formatDuration } from "../../../base/units.ts";
-import { printable, visible } from "../../../base/visible.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
+import { formatDuration } from "../../../base/text/units.ts";
+import { printable, visible } from "../../../base/text/visible.ts";
 import {
   hasEnded,
   jobStatusMethod,

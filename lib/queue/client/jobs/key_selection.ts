@@ -3,7 +3,7 @@
  * Without a key, it pages through a backlog that the group is still scanning.
  */
 
-import { counted } from "../../../base/units.ts";
+import { counted } from "../../../base/text/units.ts";
 import {
   type ExpectedJobs,
   type JobPosition,

@@ -3,8 +3,8 @@
  * leaves out those that hold data, such as `steps` and `history`, because a rollback must lose none.
  */
 
-import { formatDuration } from "../../../base/units.ts";
-import { ATTEMPT_DEFAULTS, type WorkSettings } from "../../protocol/work.ts";
+import { formatDuration } from "../../../base/text/units.ts";
+import { ATTEMPT_DEFAULTS, type WorkSettings } from "../../protocol/jobs/work.ts";
 import type { JobGroupOptions, JobRate } from "./job_types.ts";
 
 /** Returns the options with the defaults that `resetOmitted` stands for, if they have it. */

@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../../base/limits.ts";
-import { visible } from "../../../base/visible.ts";
+import { visible } from "../../../base/text/visible.ts";
 import {
   deleteScheduleMethod,
   listSchedulesMethod,
@@ -14,8 +14,8 @@ import {
   setScheduleMethod,
   whyScheduleIsTooLarge,
 } from "../../protocol/mod.ts";
-import { cronWarning } from "../../protocol/cron_warnings.ts";
-import { noSuchSchedule, scheduledHeaders } from "../../protocol/schedules.ts";
+import { cronWarning } from "../../protocol/jobs/cron_warnings.ts";
+import { noSuchSchedule, scheduledHeaders } from "../../protocol/jobs/schedules.ts";
 import type { PartitionRequest, PartitionRequests } from "../connection/access.ts";
 import {
   callCoordinatorPartition,

@@ -28,7 +28,7 @@ import {
   type TopicMetadata,
   type UnsentLetters,
 } from "../../protocol/mod.ts";
-import { deadLetterSourceOf, type MessageOrigin, originOf } from "../../protocol/sqs_origin.ts";
+import { deadLetterSourceOf, type MessageOrigin, originOf } from "../../protocol/sqs/sqs_origin.ts";
 import type { PartitionRequest, RequestOptions } from "../connection/access.ts";
 import type { Client } from "../client.ts";
 import { callCoordinatorPartition, coordinatorPartitionOf } from "../connection/coordinators.ts";

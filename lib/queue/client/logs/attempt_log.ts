@@ -4,14 +4,14 @@
  */
 
 import { inspect } from "node:util";
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import {
   linesOfText,
   LOG_HEAD_BYTES,
   type LogLine,
   MAX_LINE_BYTES,
   sizeOfLine,
-} from "../../protocol/job_logs.ts";
+} from "../../protocol/jobs/job_logs.ts";
 
 /** Receives the lines of one attempt. */
 export interface LogOutput {

@@ -1,10 +1,10 @@
 /** This module appends log lines to their topic, for workers and for the HTTP API. */
 
-import { batched } from "../../../base/batched.ts";
-import { utf8 } from "../../../base/bytes.ts";
+import { batched } from "../../../base/collections/batched.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
-import { encodeLogMessage, type LogMessage } from "../../protocol/job_logs.ts";
+import { encodeLogMessage, type LogMessage } from "../../protocol/jobs/job_logs.ts";
 import { produceMethod } from "../../protocol/mod.ts";
 import type { PartitionAccess, PartitionRequests } from "../connection/access.ts";
 

@@ -1,12 +1,12 @@
 /** PURE. This module keeps the beginning and the end of what one attempt logs. */
 
-import { counted } from "../../../base/units.ts";
+import { counted } from "../../../base/text/units.ts";
 import {
   LOG_HEAD_BYTES,
   LOG_TAIL_BYTES,
   type LogLine,
   sizeOfLine,
-} from "../../protocol/job_logs.ts";
+} from "../../protocol/jobs/job_logs.ts";
 
 const HEAD_FULL_NOTICE = "[This attempt has logged 48 KiB. Its last 16 KiB follow when it ends.]";
 

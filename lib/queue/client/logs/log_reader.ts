@@ -1,6 +1,6 @@
 /** This module reads the log lines of one job. The brokers search for its key, newest first. */
 
-import { displayText, EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
+import { displayText, EMPTY_BYTES, utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import {
   type LoggedJob,
@@ -10,8 +10,8 @@ import {
   type LogMessage,
   logMessageOf,
   sizeOfLine,
-} from "../../protocol/job_logs.ts";
-import { ANY_JOB, MAX_FOUND_JOBS, NEWEST, searchMethod } from "../../protocol/search.ts";
+} from "../../protocol/jobs/job_logs.ts";
+import { ANY_JOB, MAX_FOUND_JOBS, NEWEST, searchMethod } from "../../protocol/topics/search.ts";
 import { PartitionReads } from "../consumer/partition_reads.ts";
 import type { LogAccess } from "./log_append.ts";
 import type { JobLogLine } from "./log_types.ts";

@@ -3,11 +3,11 @@
  * that it cannot store or has no room for, and warns about them.
  */
 
-import { sleep, type Timer } from "../../../base/clock.ts";
+import { sleep, type Timer } from "../../../base/time/clock.ts";
 import { isCausedByClosedClient, toTrilogError } from "../../../base/errors.ts";
-import { resolvesWithin } from "../../../base/retry.ts";
-import { counted } from "../../../base/units.ts";
-import { LOG_MESSAGE_BYTES, type LogLine, sizeOfLine } from "../../protocol/job_logs.ts";
+import { resolvesWithin } from "../../../base/async/retry.ts";
+import { counted } from "../../../base/text/units.ts";
+import { LOG_MESSAGE_BYTES, type LogLine, sizeOfLine } from "../../protocol/jobs/job_logs.ts";
 import type { LogOutput } from "./attempt_log.ts";
 import { appendLogMessages, type KeyedLogMessage, type LogAccess } from "./log_append.ts";
 import { LogLimit } from "./log_limit.ts";

@@ -1,7 +1,7 @@
 /** This module decides where the log lines of a worker's jobs go. */
 
-import type { Clock } from "../../../base/clock.ts";
-import { logKeyOf } from "../../protocol/job_logs.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { logKeyOf } from "../../protocol/jobs/job_logs.ts";
 import type { WorkJob, WorkResponse } from "../../protocol/mod.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import { printJobLine } from "../system_stderr.ts";

@@ -3,7 +3,7 @@
  * encodes them.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { checkMessage, headersSize, type RecordHeader } from "../../batch/batch_writer.ts";

@@ -4,7 +4,7 @@
  * flight, partitions therefore queue up to send, and their batches grow while they wait.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 
 /**
  * The number of batches in flight at which further batches must wait. It is enough to keep all

@@ -14,14 +14,14 @@
  */
 
 import { assert } from "../../../base/assert.ts";
-import { Backoff } from "../../../base/backoff.ts";
-import type { Timer } from "../../../base/clock.ts";
+import { Backoff } from "../../../base/async/backoff.ts";
+import type { Timer } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { errorReason } from "../../../base/failures.ts";
+import { errorReason } from "../../../base/async/failures.ts";
 import { limits } from "../../../base/limits.ts";
-import { oncePerTurn } from "../../../base/periodic.ts";
+import { oncePerTurn } from "../../../base/async/periodic.ts";
 import type { Random } from "../../../base/prng.ts";
-import { retriesExhaustedError, unwrapDiskFull } from "../../../base/retry.ts";
+import { retriesExhaustedError, unwrapDiskFull } from "../../../base/async/retry.ts";
 import { renumberBatch } from "../../batch/batch_header.ts";
 import { recordsOf } from "../../batch/batch_reader.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";

@@ -4,9 +4,9 @@
  * the partition detects duplicates and stores an acknowledged message exactly once.
  */
 
-import { deferred } from "../../../base/deferred.ts";
+import { deferred } from "../../../base/async/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { retriesExhaustedError, Retry, withTimeout } from "../../../base/retry.ts";
+import { retriesExhaustedError, Retry, withTimeout } from "../../../base/async/retry.ts";
 import type { PartitionAccess } from "../connection/access.ts";
 import { type Deadline, NO_ANSWER, obstacleOf } from "../connection/deadline.ts";
 import { PendingAppend } from "../connection/pending_append.ts";

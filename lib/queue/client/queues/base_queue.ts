@@ -1,8 +1,8 @@
 /** This module defines the methods with which a queue or a subscription runs and manages its jobs. */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { unwrapDiskFull } from "../../../base/retry.ts";
-import { validDelayMs } from "../../protocol/delays.ts";
+import { unwrapDiskFull } from "../../../base/async/retry.ts";
+import { validDelayMs } from "../../protocol/jobs/delays.ts";
 import type { TopicMetadata } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { type Deadline, setUpWithin } from "../connection/deadline.ts";

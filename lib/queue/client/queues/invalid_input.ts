@@ -3,11 +3,11 @@
  * rolling deployment, a worker of another release may accept that input.
  */
 
-import { displayText } from "../../../base/bytes.ts";
-import type { Clock } from "../../../base/clock.ts";
-import { formatDuration } from "../../../base/units.ts";
-import { timeOfHeader } from "../../protocol/delays.ts";
-import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { formatDuration } from "../../../base/text/units.ts";
+import { timeOfHeader } from "../../protocol/jobs/delays.ts";
+import { NOT_BEFORE_HEADER } from "../../protocol/jobs/work.ts";
 import type { Job } from "../workers/job.ts";
 
 const MIN_DELAY_MS = 1_000;

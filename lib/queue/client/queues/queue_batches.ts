@@ -1,7 +1,7 @@
 /** This module stores the jobs of one call of `queue.addMany`. */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { unwrapDiskFull } from "../../../base/retry.ts";
+import { unwrapDiskFull } from "../../../base/async/retry.ts";
 import { DELIVERY_MS, type EncodedJob, type EnqueueAccess } from "../jobs/enqueue.ts";
 import { type BatchTransport, enqueueBatch } from "../jobs/enqueue_batch.ts";
 import type { AddedJob } from "../jobs/job_handle.ts";

@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { inQueueTerms, type QueueKind, withMessage } from "../../protocol/queue_terms.ts";
+import { inQueueTerms, type QueueKind, withMessage } from "../../protocol/jobs/queue_terms.ts";
 
 const PARTITION_SUBJECT = /^Cannot [^:"]* [\w.-]+\/\d+(?=: )/;
 

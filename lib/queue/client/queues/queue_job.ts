@@ -1,14 +1,14 @@
 /** This module defines the job that the handler of a queue receives. */
 
-import { displayText } from "../../../base/bytes.ts";
-import { awaitedLater } from "../../../base/deferred.ts";
-import { ID_HEADER } from "../../protocol/job_ids.ts";
-import { SENT_HEADER } from "../../protocol/job_messages.ts";
-import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/work.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
+import { awaitedLater } from "../../../base/async/deferred.ts";
+import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
+import { SENT_HEADER } from "../../protocol/jobs/job_messages.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/jobs/work.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { ONLY_GROUP_HEADER } from "../../protocol/only_group.ts";
-import { RERUN_OF_HEADER } from "../../protocol/reruns.ts";
-import { childHeaderIn, PARENT_HEADER } from "../../protocol/parent_link.ts";
+import { ONLY_GROUP_HEADER } from "../../protocol/jobs/only_group.ts";
+import { RERUN_OF_HEADER } from "../../protocol/jobs/reruns.ts";
+import { childHeaderIn, PARENT_HEADER } from "../../protocol/jobs/parent_link.ts";
 import type { ChildJob, ChildOutcomes } from "../steps/child_job.ts";
 import type { FailureOptions, Job, PauseOptions, Requeue } from "../workers/job.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";

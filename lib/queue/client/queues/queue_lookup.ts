@@ -10,7 +10,7 @@ import {
   type QueueKind,
   queueKindOf,
   withMessage,
-} from "../../protocol/queue_terms.ts";
+} from "../../protocol/jobs/queue_terms.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 

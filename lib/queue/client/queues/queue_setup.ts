@@ -1,6 +1,6 @@
 /** This module creates the topic and the work group of a queue or a subscription. */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
 import { describeWorkMethod, type WorkSettings } from "../../protocol/mod.ts";
@@ -15,7 +15,7 @@ import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_op
 import { omissionLines, omittedSettings, withResets } from "../jobs/omitted_settings.ts";
 import type { QueueSettings } from "./queue_types.ts";
 import { queueError } from "./queue_errors.ts";
-import { inQueueTerms, type QueueKind } from "../../protocol/queue_terms.ts";
+import { inQueueTerms, type QueueKind } from "../../protocol/jobs/queue_terms.ts";
 import type { JobRetryOptions } from "../jobs/job_types.ts";
 import { warnOnce } from "../warnings.ts";
 

@@ -1,6 +1,6 @@
 /** This module prepares the queues and events to which a job is about to send messages. */
 
-import type { SentMessage } from "../../protocol/job_messages.ts";
+import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import { prepareEvents } from "../events/declarations.ts";
 import type { MessageList } from "../steps/message_list.ts";
 import { warnOnce } from "../warnings.ts";

@@ -3,7 +3,7 @@
  * a relay has moved them to their queues. It is unrelated to the outbox of a coordinator.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { OutboxDialect } from "./relay_types.ts";
 

@@ -3,10 +3,10 @@
  * statement returns rows, because some drivers need a different call for a statement that does not.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { withTimeout } from "../../../base/retry.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
 import { reportedErrorOf } from "../workers/job_errors.ts";
 import { type DialectSql, sqlOfDialect, validTableName } from "./outbox_schema.ts";
 import type { OutboxDialect, OutboxQuery } from "./relay_types.ts";

@@ -1,9 +1,9 @@
 /** This module defines the relay, which moves the rows of an outbox table to their queues. */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
-import { validDelayMs } from "../../protocol/delays.ts";
+import { visible } from "../../../base/text/visible.ts";
+import { validDelayMs } from "../../protocol/jobs/delays.ts";
 import { asError } from "../workers/job_errors.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../jobs/job_ids.ts";
 import { durationOption, integerOption, numberOption, requireKnownOptions } from "../options.ts";

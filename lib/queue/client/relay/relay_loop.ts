@@ -1,7 +1,7 @@
 /** This module repeats one task of a relay at an interval, on request, and after failures. */
 
-import type { Clock } from "../../../base/clock.ts";
-import { deferred } from "../../../base/deferred.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { deferred } from "../../../base/async/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
 
 const FIRST_BACKOFF_MS = 500;

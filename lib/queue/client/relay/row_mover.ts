@@ -1,12 +1,12 @@
 /** This module turns the outbox table's rows for one queue into jobs, and deletes the rows. */
 
-import { JsonText } from "../../../base/json_text.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { JsonText } from "../../../base/encoding/json_text.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { withTimeout } from "../../../base/retry.ts";
-import { counted } from "../../../base/units.ts";
-import { printable } from "../../../base/visible.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
+import { counted } from "../../../base/text/units.ts";
+import { printable } from "../../../base/text/visible.ts";
 import { isIdOfRow } from "../workers/idempotency_key.ts";
 import { asError, reportedErrorOf } from "../workers/job_errors.ts";
 import { refusalOf } from "../jobs/job_json.ts";

@@ -4,8 +4,8 @@
  */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { counted } from "../../../base/units.ts";
-import { MAX_FOUND_JOBS } from "../../protocol/search.ts";
+import { counted } from "../../../base/text/units.ts";
+import { MAX_FOUND_JOBS } from "../../protocol/topics/search.ts";
 import type { JobAddress } from "../jobs/job_address.ts";
 import { requireKnownOptions } from "../options.ts";
 import { sendInChunks } from "../queues/queue_batches.ts";

@@ -3,8 +3,8 @@
  * if its call was interrupted, if it had to stay dead, or if only its history has it.
  */
 
-import { RERUN_MARK, stemOfRerun } from "../../protocol/reruns.ts";
-import { MAX_FOUND_JOBS } from "../../protocol/search.ts";
+import { RERUN_MARK, stemOfRerun } from "../../protocol/jobs/reruns.ts";
+import { MAX_FOUND_JOBS } from "../../protocol/topics/search.ts";
 import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 import { isNewer, type JobAge } from "../search/find_job.ts";
 import { allFoundJobs } from "../search/job_search.ts";

@@ -1,6 +1,6 @@
 /** This module counts the jobs of a rerun's report by reason. */
 
-import { counted } from "../../../base/units.ts";
+import { counted } from "../../../base/text/units.ts";
 import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 
 export const MAX_LISTED = 100;

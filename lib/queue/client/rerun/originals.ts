@@ -4,9 +4,9 @@
  * the job from one with the same address in a later topic of that name.
  */
 
-import { displayText, utf8 } from "../../../base/bytes.ts";
+import { displayText, utf8 } from "../../../base/encoding/bytes.ts";
 import type { RecordHeader } from "../../batch/batch_writer.ts";
-import { RERUN_OF_HEADER } from "../../protocol/reruns.ts";
+import { RERUN_OF_HEADER } from "../../protocol/jobs/reruns.ts";
 import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 import type { SearchedJob } from "../search/source_reads.ts";
 

@@ -1,8 +1,8 @@
 /** This module derives the id of a rerun from that of its original. */
 
-import { hexOf, utf8Length } from "../../../base/bytes.ts";
-import { MAX_ID_BYTES } from "../../protocol/job_ids.ts";
-import { RERUN_MARK, stemOfRerun } from "../../protocol/reruns.ts";
+import { hexOf, utf8Length } from "../../../base/encoding/bytes.ts";
+import { MAX_ID_BYTES } from "../../protocol/jobs/job_ids.ts";
+import { RERUN_MARK, stemOfRerun } from "../../protocol/jobs/reruns.ts";
 import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 import { idHashOf } from "../jobs/job_ids.ts";
 import { isValidJobId } from "../jobs/job_message.ts";

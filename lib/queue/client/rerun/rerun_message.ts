@@ -1,13 +1,13 @@
 /** This module derives the message of a rerun from the job that it repeats. */
 
-import { EMPTY_BYTES, hexOf } from "../../../base/bytes.ts";
+import { EMPTY_BYTES, hexOf } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
-import { ONLY_GROUP_HEADER, onlyGroupHeader } from "../../protocol/only_group.ts";
-import { PARENT_HEADER } from "../../protocol/parent_link.ts";
-import { RERUN_OF_HEADER, RERUN_TAG } from "../../protocol/reruns.ts";
-import { QUEUE_DELAY_HEADER } from "../../protocol/sqs.ts";
-import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../protocol/work.ts";
+import { visible } from "../../../base/text/visible.ts";
+import { ONLY_GROUP_HEADER, onlyGroupHeader } from "../../protocol/jobs/only_group.ts";
+import { PARENT_HEADER } from "../../protocol/jobs/parent_link.ts";
+import { RERUN_OF_HEADER, RERUN_TAG } from "../../protocol/jobs/reruns.ts";
+import { QUEUE_DELAY_HEADER } from "../../protocol/sqs/sqs.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../protocol/jobs/work.ts";
 import { type EncodedJob, encodeJob } from "../jobs/enqueue.ts";
 import { idHashOf } from "../jobs/job_ids.ts";
 import { requireKnownOptions } from "../options.ts";

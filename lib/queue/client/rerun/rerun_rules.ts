@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { describeWorkMethod, hasEnded } from "../../protocol/mod.ts";
-import { childHeaderIn, isRepairable } from "../../protocol/parent_link.ts";
+import { childHeaderIn, isRepairable } from "../../protocol/jobs/parent_link.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import type { EnqueueAccess } from "../jobs/enqueue.ts";
 import type { SearchAccess } from "../search/search_sources.ts";

@@ -2,7 +2,7 @@
 
 import { toTrilogError } from "../../../base/errors.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
-import { MAX_RETIRED_JOBS, retireJobsMethod } from "../../protocol/reruns.ts";
+import { MAX_RETIRED_JOBS, retireJobsMethod } from "../../protocol/jobs/reruns.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import type { JobAddress } from "../jobs/job_address.ts";
 import type { UniqueDelivery } from "../jobs/job_ids.ts";

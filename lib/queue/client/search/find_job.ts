@@ -1,8 +1,8 @@
 /** This module finds one job by its address or its id, whether or not it has finished. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
-import { stemOfRerun } from "../../protocol/reruns.ts";
+import { visible } from "../../../base/text/visible.ts";
+import { stemOfRerun } from "../../protocol/jobs/reruns.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
 import { sharedPrefixOf, stemsFor } from "../rerun/rerun_ids.ts";

@@ -3,9 +3,9 @@
  * and its log lines. The library, the HTTP API and the command line share it.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import type { DetailsState, EntryStep } from "../../protocol/job_history.ts";
+import type { DetailsState, EntryStep } from "../../protocol/jobs/job_history.ts";
 import {
   describeWorkMethod,
   exceededLimitOf,

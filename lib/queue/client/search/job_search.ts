@@ -3,11 +3,11 @@
  * the HTTP API and the command line share it.
  */
 
-import { type JsonText, optionalJsonText } from "../../../base/json_text.ts";
+import { type JsonText, optionalJsonText } from "../../../base/encoding/json_text.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import { inputOf, parsedJson } from "../jobs/job_json.ts";
 import { supersededFields } from "../jobs/superseded.ts";
-import { NEWEST } from "../../protocol/search.ts";
+import { NEWEST } from "../../protocol/topics/search.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 import { noteLaterDeaths } from "./later_deaths.ts";
 import { decodeCursor, encodeCursor, type Source } from "./search_cursor.ts";

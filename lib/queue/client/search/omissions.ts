@@ -1,7 +1,7 @@
 /** PURE. This module words what a search could not examine. */
 
 import type { TrilogError } from "../../../base/errors.ts";
-import type { GapReason, HistoryGap } from "../../protocol/job_history.ts";
+import type { GapReason, HistoryGap } from "../../protocol/jobs/job_history.ts";
 import type { JobSearchOmission, JobSearchOmissionKind } from "./search_types.ts";
 
 const GAP_CAUSES: Readonly<Record<GapReason, string>> = {

@@ -3,18 +3,18 @@
  * keep no state for a search. A cursor grants nothing, because each request checks the permissions.
  */
 
-import { charactersOf } from "../../../base/bytes.ts";
-import * as t from "../../../base/codec.ts";
-import { crc32c } from "../../../base/crc32c.ts";
+import { charactersOf } from "../../../base/encoding/bytes.ts";
+import * as t from "../../../base/encoding/codec.ts";
+import { crc32c } from "../../../base/encoding/crc32c.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { pack, unpack } from "../../../base/msgpack.ts";
+import { pack, unpack } from "../../../base/encoding/msgpack.ts";
 import { compress, decompress } from "../../batch/compression.ts";
 import {
   ANY_TIME,
   resultPosition,
   type SearchFilter,
   searchFilter,
-} from "../../protocol/search.ts";
+} from "../../protocol/topics/search.ts";
 
 /** The size of a cursor after decompression, which allows for tens of thousands of partitions. */
 const MAX_CURSOR_BYTES = 4 * 1024 * 1024;

@@ -1,6 +1,6 @@
 /** This module validates the options of a search, and converts them to the protocol's form. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import {
@@ -8,8 +8,8 @@ import {
   MAX_FOUND_JOBS,
   SEARCHED_STATES,
   type SearchFilter,
-} from "../../protocol/search.ts";
-import { requireValidFilter } from "../../protocol/search_matching.ts";
+} from "../../protocol/topics/search.ts";
+import { requireValidFilter } from "../../protocol/topics/search_matching.ts";
 import { parseJobAddress } from "../jobs/job_address.ts";
 import { choiceOption, integerOption, requireKnownOptions } from "../options.ts";
 import type { JobSearchOptions } from "./search_types.ts";

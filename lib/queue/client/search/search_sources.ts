@@ -1,15 +1,15 @@
 /** This module finds the sources of a new search, which are up to three kinds for each group. */
 
 import { isCausedByClosedClient, toTrilogError } from "../../../base/errors.ts";
-import { RESULT_OUTCOMES } from "../../protocol/job_results.ts";
+import { RESULT_OUTCOMES } from "../../protocol/jobs/job_results.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC, noSuchWorkGroup } from "../../protocol/mod.ts";
 import {
   beginSearchMethod,
   NEWEST,
   type SearchedGroup,
   type SearchFilter,
-} from "../../protocol/search.ts";
-import { earliestFinishMs, mayMatchIn } from "../../protocol/search_matching.ts";
+} from "../../protocol/topics/search.ts";
+import { earliestFinishMs, mayMatchIn } from "../../protocol/topics/search_matching.ts";
 import type { TopicMetadata } from "../../protocol/metadata.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { coordinatorPartitionOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";

@@ -5,7 +5,7 @@ import {
   type EntrySummary,
   gapOf,
   type HistoryEntry,
-} from "../../protocol/job_history.ts";
+} from "../../protocol/jobs/job_history.ts";
 import {
   type FoundJobs,
   NEWEST,
@@ -14,8 +14,8 @@ import {
   searchResultsMethod,
   searchUnfinishedMethod,
   type WireFoundJob,
-} from "../../protocol/search.ts";
-import { earliestFinishMs } from "../../protocol/search_matching.ts";
+} from "../../protocol/topics/search.ts";
+import { earliestFinishMs } from "../../protocol/topics/search_matching.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import {
   gapOmission,

@@ -1,6 +1,6 @@
 /** This module remembers the errors of a run's calls that its handler may never have seen. */
 
-import { visible } from "../../../base/visible.ts";
+import { visible } from "../../../base/text/visible.ts";
 import { asError, PermanentError } from "../workers/job_errors.ts";
 import type { RaceWatch } from "./race_watch.ts";
 import type { StepClock } from "./step_order.ts";

@@ -1,7 +1,7 @@
 /** This module sends signals to one job, and reads its timeline. The library and the HTTP API share it. */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
+import { visible } from "../../../base/text/visible.ts";
 import {
   COORDINATOR_TOPIC,
   jobTimelineMethod,

@@ -3,12 +3,12 @@
  * ends. DESIGN.md in this folder states the rules, which Python's library shares.
  */
 
-import type { Timer } from "../../../base/clock.ts";
+import type { Timer } from "../../../base/time/clock.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
-import type { SentMessage } from "../../protocol/job_messages.ts";
-import { MAX_RESULT_BYTES } from "../../protocol/job_results.ts";
-import type { StepKind, StepResponse } from "../../protocol/job_steps.ts";
+import { visible } from "../../../base/text/visible.ts";
+import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
+import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
+import type { StepKind, StepResponse } from "../../protocol/jobs/job_steps.ts";
 import { repeatDuringOutage } from "../connection/deadline.ts";
 import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import { requireKnownOptions } from "../options.ts";

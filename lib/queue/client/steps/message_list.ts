@@ -1,6 +1,6 @@
 /** This module encodes the messages of a job, and collects those that are stored together. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import {
   bytesOfSent,
@@ -8,7 +8,7 @@ import {
   SENT_HEADER,
   type SentMessage,
   STABLE_KEY_REQUEST,
-} from "../../protocol/job_messages.ts";
+} from "../../protocol/jobs/job_messages.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../jobs/job_json.ts";
 import { jobValue } from "../jobs/job_message.ts";

@@ -5,8 +5,8 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { TrilogError } from "../../../base/errors.ts";
-import { counted } from "../../../base/units.ts";
-import { visible } from "../../../base/visible.ts";
+import { counted } from "../../../base/text/units.ts";
+import { visible } from "../../../base/text/visible.ts";
 import { MessageList, type Outgoing } from "./message_list.ts";
 import { invalidCall } from "./step_names.ts";
 

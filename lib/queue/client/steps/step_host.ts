@@ -1,6 +1,6 @@
 /** This module declares what the steps of an attempt need from a worker, or from a test's stand-in. */
 
-import type { StepRequest, StepResponse } from "../../protocol/job_steps.ts";
+import type { StepRequest, StepResponse } from "../../protocol/jobs/job_steps.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 import type { Job } from "../workers/job.ts";
 import type { ChildSource } from "./child_job.ts";

@@ -1,8 +1,8 @@
 /** PURE. This module matches the calls of a handler by name with the steps that its job has stored. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
-import { problemOfStepName, type StepKind } from "../../protocol/job_steps.ts";
+import { visible } from "../../../base/text/visible.ts";
+import { problemOfStepName, type StepKind } from "../../protocol/jobs/job_steps.ts";
 
 /** A step, a cursor or a wait that has ended, as a delivery carries it. */
 export interface DeliveredStep {

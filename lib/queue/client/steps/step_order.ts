@@ -3,7 +3,7 @@
  * start. DESIGN.md in this folder gives the reasons.
  */
 
-import type { Clock, Timer } from "../../../base/clock.ts";
+import type { Clock, Timer } from "../../../base/time/clock.ts";
 
 export type StepClock = Pick<Clock, "monotonicMs" | "wallMs" | "after" | "nextTurn">;
 

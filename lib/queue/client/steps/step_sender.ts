@@ -1,6 +1,6 @@
 /** This module sends the steps of a worker's jobs to their coordinator, in batches and in order. */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { isCausedByClosedClient, toTrilogError } from "../../../base/errors.ts";
 import {
   bytesOfAllSent,

@@ -1,10 +1,14 @@
 /** This module turns the arguments of waits into requests, and their answers into results. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
-import { validDelayMs } from "../../protocol/delays.ts";
-import { bytesOfSent, exceededSendLimit, type SentMessage } from "../../protocol/job_messages.ts";
-import { problemOfStepName } from "../../protocol/job_steps.ts";
+import { visible } from "../../../base/text/visible.ts";
+import { validDelayMs } from "../../protocol/jobs/delays.ts";
+import {
+  bytesOfSent,
+  exceededSendLimit,
+  type SentMessage,
+} from "../../protocol/jobs/job_messages.ts";
+import { problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 import { flagOption, requireKnownOptions } from "../options.ts";
 import type { ChildJob, ChildSource } from "./child_job.ts";
 import type { StepCall } from "./step_host.ts";

@@ -6,11 +6,11 @@
  * allows for steps of the servers' clocks, and lets the holder end its work.
  */
 
-import { afterLongDelay, type Timer } from "../../../base/clock.ts";
+import { afterLongDelay, type Timer } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { errorReason } from "../../../base/failures.ts";
-import { formatDuration } from "../../../base/units.ts";
-import { visible } from "../../../base/visible.ts";
+import { errorReason } from "../../../base/async/failures.ts";
+import { formatDuration } from "../../../base/text/units.ts";
+import { visible } from "../../../base/text/visible.ts";
 import { LOCK_RETRY_DELAY_MS, type LockAccess } from "./lock_holder.ts";
 import type { LockSettings } from "./lock_options.ts";
 import type { Lock, LockReleaseOptions } from "./lock_types.ts";

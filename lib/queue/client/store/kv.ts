@@ -3,8 +3,8 @@
  * cluster, the nodes of `trilog kv`, or a node in this process.
  */
 
-import { unlessAborted } from "../../../base/abort.ts";
-import { EMPTY_BYTES, equalBytes } from "../../../base/bytes.ts";
+import { unlessAborted } from "../../../base/async/abort.ts";
+import { EMPTY_BYTES, equalBytes } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import type { StoreCommand, StoreQuery } from "../../protocol/store_format.ts";

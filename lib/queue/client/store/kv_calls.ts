@@ -3,14 +3,14 @@
  * request id in all attempts, so the store applies it at most once.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { type ErrorCode, TrilogError } from "../../../base/errors.ts";
-import { errorReason } from "../../../base/failures.ts";
+import { errorReason } from "../../../base/async/failures.ts";
 import { CONDITIONAL_WRITES_LEVEL, HOW_TO_RAISE_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
-import type { Packable } from "../../../base/msgpack.ts";
-import { Retry } from "../../../base/retry.ts";
-import { formatSize } from "../../../base/units.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import { Retry } from "../../../base/async/retry.ts";
+import { formatSize } from "../../../base/text/units.ts";
 import {
   type StoreCommand,
   storeCommands,

@@ -5,8 +5,8 @@
 
 import { errorFromWire, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import type { Packable } from "../../../base/msgpack.ts";
-import { withTimeout } from "../../../base/retry.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
 import { readWireError } from "../../../consensus/net/handshake.ts";
 import { type Outcome, TurnBatches } from "../../../consensus/node/turn_batches.ts";
 import {

@@ -4,8 +4,8 @@
  * It needs only the queries that the stores of feature level 3 know.
  */
 
-import { charactersOf } from "../../../base/bytes.ts";
-import { type Clock, sleep } from "../../../base/clock.ts";
+import { charactersOf } from "../../../base/encoding/bytes.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type {
   KeyValue,

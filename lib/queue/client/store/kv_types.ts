@@ -1,6 +1,6 @@
 /** This module declares the interface of the key-value store, which `client.kv` implements. */
 
-import type { RevisionSet } from "../../../base/revision_set.ts";
+import type { RevisionSet } from "../../../base/collections/revision_set.ts";
 import type { BytesOrText } from "../producer/outgoing.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 

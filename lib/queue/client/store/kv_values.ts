@@ -9,12 +9,12 @@ import {
   displayText,
   EMPTY_BYTES,
   utf8,
-} from "../../../base/bytes.ts";
+} from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { formatDuration, formatSize } from "../../../base/units.ts";
-import { visible } from "../../../base/visible.ts";
-import type { RevisionSet } from "../../../base/revision_set.ts";
+import { formatDuration, formatSize } from "../../../base/text/units.ts";
+import { visible } from "../../../base/text/visible.ts";
+import type { RevisionSet } from "../../../base/collections/revision_set.ts";
 import type { KeyValue, WatchedChange } from "../../protocol/store_format.ts";
 import { jobValue } from "../jobs/job_message.ts";
 import type { KvChange, KvEntry, KvWriteOptions } from "./kv_types.ts";

@@ -3,11 +3,11 @@
  * the key and tries again. Waiters form no queue.
  */
 
-import { unlessAborted } from "../../../base/abort.ts";
-import { sleep } from "../../../base/clock.ts";
+import { unlessAborted } from "../../../base/async/abort.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { resolvesWithin } from "../../../base/retry.ts";
-import { visible } from "../../../base/visible.ts";
+import { resolvesWithin } from "../../../base/async/retry.ts";
+import { visible } from "../../../base/text/visible.ts";
 import type { LockGrant } from "./held_lock.ts";
 import {
   LOCK_RETRY_DELAY_MS,

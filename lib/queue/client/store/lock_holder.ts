@@ -1,8 +1,8 @@
 /** This module reads who holds a lock, and waits until that changes. */
 
-import { unlessAborted } from "../../../base/abort.ts";
-import { displayText } from "../../../base/bytes.ts";
-import { type Clock, sleep } from "../../../base/clock.ts";
+import { unlessAborted } from "../../../base/async/abort.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { KeyValueStore, KvRequestOptions } from "./kv_types.ts";
 import type { LockHolder } from "./lock_types.ts";

@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { formatDuration } from "../../../base/units.ts";
+import { formatDuration } from "../../../base/text/units.ts";
 import { keyBytes, timeToLiveOption, valueBytes } from "./kv_values.ts";
 import type { LockOptions } from "./lock_types.ts";
 import { integerOption, numberOption, requireKnownOptions } from "../options.ts";

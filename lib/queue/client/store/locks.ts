@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { visible } from "../../../base/visible.ts";
+import { visible } from "../../../base/text/visible.ts";
 import { HeldLock } from "./held_lock.ts";
 import type { KvRequestOptions } from "./kv_types.ts";
 import { LockAcquisition } from "./lock_acquisition.ts";

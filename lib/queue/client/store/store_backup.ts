@@ -17,7 +17,7 @@ import {
   type SavedKeys,
   saveKeysMethod,
   type StoreRestoreState,
-} from "../../protocol/store_backups.ts";
+} from "../../protocol/backups/store_backups.ts";
 import type { KeyValue } from "../../protocol/store_format.ts";
 import type { Client } from "../client.ts";
 

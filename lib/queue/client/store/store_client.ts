@@ -1,9 +1,9 @@
 /** This module implements the library's client for the nodes of `trilog kv`. */
 
-import type { Clock } from "../../../base/clock.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Random } from "../../../base/prng.ts";
-import { systemClock } from "../../../base/system_clock.ts";
+import { systemClock } from "../../../base/time/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../../base/system_random.ts";
 import { newCounters } from "../../../consensus/net/counters.ts";
 import { clientPolicy } from "../../../consensus/net/handshake.ts";

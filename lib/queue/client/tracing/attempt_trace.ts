@@ -1,8 +1,12 @@
 /** This module traces one run of a handler, with its steps and the messages that it creates. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { bytesOfAllSent, MAX_SENT_BYTES, type SentMessage } from "../../protocol/job_messages.ts";
+import {
+  bytesOfAllSent,
+  MAX_SENT_BYTES,
+  type SentMessage,
+} from "../../protocol/jobs/job_messages.ts";
 import type { Job } from "../workers/job.ts";
 import {
   addressAttributes,

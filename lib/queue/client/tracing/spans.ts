@@ -3,7 +3,7 @@
  * declares the parts of the API that it calls, because the library imports no package.
  */
 
-import { displayText } from "../../../base/bytes.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
 import { isError, TrilogError } from "../../../base/errors.ts";
 import { reportedErrorOf } from "../workers/job_errors.ts";
 import type { OutgoingHeader } from "../producer/outgoing.ts";

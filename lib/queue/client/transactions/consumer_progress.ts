@@ -8,7 +8,7 @@
  * still abort. Both transactions are therefore rejected.
  */
 
-import { deferred } from "../../../base/deferred.ts";
+import { deferred } from "../../../base/async/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Consumer, Uncommitted } from "../consumer/consumer.ts";
 import type { GroupOffsets } from "./transaction.ts";

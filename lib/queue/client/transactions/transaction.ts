@@ -9,7 +9,7 @@
  */
 
 import { errorFromWire, toTrilogError, TrilogError, type WireError } from "../../../base/errors.ts";
-import { errorReason } from "../../../base/failures.ts";
+import { errorReason } from "../../../base/async/failures.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
 import type { Compression } from "../../batch/compression.ts";
 import {

@@ -18,7 +18,7 @@
  */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { errorReason } from "../../../base/failures.ts";
+import { errorReason } from "../../../base/async/failures.ts";
 import type { Compression } from "../../batch/compression.ts";
 import {
   beginProducerMethod,

@@ -4,8 +4,8 @@
  * index into a list.
  */
 
-import { withoutWholeFraction } from "../../../base/json.ts";
-import { forEachToken, isNumberToken, rewriteTokens } from "../../../base/json_text.ts";
+import { withoutWholeFraction } from "../../../base/encoding/json.ts";
+import { forEachToken, isNumberToken, rewriteTokens } from "../../../base/encoding/json_text.ts";
 
 /** Most texts fail this test, which is much faster than reading their tokens. */
 const MAY_HAVE_LARGE_INTEGER = /(?<![\d."])\d{16}/;

@@ -1,7 +1,7 @@
 /** This module converts an application's values to and from JSON, and reports what would change. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { printable } from "../../../base/visible.ts";
+import { printable } from "../../../base/text/visible.ts";
 import { flagOption } from "../options.ts";
 import { mayWarnAbout, warnOnce } from "../warnings.ts";
 import { hasRoundedInteger, parseWithBigInts, stringifyWithBigInts } from "./exact_integers.ts";

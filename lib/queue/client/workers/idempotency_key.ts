@@ -1,10 +1,10 @@
 /** This module derives the key by which other systems recognise the repetition of a job. */
 
 import { createHash } from "node:crypto";
-import { displayText, EMPTY_BYTES } from "../../../base/bytes.ts";
+import { displayText, EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import type { RecordHeader } from "../../batch/batch_writer.ts";
-import { ID_HEADER } from "../../protocol/job_ids.ts";
-import { keyHeaderIn } from "../../protocol/parent_link.ts";
+import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
+import { keyHeaderIn } from "../../protocol/jobs/parent_link.ts";
 import { formatJobAddress, type JobAddress } from "../jobs/job_address.ts";
 
 /** Whether a job id is the one that a relay derives from the random id of a row. */

@@ -1,10 +1,10 @@
 /** This module defines the job, which is a message that a work group has delivered to a worker. */
 
-import { displayText, textOf } from "../../../base/bytes.ts";
+import { displayText, textOf } from "../../../base/encoding/bytes.ts";
 import { isError, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { RecordHeader } from "../../batch/batch_writer.ts";
-import { ID_HEADER } from "../../protocol/job_ids.ts";
-import { MAX_PROGRESS_BYTES, MAX_RESULT_BYTES } from "../../protocol/job_results.ts";
+import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
+import { MAX_PROGRESS_BYTES, MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import { idempotencyKeyOf } from "./idempotency_key.ts";
 import type { AttemptLog } from "../logs/attempt_log.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
@@ -15,7 +15,7 @@ import { PermanentError, type ReportedError, reportedErrorOf } from "./job_error
 import type { Message } from "../consumer/message.ts";
 import { requireKnownOptions } from "../options.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
-import { validDelayMs } from "../../protocol/delays.ts";
+import { validDelayMs } from "../../protocol/jobs/delays.ts";
 
 /** Options that control when a job is delivered again. */
 export interface PauseOptions {

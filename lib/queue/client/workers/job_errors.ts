@@ -1,6 +1,6 @@
 /** PURE. This module turns the value that a handler throws into the error of a failed attempt. */
 
-import { displayText, utf8 } from "../../../base/bytes.ts";
+import { displayText, utf8 } from "../../../base/encoding/bytes.ts";
 import { isError, TrilogError } from "../../../base/errors.ts";
 
 /** A handler throws this error to reject its job, which then becomes dead without any retry. */

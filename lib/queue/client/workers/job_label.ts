@@ -1,7 +1,7 @@
 /** This module names a job in the lines that its worker prints. */
 
-import { printableJson } from "../../../base/visible.ts";
-import { eventOfGroup } from "../../protocol/subscriptions.ts";
+import { printableJson } from "../../../base/text/visible.ts";
+import { eventOfGroup } from "../../protocol/groups/subscriptions.ts";
 import type { Job } from "./job.ts";
 
 /** The address alone is the same in all subscriptions of an event, and operators search by id. */

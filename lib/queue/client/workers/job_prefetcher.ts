@@ -3,17 +3,17 @@
  * reports their outcomes, and renews their leases while they are being processed.
  */
 
-import { BUSY_SLICE_MS } from "../../../base/busy_loops.ts";
-import { type Clock, sleep, type Timer } from "../../../base/clock.ts";
+import { BUSY_SLICE_MS } from "../../../base/async/busy_loops.ts";
+import { type Clock, sleep, type Timer } from "../../../base/time/clock.ts";
 import {
   isCausedByClosedClient,
   isErrorCode,
   toTrilogError,
   TrilogError,
 } from "../../../base/errors.ts";
-import { utf8Length } from "../../../base/bytes.ts";
-import { every } from "../../../base/periodic.ts";
-import { resolvesWithin } from "../../../base/retry.ts";
+import { utf8Length } from "../../../base/encoding/bytes.ts";
+import { every } from "../../../base/async/periodic.ts";
+import { resolvesWithin } from "../../../base/async/retry.ts";
 import {
   bytesOfAllSent,
   COORDINATOR_TOPIC,

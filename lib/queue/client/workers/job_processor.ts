@@ -4,8 +4,8 @@
  */
 
 import { AsyncResource } from "node:async_hooks";
-import { afterLongDelay, type Clock, sleep, type Timer } from "../../../base/clock.ts";
-import { deferred } from "../../../base/deferred.ts";
+import { afterLongDelay, type Clock, sleep, type Timer } from "../../../base/time/clock.ts";
+import { deferred } from "../../../base/async/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { kubernetesGraceMs } from "./grace_period.ts";
 import type { FailureObserver, Job } from "./job.ts";

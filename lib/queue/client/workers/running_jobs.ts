@@ -3,9 +3,9 @@
  * yet. It aborts their signals when they time out or their leases are lost.
  */
 
-import { afterLongDelay, type Clock, type Timer } from "../../../base/clock.ts";
+import { afterLongDelay, type Clock, type Timer } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { formatDuration } from "../../../base/units.ts";
+import { formatDuration } from "../../../base/text/units.ts";
 import type { Delivery } from "../../protocol/mod.ts";
 import type { Job } from "./job.ts";
 

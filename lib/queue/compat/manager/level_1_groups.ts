@@ -4,7 +4,7 @@
  * forwards group requests to the coordinator partitions.
  */
 
-import { ResponseThrottle } from "../../../base/response_throttle.ts";
+import { ResponseThrottle } from "../../../base/load/response_throttle.ts";
 import { NativeGroupCoordinator } from "../../coordinator/consumer_groups/native_group_coordinator.ts";
 import { ClassicGroupCoordinator } from "../../coordinator/consumer_groups/classic_group_coordinator.ts";
 import type { ExtensionContext } from "../../manager/extension.ts";

@@ -4,7 +4,7 @@
  * their first message.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import type { ConsumerGroup } from "../../metadata/groups/group_records.ts";
 
 export const storedAddedPartitions = t.nullable(

@@ -7,12 +7,12 @@
  * `state/kafka_groups.ts` describes the group states and the effects of crashes.
  */
 
-import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import type { ResponseThrottle } from "../../../base/response_throttle.ts";
-import { ChangeNotifier } from "../../../base/change_notifier.ts";
+import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
+import type { ResponseThrottle } from "../../../base/load/response_throttle.ts";
+import { ChangeNotifier } from "../../../base/async/change_notifier.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
+import { every, type PeriodicTask, whileNeeded } from "../../../base/async/periodic.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import {
   type JoinedKafkaMember,
@@ -46,7 +46,7 @@ import {
   type SyncKafkaGroupResponse,
 } from "../../protocol/mod.ts";
 import { callOnBehalfOf } from "../../access/delegation.ts";
-import { assignedPartitions, subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import { assignedPartitions, subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
 import type { GroupContext, ServeGroups } from "./context.ts";
 import { GroupLiveness, type GroupSessions } from "./group_liveness.ts";
 import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";

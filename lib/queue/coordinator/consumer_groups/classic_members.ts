@@ -4,15 +4,15 @@
  * `state/group_migration.ts` has the commands.
  */
 
-import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import { sleep } from "../../../base/clock.ts";
+import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
-import { isReplaceable } from "../../protocol/classic_consumers.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
-import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import { isReplaceable } from "../../protocol/groups/classic_consumers.ts";
+import { storedGroupName } from "../../protocol/groups/group_names.ts";
+import { subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
 import type {
   JoinKafkaGroupRequest,
   JoinKafkaGroupResponse,

@@ -4,12 +4,12 @@
  * the leader's memory.
  */
 
-import { equalBytes } from "../../../base/bytes.ts";
+import { equalBytes } from "../../../base/encoding/bytes.ts";
 import {
   assignedPartitions,
   subscribedTopics,
   subscriptionOf,
-} from "../../protocol/kafka_assignment.ts";
+} from "../../protocol/groups/kafka_assignment.ts";
 import {
   type JoinedKafkaMember,
   type KafkaGroup,

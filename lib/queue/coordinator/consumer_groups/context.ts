@@ -3,13 +3,13 @@
  * is the leader of a coordinator partition or, at feature level 1, the leader of the managers.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import type { Logger } from "../../../base/logger.ts";
-import type { LogMs } from "../../../base/time_kinds.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
+import type { LogMs } from "../../../base/time/time_kinds.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { GroupCommand, GroupsView } from "../../metadata/groups/group_state.ts";
 import type { AllowedCallers } from "../../protocol/calls.ts";
-import { deleteGroupMethod, reserveGenerationMethod } from "../../protocol/groups.ts";
+import { deleteGroupMethod, reserveGenerationMethod } from "../../protocol/groups/groups.ts";
 import type { Consistency } from "../../protocol/metadata.ts";
 import type { Method } from "../../protocol/method.ts";
 

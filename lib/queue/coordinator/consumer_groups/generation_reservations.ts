@@ -6,7 +6,10 @@
  */
 
 import type { Call } from "../../../consensus/net/rpc.ts";
-import { COMMIT_REQUEST_PREFIX, type reserveGenerationMethod } from "../../protocol/groups.ts";
+import {
+  COMMIT_REQUEST_PREFIX,
+  type reserveGenerationMethod,
+} from "../../protocol/groups/groups.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
 import type { GroupContext } from "./context.ts";
 import type { ConsumerGroup } from "../../metadata/groups/group_records.ts";

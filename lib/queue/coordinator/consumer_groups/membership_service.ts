@@ -6,10 +6,10 @@
  * managers stored at feature level 1.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
-import { ResponseThrottle } from "../../../base/response_throttle.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
+import { ResponseThrottle } from "../../../base/load/response_throttle.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { Batcher } from "../../../base/batcher.ts";
+import { Batcher } from "../../../base/async/batcher.ts";
 import {
   COORDINATOR_LEVEL,
   FIRST_LEVEL,
@@ -17,8 +17,8 @@ import {
   TOPIC_REMOVAL_LEVEL,
 } from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
-import type { Packable } from "../../../base/msgpack.ts";
-import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import { every, type PeriodicTask, whileNeeded } from "../../../base/async/periodic.ts";
 import { type Call, RpcServer } from "../../../consensus/net/rpc.ts";
 import type { ManagerRequests } from "../../access/delegation.ts";
 import { importGroups } from "./compat/group_import.ts";

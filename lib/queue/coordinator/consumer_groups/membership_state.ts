@@ -5,7 +5,7 @@
  * the managers and writes to the log.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
@@ -14,8 +14,8 @@ import {
   LARGE_GROUPS_LEVEL,
   levelOf,
 } from "../../../base/levels.ts";
-import { mixOf } from "../../../base/mix.ts";
-import { type Packable, unpack } from "../../../base/msgpack.ts";
+import { mixOf } from "../../../base/encoding/mix.ts";
+import { type Packable, unpack } from "../../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { encodeRefusal, encodeSuccess } from "../../metadata/command.ts";
 import { groupCommands } from "../../metadata/groups/group_commands.ts";

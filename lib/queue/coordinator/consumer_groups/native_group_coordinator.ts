@@ -6,13 +6,18 @@
  * the leader of the managers.
  */
 
-import { ChangeNotifier } from "../../../base/change_notifier.ts";
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
-import type { ResponseThrottle } from "../../../base/response_throttle.ts";
+import { ChangeNotifier } from "../../../base/async/change_notifier.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
+import type { ResponseThrottle } from "../../../base/load/response_throttle.ts";
 import { isErrorCode, TrilogError } from "../../../base/errors.ts";
-import { Batcher } from "../../../base/batcher.ts";
+import { Batcher } from "../../../base/async/batcher.ts";
 import { limits } from "../../../base/limits.ts";
-import { every, oncePerTurn, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
+import {
+  every,
+  oncePerTurn,
+  type PeriodicTask,
+  whileNeeded,
+} from "../../../base/async/periodic.ts";
 import {
   deletedGroupsMethod,
   deleteGroupMethod,
@@ -32,8 +37,8 @@ import {
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { describedTopics, topicsOrAny, visibleDescription } from "../../access/group_visibility.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
-import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import { storedGroupName } from "../../protocol/groups/group_names.ts";
+import { subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
 import { requireLogin } from "../../protocol/calls.ts";
 import { type GroupContext, maxLongPollMs } from "./context.ts";
 import { MAX_COMMAND_PARTITIONS, splitIntoChunks } from "./command_chunks.ts";

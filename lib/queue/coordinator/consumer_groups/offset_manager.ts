@@ -6,8 +6,8 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { Batcher } from "../../../base/batcher.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import { Batcher } from "../../../base/async/batcher.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { OffsetChange, PartitionRef } from "../../protocol/coordinators.ts";
 import { type CoordinatorLeadership, replicate } from "../leadership.ts";
 

@@ -4,10 +4,10 @@
  * level 1, and those offsets must be imported before any request about that partition is answered.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
-import { mixOf } from "../../../base/mix.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import { mixOf } from "../../../base/encoding/mix.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { catchRefusal, decodeCommand, isOffsetCommand } from "../../partition/commands.ts";
 import { ConsumerTable, type OffsetBounds } from "../../partition/offsets/consumer_offsets.ts";
 import { GroupOffsetTable } from "../../partition/offsets/committed_offsets.ts";

@@ -5,8 +5,8 @@
 
 import { Cron } from "croner";
 import { TrilogError } from "../../../base/errors.ts";
-import { RecentMap } from "../../../base/lru.ts";
-import { printable, visible } from "../../../base/visible.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
+import { printable, visible } from "../../../base/text/visible.ts";
 import type { ScheduleDefinition } from "../../protocol/mod.ts";
 
 const MAX_CRON_CHARACTERS = 256;

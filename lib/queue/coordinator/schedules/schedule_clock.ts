@@ -8,8 +8,8 @@
  * block its schedule until the real time reached that tick.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import type { LogMs } from "../../../base/time_kinds.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import type { LogMs } from "../../../base/time/time_kinds.ts";
 import { checkClock, type ClockCheck } from "../../partition/retention_plan.ts";
 import type { ClockRecord } from "./schedule_table.ts";
 

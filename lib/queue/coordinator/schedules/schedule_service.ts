@@ -1,6 +1,6 @@
 /** This module serves the requests that set, list and delete the schedules of a topic. */
 
-import { equalBytes, utf8 } from "../../../base/bytes.ts";
+import { equalBytes, utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { SCHEDULES_LEVEL } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";

@@ -5,18 +5,18 @@
  * command.
  */
 
-import { equalBytes } from "../../../base/bytes.ts";
-import * as t from "../../../base/codec.ts";
+import { equalBytes } from "../../../base/encoding/bytes.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { mixOf } from "../../../base/mix.ts";
-import { pack, type Packable } from "../../../base/msgpack.ts";
-import { groupedNumber } from "../../../base/units.ts";
+import { mixOf } from "../../../base/encoding/mix.ts";
+import { pack, type Packable } from "../../../base/encoding/msgpack.ts";
+import { groupedNumber } from "../../../base/text/units.ts";
 import { responseCodec } from "../../partition/commands.ts";
 import { partitionRef } from "../../protocol/coordinators.ts";
-import { type ScheduleDefinition, scheduleDefinition } from "../../protocol/schedules.ts";
+import { type ScheduleDefinition, scheduleDefinition } from "../../protocol/jobs/schedules.ts";
 import type { CommandOf } from "../commands.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
-import { storedDate } from "../../../base/time_kinds.ts";
+import { storedDate } from "../../../base/time/time_kinds.ts";
 
 /** The number of deletions whose retries are recognised. */
 const REMEMBERED_DELETIONS = 100;

@@ -6,17 +6,17 @@
  * the tick again, and the topic's partition drops it as a duplicate.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
-import { yieldToEventLoop } from "../../../base/clock.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
+import { yieldToEventLoop } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { TICK_GAPS_LEVEL } from "../../../base/levels.ts";
-import { roundedDuration } from "../../../base/units.ts";
+import { roundedDuration } from "../../../base/text/units.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
 import type { PartitionRequests } from "../../client/connection/access.ts";
 import { idHashOf } from "../../client/jobs/job_ids.ts";
 import { MIN_GAP_MS } from "../../partition/tick_history.ts";
 import { appendTickMethod } from "../../protocol/mod.ts";
-import { scheduledHeaders } from "../../protocol/schedules.ts";
+import { scheduledHeaders } from "../../protocol/jobs/schedules.ts";
 import { type CoordinatorLeadership, isTopicDeletedError, replicate } from "../leadership.ts";
 import { CronTicks } from "./cron.ts";
 import { ScheduleClock } from "./schedule_clock.ts";

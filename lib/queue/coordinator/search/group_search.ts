@@ -1,17 +1,17 @@
 /** This module holds what the search of a group's unfinished jobs and that of its results share. */
 
-import { displayText } from "../../../base/bytes.ts";
-import { ID_HEADER } from "../../protocol/job_ids.ts";
-import { hasEnded } from "../../protocol/job_results.ts";
-import type { FailedAttempt } from "../../protocol/jobs.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
+import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
+import { hasEnded } from "../../protocol/jobs/job_results.ts";
+import type { FailedAttempt } from "../../protocol/jobs/jobs.ts";
 import type {
   FoundJobs,
   FoundMessage,
   SearchRequest,
   SearchResponse,
   WireFoundJob,
-} from "../../protocol/search.ts";
-import type { JobMatcher } from "../../protocol/search_matching.ts";
+} from "../../protocol/topics/search.ts";
+import type { JobMatcher } from "../../protocol/topics/search_matching.ts";
 import type { SharePartition } from "../machine.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../work_groups/failures/failure_log.ts";
 import type { DetailsBuffer } from "../work_groups/history/details_buffer.ts";

@@ -12,8 +12,8 @@ import {
   MAX_SEARCHED_RANGES,
   type SearchResponse,
   type searchResultsMethod,
-} from "../../protocol/search.ts";
-import { earliestFinishMs } from "../../protocol/search_matching.ts";
+} from "../../protocol/topics/search.ts";
+import { earliestFinishMs } from "../../protocol/topics/search_matching.ts";
 import type { SharePartition } from "../machine.ts";
 import { isExpired } from "../work_groups/results/job_status.ts";
 import {

@@ -12,8 +12,8 @@ import {
   searchMethod,
   searchResultsMethod,
   searchUnfinishedMethod,
-} from "../../protocol/search.ts";
-import { JobMatcher, requireValidFilter } from "../../protocol/search_matching.ts";
+} from "../../protocol/topics/search.ts";
+import { JobMatcher, requireValidFilter } from "../../protocol/topics/search_matching.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import { SearchTurns } from "../../replica/search_turns.ts";
 import { isTopicDeletedError } from "../leadership.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { OffsetRange } from "../../batch/record_selection.ts";
-import { RESULT_OUTCOMES } from "../../protocol/job_results.ts";
+import { RESULT_OUTCOMES } from "../../protocol/jobs/job_results.ts";
 import type { RequestOf } from "../../protocol/method.ts";
 import {
   ANY_END,
@@ -15,8 +15,8 @@ import {
   NEWEST,
   type SearchResponse,
   type searchUnfinishedMethod,
-} from "../../protocol/search.ts";
-import type { JobMatcher } from "../../protocol/search_matching.ts";
+} from "../../protocol/topics/search.ts";
+import type { JobMatcher } from "../../protocol/topics/search_matching.ts";
 import type { SharePartition } from "../machine.ts";
 import { STORED_STATES, visibleStateOf } from "../work_groups/job_search.ts";
 import type { JobRange } from "../work_groups/table/job_states.ts";

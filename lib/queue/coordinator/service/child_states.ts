@@ -3,8 +3,8 @@
  * it knows neither that a repairable child is dead, nor what has become of a child after its death.
  */
 
-import { batched } from "../../../base/batched.ts";
-import { utf8Length } from "../../../base/bytes.ts";
+import { batched } from "../../../base/collections/batched.ts";
+import { utf8Length } from "../../../base/encoding/bytes.ts";
 import type { Client } from "../../client/client.ts";
 import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
 import {
@@ -12,8 +12,8 @@ import {
   childStatesMethod,
   type Notice,
   type WireTimeline,
-} from "../../protocol/job_steps.ts";
-import { type GroupJob, isRepairable } from "../../protocol/parent_link.ts";
+} from "../../protocol/jobs/job_steps.ts";
+import { type GroupJob, isRepairable } from "../../protocol/jobs/parent_link.ts";
 import { noticesForChildren } from "../work_groups/steps/children.ts";
 import { errorOfChild } from "../work_groups/steps/endings.ts";
 import { type JobRecord, stepNamed } from "../work_groups/steps/job_record.ts";

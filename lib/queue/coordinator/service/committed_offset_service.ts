@@ -28,7 +28,7 @@ import { type TransactionOptions } from "./transaction_service.ts";
 import { offsetsInPartitions } from "./work_service.ts";
 import { finishedRangesPage } from "./finished_ranges.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import { partitionLabel } from "../../protocol/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { Leadership, Leaderships } from "./leaderships.ts";
 
 export interface CommittedOffsetServiceOptions

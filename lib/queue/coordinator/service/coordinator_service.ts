@@ -5,11 +5,11 @@
  * partition has work groups or receives a request about one.
  */
 
-import type { Timer } from "../../../base/clock.ts";
+import type { Timer } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { ADDED_PARTITIONS_LEVEL, GROUP_TOPICS_LEVEL } from "../../../base/levels.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
-import { every } from "../../../base/periodic.ts";
+import { every } from "../../../base/async/periodic.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { effectiveCall } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";

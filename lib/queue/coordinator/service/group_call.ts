@@ -1,6 +1,6 @@
 /** This module gives the handlers of requests about a work group their context and their checks. */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";

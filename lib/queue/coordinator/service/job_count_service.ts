@@ -2,13 +2,13 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { JOB_COUNTS_LEVEL, PER_KEY_LEVEL } from "../../../base/levels.ts";
-import { groupedNumber } from "../../../base/units.ts";
-import { type ListedKeys, MAX_LISTED_KEYS } from "../../protocol/job_keys.ts";
+import { groupedNumber } from "../../../base/text/units.ts";
+import { type ListedKeys, MAX_LISTED_KEYS } from "../../protocol/jobs/job_keys.ts";
 import {
   type GroupJobCounts,
   type JobCountsSummary,
   noSuchWorkGroup,
-} from "../../protocol/work.ts";
+} from "../../protocol/jobs/work.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { WorkGroup } from "../machine.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";

@@ -13,7 +13,7 @@ import {
   JOB_STEPS_LEVEL,
   PER_KEY_LEVEL,
 } from "../../../base/levels.ts";
-import { resolvesWithin } from "../../../base/retry.ts";
+import { resolvesWithin } from "../../../base/async/retry.ts";
 import { formatJobAddress } from "../../client/jobs/job_address.ts";
 import {
   changeJobsMethod,

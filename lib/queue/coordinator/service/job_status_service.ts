@@ -1,6 +1,6 @@
 /** This module finds a job by its address or its id, and waits until its status changes. */
 
-import { type Clock, sleep } from "../../../base/clock.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
 import { findJobIdHolders } from "../../client/jobs/job_ids.ts";

@@ -1,7 +1,7 @@
 /** This module starts and stops the coordinators of a coordinator partition for each term as its leader. */
 
-import { type Clock, withWallTime } from "../../../base/clock.ts";
-import type { Logger } from "../../../base/logger.ts";
+import { type Clock, withWallTime } from "../../../base/time/clock.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import { backdatedCommands } from "../../../consensus/multiraft/backdated_entries.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { Access } from "../../access/access.ts";

@@ -13,7 +13,7 @@
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import type { Client } from "../../client/client.ts";
 import { deletedGroupsMethod } from "../../protocol/mod.ts";
 import { unknownConsumersMethod } from "../../protocol/registrations/manager_methods.ts";

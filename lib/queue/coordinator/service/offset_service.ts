@@ -8,10 +8,10 @@
  * group from a deleted group of the same name.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import {
   claimMethod,

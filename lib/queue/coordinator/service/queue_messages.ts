@@ -27,7 +27,7 @@ import type {
 } from "../work_groups/message_source.ts";
 import type { SharePartition } from "../machine.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
-import type { LostRange } from "../../protocol/epoch_offsets.ts";
+import type { LostRange } from "../../protocol/topics/epoch_offsets.ts";
 
 /**
  * The time for which a read waits for messages. After it, the coordinator checks whether any worker

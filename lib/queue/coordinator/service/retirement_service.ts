@@ -9,7 +9,7 @@ import {
   MAX_RETIRED_JOBS,
   retireJobsMethod,
   type Retirement,
-} from "../../protocol/reruns.ts";
+} from "../../protocol/jobs/reruns.ts";
 import type { GroupMachine, SharePartition } from "../machine.ts";
 import { noticesForChildren } from "../work_groups/steps/children.ts";
 import { openChildSteps } from "../work_groups/steps/job_record.ts";

@@ -1,6 +1,6 @@
 /** This module finds the idempotency key of a job that sends messages, and gives them their origins. */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { SENT_ORIGINS_LEVEL, STABLE_SENT_KEYS_LEVEL } from "../../../base/levels.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { Client } from "../../client/client.ts";

@@ -3,9 +3,9 @@
  * sends with the authority of a server and cannot report an error, so all checks come first.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { errorReason } from "../../../base/failures.ts";
+import { errorReason } from "../../../base/async/failures.ts";
 import type { Access, Principal } from "../../access/access.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
 import type { TopicDirectory } from "../../client/connection/topic_directory.ts";

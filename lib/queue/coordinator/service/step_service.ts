@@ -6,7 +6,7 @@ import {
   levelTooLowError,
   REPAIRABLE_CHILDREN_LEVEL,
 } from "../../../base/levels.ts";
-import { visible } from "../../../base/visible.ts";
+import { visible } from "../../../base/text/visible.ts";
 import { stepKeyOf } from "../../client/workers/idempotency_key.ts";
 import { formatJobAddress } from "../../client/jobs/job_address.ts";
 import {
@@ -30,7 +30,7 @@ import {
   storeStepsMethod,
   WAKE_SIGNAL,
 } from "../../protocol/mod.ts";
-import { inQueueTerms, queueKindOf } from "../../protocol/queue_terms.ts";
+import { inQueueTerms, queueKindOf } from "../../protocol/jobs/queue_terms.ts";
 import type { GroupMachine, SharePartition } from "../machine.ts";
 import { problemOfJson } from "../work_groups/results/result_batch.ts";
 import { bytesOfEnding, stepNamed } from "../work_groups/steps/job_record.ts";

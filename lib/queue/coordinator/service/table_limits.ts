@@ -4,8 +4,12 @@
  * among themselves by need. See `../../broker/memory/DESIGN.md`.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import { MEMORY_SHARES, type ShareName, type TableBytes } from "../../../base/memory_budget.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import {
+  MEMORY_SHARES,
+  type ShareName,
+  type TableBytes,
+} from "../../../base/load/memory_budget.ts";
 import {
   FAIR_SPANS_FACTOR,
   type LeaderLimits,

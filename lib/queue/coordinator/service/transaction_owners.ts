@@ -5,9 +5,9 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
 import { TRANSACTION_OWNERS_LEVEL } from "../../../base/levels.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
 import { isOwner, mayActAs, storedOwnerOf } from "../../access/stored_owners.ts";
 import type { Client } from "../../client/client.ts";

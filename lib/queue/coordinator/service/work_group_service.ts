@@ -3,7 +3,7 @@
  * save and restore work groups.
  */
 
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { DenialReporter } from "../../access/denial_reporter.ts";
 import { requireRestorable } from "../work_groups/limits/feature_settings.ts";

@@ -4,7 +4,7 @@
  * and an open job is either waiting or running.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { JOB_SCAN_LEVEL } from "../../../base/levels.ts";
 import type { Client } from "../../client/client.ts";
@@ -24,7 +24,7 @@ import type {
   traceJobMethod,
   WorkDescription,
 } from "../../protocol/mod.ts";
-import { withoutRetention } from "../../protocol/work_features.ts";
+import { withoutRetention } from "../../protocol/jobs/work_features.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { hasSteps } from "../work_groups/steps/step_context.ts";
 import { abbreviatedWorkerId } from "../work_groups/worker_ids.ts";

@@ -9,8 +9,8 @@
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
-import { QUEUE_DELAY_HEADER } from "../../protocol/sqs.ts";
-import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
+import { QUEUE_DELAY_HEADER } from "../../protocol/sqs/sqs.ts";
+import { NOT_BEFORE_HEADER } from "../../protocol/jobs/work.ts";
 import type { SharePartition } from "../machine.ts";
 import type { MessageSource } from "../work_groups/message_source.ts";
 

@@ -5,17 +5,17 @@
  * sends the same messages again, and their destination detects the duplicates.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
 import { flushDeadLetters } from "../../client/jobs/dead_letters.ts";
 import { identityOf } from "../../client/jobs/job_ids.ts";
 import { sendOneMessage } from "../../client/producer/one_message.ts";
-import { type MoveTask, sqsGroupOf } from "../../protocol/sqs.ts";
-import { deadLetterSourceOf } from "../../protocol/sqs_origin.ts";
-import { NOT_BEFORE_HEADER } from "../../protocol/work.ts";
+import { type MoveTask, sqsGroupOf } from "../../protocol/sqs/sqs.ts";
+import { deadLetterSourceOf } from "../../protocol/sqs/sqs_origin.ts";
+import { NOT_BEFORE_HEADER } from "../../protocol/jobs/work.ts";
 import { isTopicDeletedError } from "../leadership.ts";
 import type { SharePartition } from "../machine.ts";
 import type { JobState } from "../work_groups/table/job_states.ts";

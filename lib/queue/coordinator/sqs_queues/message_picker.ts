@@ -5,7 +5,7 @@
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
-import type { WorkSettings } from "../../protocol/work.ts";
+import type { WorkSettings } from "../../protocol/jobs/work.ts";
 import type { SharePartition } from "../machine.ts";
 import { expiryOf, postpone } from "../work_groups/dispatch/expiry.ts";
 import type { JobQueue, PartitionJobs } from "../work_groups/dispatch/partition_jobs.ts";

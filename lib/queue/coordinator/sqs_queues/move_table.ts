@@ -1,9 +1,9 @@
 /** MACHINE. This module stores the recent message move tasks of the queues in one coordinator partition. */
 
-import * as t from "../../../base/codec.ts";
-import { mixOf } from "../../../base/mix.ts";
-import type { Packable } from "../../../base/msgpack.ts";
-import { type MoveTask, moveTask } from "../../protocol/sqs.ts";
+import * as t from "../../../base/encoding/codec.ts";
+import { mixOf } from "../../../base/encoding/mix.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import { type MoveTask, moveTask } from "../../protocol/sqs/sqs.ts";
 
 /** The number of tasks that a queue keeps, which is the most that Amazon lists. */
 const KEPT_TASKS = 10;

@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { type MessageCounts, type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
+import { type MessageCounts, type QueueSettings, sqsGroupOf } from "../../protocol/sqs/sqs.ts";
 import type { SharePartition } from "../machine.ts";
 import type { JobChanges } from "../work_groups/table/changes.ts";
 import { queuePartitions } from "./sqs_dispatcher.ts";

@@ -4,16 +4,16 @@
  * may leave only one side updated. The next request about the queue then repairs the group.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
 import type { Client } from "../../client/client.ts";
 import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
-import { UNCHANGED_LIMITS } from "../../protocol/jobs.ts";
-import { foreignGroupError, type QueueSettings, sqsGroupOf } from "../../protocol/sqs.ts";
-import { redriveIn } from "../../protocol/sqs_redrive.ts";
-import type { TopicEntry } from "../../protocol/topic_directory.ts";
-import { UNCHANGED_SETTINGS, type WorkSettings } from "../../protocol/work.ts";
+import { UNCHANGED_LIMITS } from "../../protocol/jobs/jobs.ts";
+import { foreignGroupError, type QueueSettings, sqsGroupOf } from "../../protocol/sqs/sqs.ts";
+import { redriveIn } from "../../protocol/sqs/sqs_redrive.ts";
+import type { TopicEntry } from "../../protocol/topics/topic_directory.ts";
+import { UNCHANGED_SETTINGS, type WorkSettings } from "../../protocol/jobs/work.ts";
 import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import type { Marks } from "../../../base/marks.ts";

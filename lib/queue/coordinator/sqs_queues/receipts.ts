@@ -4,7 +4,7 @@
  * so a message's state cannot be changed by another entry between the check and the change.
  */
 
-import type { MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
+import type { MessageChange, ReceiptResult } from "../../protocol/sqs/sqs.ts";
 import type { WorkGroup } from "../machine.ts";
 import type { Round } from "../work_groups/dispatch/round.ts";
 import type { Completion } from "../work_groups/results/result_batch.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { BatchRecord } from "../../batch/batch_reader.ts";
-import type { DeliveredMessage } from "../../protocol/sqs.ts";
+import type { DeliveredMessage } from "../../protocol/sqs/sqs.ts";
 import type { SharePartition } from "../machine.ts";
 import { QueueMessages } from "../service/queue_messages.ts";
 import type { PollRequest } from "./sqs_dispatcher.ts";

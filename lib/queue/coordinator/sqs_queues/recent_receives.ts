@@ -8,7 +8,7 @@
  * and they matter only for seconds, so snapshots and checksums omit them.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import type { WorkTable } from "../work_groups/table/work_table.ts";
 
 /** The messages at the offsets [from, to), each of which is received for the `attempt`th time. */

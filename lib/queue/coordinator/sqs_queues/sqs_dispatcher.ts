@@ -9,7 +9,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import type { DeliveredMessage, MessageChange, ReceiptResult } from "../../protocol/sqs.ts";
+import type { DeliveredMessage, MessageChange, ReceiptResult } from "../../protocol/sqs/sqs.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
 import type { SharePartition, WorkGroup } from "../machine.ts";
 import type { ResultTracker } from "../work_groups/results/result_tracker.ts";

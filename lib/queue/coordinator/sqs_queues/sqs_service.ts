@@ -1,14 +1,14 @@
 /** This module serves the methods with which the SQS API of any server uses its queues. */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { SQS_LEVEL } from "../../../base/levels.ts";
-import type { Logger } from "../../../base/logger.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { Client } from "../../client/client.ts";
 import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
-import { validDelayMs } from "../../protocol/delays.ts";
+import { validDelayMs } from "../../protocol/jobs/delays.ts";
 import type { Method, RequestOf } from "../../protocol/method.ts";
 import {
   cancelMoveMethod,
@@ -24,7 +24,7 @@ import {
   removeQueueMethod,
   sqsGroupOf,
   startMoveMethod,
-} from "../../protocol/sqs.ts";
+} from "../../protocol/sqs/sqs.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { SharePartition } from "../machine.ts";
 import type { CoordinatorPartition } from "../service/coordinator_partition.ts";

@@ -6,9 +6,9 @@
  * participants) or in none.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import type { LeaseTerms } from "../../protocol/backups.ts";
+import type { LeaseTerms } from "../../protocol/backups/backups.ts";
 import { BackupLeases } from "../backup_leases.ts";
 import { type CoordinatorLeadership, replicate } from "../leadership.ts";
 

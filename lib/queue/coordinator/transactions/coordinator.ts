@@ -8,10 +8,10 @@
  * outcome.
  */
 
-import { ChangeNotifier } from "../../../base/change_notifier.ts";
+import { ChangeNotifier } from "../../../base/async/change_notifier.ts";
 import { errorToWire, toTrilogError, TrilogError } from "../../../base/errors.ts";
-import type { Packable } from "../../../base/msgpack.ts";
-import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import { every, type PeriodicTask, whileNeeded } from "../../../base/async/periodic.ts";
 import type { Random } from "../../../base/prng.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../batch/batch_header.ts";
 import { encodeCommand as encodeClaim, groupResponse } from "../../partition/commands.ts";
@@ -24,7 +24,7 @@ import {
   type TransactionOffsetsRequest,
 } from "../../protocol/transactional_ids.ts";
 import type { EndedTransaction } from "../../protocol/transactions.ts";
-import { COORDINATOR_PARTITIONS } from "../../protocol/work.ts";
+import { COORDINATOR_PARTITIONS } from "../../protocol/jobs/work.ts";
 import { type CommandOf, type CoordinatorCommand } from "../commands.ts";
 import { CommitBarrier } from "./commit_barrier.ts";
 import { holdOffsetsResponse } from "./pending_offsets.ts";

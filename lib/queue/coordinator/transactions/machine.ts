@@ -9,10 +9,10 @@
  * change.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { mixOf } from "../../../base/mix.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import { mixOf } from "../../../base/encoding/mix.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { partitionRef } from "../../protocol/coordinators.ts";
 import type { ProducerIdentity } from "../../protocol/transactional_ids.ts";
@@ -25,7 +25,7 @@ import {
 import { responseCodec } from "../../partition/commands.ts";
 import type { CommandOf } from "../commands.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
-import { storedLogTime } from "../../../base/time_kinds.ts";
+import { storedLogTime } from "../../../base/time/time_kinds.ts";
 
 const identity = t.record(producer);
 /** The response to `begin_producer`, `join_transaction` and `end_transaction`. */

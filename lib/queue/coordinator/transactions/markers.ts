@@ -4,7 +4,7 @@
  * and retried until they are acknowledged.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import type { PartitionRef } from "../../protocol/coordinators.ts";
 import type { EndedTransaction } from "../../protocol/transactions.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";

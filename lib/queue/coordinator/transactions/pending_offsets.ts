@@ -7,11 +7,11 @@
  * The error texts are part of the feature level and must not change.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { OFFSET_ORDER_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../../base/levels.ts";
-import { mixOf } from "../../../base/mix.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import { mixOf } from "../../../base/encoding/mix.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { responseCodec } from "../../partition/commands.ts";
 import type { ProducerIdentity } from "../../protocol/transactional_ids.ts";
 import { type Decision, decision, type EndedTransaction } from "../../protocol/transactions.ts";

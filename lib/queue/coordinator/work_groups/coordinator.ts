@@ -16,14 +16,14 @@ import {
   JOB_SCAN_LEVEL,
   LOST_DELIVERIES_LEVEL,
 } from "../../../base/levels.ts";
-import type { Packable } from "../../../base/msgpack.ts";
-import { every, type PeriodicTask, whileNeeded } from "../../../base/periodic.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import { every, type PeriodicTask, whileNeeded } from "../../../base/async/periodic.ts";
 import {
   type GroupJobCounts,
   noSuchWorkGroup,
   type WorkRequest,
   type WorkResponse,
-} from "../../protocol/work.ts";
+} from "../../protocol/jobs/work.ts";
 import { type Change, type ChangeKind, JobChanges } from "./table/changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 import { SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";

@@ -6,8 +6,8 @@
  * proposes with no `await` between them.
  */
 
-import { equalBytes } from "../../../base/bytes.ts";
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import { equalBytes } from "../../../base/encoding/bytes.ts";
+import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
 
 /** Throws unless the caller may make its change to the group as it is now. */

@@ -5,9 +5,9 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import type { PartitionRef } from "../../protocol/mod.ts";
-import type { ConfigureRequest } from "../../protocol/jobs.ts";
-import { noSuchWorkGroup, type WorkRequest, type WorkSettings } from "../../protocol/work.ts";
-import { topicsOfHistory } from "../../protocol/work_features.ts";
+import type { ConfigureRequest } from "../../protocol/jobs/jobs.ts";
+import { noSuchWorkGroup, type WorkRequest, type WorkSettings } from "../../protocol/jobs/work.ts";
+import { topicsOfHistory } from "../../protocol/jobs/work_features.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import { type Authorize, BY_SERVER, type GroupChanges } from "./group_changes.ts";
 import type { MessageSource } from "./message_source.ts";

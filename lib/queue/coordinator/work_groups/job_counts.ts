@@ -4,8 +4,8 @@
  * An invisible job counts as running until it is due again, and then as ready.
  */
 
-import { type LostRange, offsetsWithoutJumps } from "../../protocol/epoch_offsets.ts";
-import type { JobCounts } from "../../protocol/work.ts";
+import { type LostRange, offsetsWithoutJumps } from "../../protocol/topics/epoch_offsets.ts";
+import type { JobCounts } from "../../protocol/jobs/work.ts";
 import { classesOf, DELIVERABLE } from "./table/job_states.ts";
 import type { WorkTable } from "./table/work_table.ts";
 

@@ -4,11 +4,11 @@
  * bases its findings about jobs on these metrics, so that it agrees with the alert rules.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { MetricCollector, type MetricWith } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
-import type { LetterLag } from "../../protocol/dead_letters.ts";
-import type { GroupJobCounts, JobCounts } from "../../protocol/work.ts";
+import type { LetterLag } from "../../protocol/jobs/dead_letters.ts";
+import type { GroupJobCounts, JobCounts } from "../../protocol/jobs/work.ts";
 import type { SharePartition, WorkGroup } from "../machine.ts";
 import { type Attempts, RecentAttempts } from "./recent_activity.ts";
 import { classesOf, SUSPENDED } from "./table/job_states.ts";

@@ -13,16 +13,16 @@ import {
   type JobQuery,
   type ListedJob,
   MAX_CHANGED_JOBS,
-} from "../../protocol/jobs.ts";
-import type { KeyQuery } from "../../protocol/jobs_by_key.ts";
-import { MAX_JOB_TIME_MS } from "../../protocol/delays.ts";
+} from "../../protocol/jobs/jobs.ts";
+import type { KeyQuery } from "../../protocol/jobs/jobs_by_key.ts";
+import { MAX_JOB_TIME_MS } from "../../protocol/jobs/delays.ts";
 import type { SharePartition, WorkGroup } from "../machine.ts";
 import { type FailureLog, MAX_ATTEMPTS_PER_JOB, RECORD_BYTES } from "./failures/failure_log.ts";
 import { type JobRange, type JobState, spanValueOf } from "./table/job_states.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
 import type { ChangeKind, JobChanges } from "./table/changes.ts";
-import type { Dates } from "../../../base/dates.ts";
-import type { LogMs } from "../../../base/time_kinds.ts";
+import type { Dates } from "../../../base/time/dates.ts";
+import type { LogMs } from "../../../base/time/time_kinds.ts";
 
 export type VisibleState = typeof JOB_STATES[number];
 

@@ -5,13 +5,13 @@
  * only follows the scan.
  */
 
-import { equalBytes } from "../../../base/bytes.ts";
-import { type Clock, sleep } from "../../../base/clock.ts";
+import { equalBytes } from "../../../base/encoding/bytes.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import type { OffsetRange } from "../../batch/record_selection.ts";
-import { offsetsWithoutJumps } from "../../protocol/epoch_offsets.ts";
-import type { ExpectedJobs, ListedJob } from "../../protocol/jobs.ts";
-import type { KeyCursor, KeyPage, KeyQuery } from "../../protocol/jobs_by_key.ts";
-import { MAX_FETCHED_RANGES } from "../../protocol/partitions.ts";
+import { offsetsWithoutJumps } from "../../protocol/topics/epoch_offsets.ts";
+import type { ExpectedJobs, ListedJob } from "../../protocol/jobs/jobs.ts";
+import type { KeyCursor, KeyPage, KeyQuery } from "../../protocol/jobs/jobs_by_key.ts";
+import { MAX_FETCHED_RANGES } from "../../protocol/topics/partitions.ts";
 import { isTopicDeletedError } from "../leadership.ts";
 import type { SharePartition } from "../machine.ts";
 import {

@@ -3,7 +3,7 @@
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { OffsetRange } from "../../batch/record_selection.ts";
 import type { PartitionRef } from "../../protocol/coordinators.ts";
-import type { LostRange } from "../../protocol/epoch_offsets.ts";
+import type { LostRange } from "../../protocol/topics/epoch_offsets.ts";
 import type { SharePartition } from "../machine.ts";
 import type { Death } from "./failures/dead_letter_message.ts";
 

@@ -1,6 +1,6 @@
 /** MACHINE. This module bounds the due times that debouncing may have given to a group's jobs. */
 
-import type { WorkSettings } from "../../protocol/work.ts";
+import type { WorkSettings } from "../../protocol/jobs/work.ts";
 import type { WorkGroup } from "./table/work_group.ts";
 import { roundedDueTime } from "./work_rules.ts";
 

@@ -3,8 +3,8 @@
  * a new coordinator starts without any.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import { JOB_ACTIVITY_MS } from "../../protocol/work.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { JOB_ACTIVITY_MS } from "../../protocol/jobs/work.ts";
 import type { WorkTable } from "./table/work_table.ts";
 
 const SAMPLE_INTERVAL_MS = 30_000;

@@ -1,7 +1,7 @@
 /** This module decides when the state of a work group may be deleted or reset. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { unsentLettersError } from "../../protocol/dead_letters.ts";
+import { unsentLettersError } from "../../protocol/jobs/dead_letters.ts";
 import { type SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
 import { type DeadLetters } from "./failures/dead_letters.ts";
 import type { HistoryCopier } from "./history/history_copier.ts";

@@ -1,6 +1,6 @@
 /** PURE. This module decides when a finished job's result or a copied dead job is old enough to delete. */
 
-import type { LogMs, SettledMs } from "../../../base/time_kinds.ts";
+import type { LogMs, SettledMs } from "../../../base/time/time_kinds.ts";
 
 export interface RetentionTime {
   readonly logMs: LogMs;

@@ -4,8 +4,8 @@
  */
 
 import { levelOf } from "../../../base/levels.ts";
-import type { LogMs } from "../../../base/time_kinds.ts";
-import type { SentMessage } from "../../protocol/job_messages.ts";
+import type { LogMs } from "../../../base/time/time_kinds.ts";
+import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import type { CommandOf } from "../commands.ts";
 import type { SharePartition } from "./table/work_group.ts";
 import { forgetFinished } from "./failures/failure_records.ts";

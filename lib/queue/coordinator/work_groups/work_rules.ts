@@ -1,14 +1,14 @@
 /** PURE. This module holds the rules for the settings of a work group and for due times. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { MAX_JOB_TIME_MS } from "../../protocol/delays.ts";
+import { MAX_JOB_TIME_MS } from "../../protocol/jobs/delays.ts";
 import {
   ATTEMPT_DEFAULTS,
   DEFAULT_KEEP_DEAD_MS,
   type SettingsUpdate,
   type WorkRequest,
   type WorkSettings,
-} from "../../protocol/work.ts";
+} from "../../protocol/jobs/work.ts";
 
 export const DEFAULT_WORK_SETTINGS: WorkSettings = {
   ...ATTEMPT_DEFAULTS,

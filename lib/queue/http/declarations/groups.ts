@@ -1,9 +1,9 @@
 /** PURE. This module declares the routes that manage work groups and their jobs. */
 
 import { limits } from "../../../base/limits.ts";
-import { MAX_DELAY_MS } from "../../protocol/delays.ts";
-import { MAX_LISTED_KEYS } from "../../protocol/job_keys.ts";
-import { JOB_STATES, MAX_LISTED_JOBS } from "../../protocol/jobs.ts";
+import { MAX_DELAY_MS } from "../../protocol/jobs/delays.ts";
+import { MAX_LISTED_KEYS } from "../../protocol/jobs/job_keys.ts";
+import { JOB_STATES, MAX_LISTED_JOBS } from "../../protocol/jobs/jobs.ts";
 import {
   confirmation,
   type Declarations,

@@ -1,6 +1,6 @@
 /** PURE. This module declares the route that returns all that is stored about one job. */
 
-import { DETAILS_STATES } from "../../protocol/job_history.ts";
+import { DETAILS_STATES } from "../../protocol/jobs/job_history.ts";
 import type { Declarations } from "../declaration.ts";
 import { record, required } from "../object_schema.ts";
 import { flag, list, text, time, whole, word } from "../schema.ts";

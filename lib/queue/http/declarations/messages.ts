@@ -1,8 +1,8 @@
 /** PURE. This module declares the routes that send and stream messages, and their common fields. */
 
 import { limits } from "../../../base/limits.ts";
-import { MAX_DELAY_MS } from "../../protocol/delays.ts";
-import { PRIORITIES } from "../../protocol/work.ts";
+import { MAX_DELAY_MS } from "../../protocol/jobs/delays.ts";
+import { PRIORITIES } from "../../protocol/jobs/work.ts";
 import {
   type Declarations,
   MAX_BATCH,

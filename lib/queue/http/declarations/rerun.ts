@@ -1,6 +1,6 @@
 /** PURE. This module declares the route that runs finished jobs again. */
 
-import { RERUN_TAG, RETIREMENT_OBSTACLES } from "../../protocol/reruns.ts";
+import { RERUN_TAG, RETIREMENT_OBSTACLES } from "../../protocol/jobs/reruns.ts";
 import { type Declarations, groupField } from "../declaration.ts";
 import { optional, record, required } from "../object_schema.ts";
 import { list, matching, text, whole, word } from "../schema.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module declares the routes that return the status of a job, and stored results. */
 
-import { RESULT_OUTCOMES, STATUS_STATES } from "../../protocol/job_results.ts";
-import { MAX_LISTED_JOBS } from "../../protocol/jobs.ts";
+import { RESULT_OUTCOMES, STATUS_STATES } from "../../protocol/jobs/job_results.ts";
+import { MAX_LISTED_JOBS } from "../../protocol/jobs/jobs.ts";
 import { type Declarations, groupField } from "../declaration.ts";
 import { optional, record, required, withDefault } from "../object_schema.ts";
 import { flag, integer, list, nullable, seconds, text, time, whole, word } from "../schema.ts";

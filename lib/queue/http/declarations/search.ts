@@ -1,7 +1,11 @@
 /** PURE. This module declares the routes that search for jobs. */
 
-import { INPUT_STATES } from "../../protocol/job_history.ts";
-import { DEFAULT_FOUND_JOBS, MAX_FOUND_JOBS, SEARCHED_STATES } from "../../protocol/search.ts";
+import { INPUT_STATES } from "../../protocol/jobs/job_history.ts";
+import {
+  DEFAULT_FOUND_JOBS,
+  MAX_FOUND_JOBS,
+  SEARCHED_STATES,
+} from "../../protocol/topics/search.ts";
 import { type Declarations, groupField } from "../declaration.ts";
 import { optional, record, required, withDefault } from "../object_schema.ts";
 import {

@@ -1,8 +1,8 @@
 /** PURE. This module declares the routes for the steps, waits, signals and timelines of jobs. */
 
-import { MAX_SENT_MESSAGES } from "../../protocol/job_messages.ts";
-import { RESULT_OUTCOMES } from "../../protocol/job_results.ts";
-import { MAX_SIGNALS, MAX_STEP_NAME_BYTES, STEP_KINDS } from "../../protocol/job_steps.ts";
+import { MAX_SENT_MESSAGES } from "../../protocol/jobs/job_messages.ts";
+import { RESULT_OUTCOMES } from "../../protocol/jobs/job_results.ts";
+import { MAX_SIGNALS, MAX_STEP_NAME_BYTES, STEP_KINDS } from "../../protocol/jobs/job_steps.ts";
 import { type Declarations, groupField, topicField } from "../declaration.ts";
 import { optional, record, required } from "../object_schema.ts";
 import { flag, list, nullable, seconds, shortText, text, time, whole, word } from "../schema.ts";

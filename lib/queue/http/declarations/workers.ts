@@ -1,6 +1,6 @@
 /** PURE. This module declares the routes with which workers lease jobs and report outcomes. */
 
-import { STEP_KINDS } from "../../protocol/job_steps.ts";
+import { STEP_KINDS } from "../../protocol/jobs/job_steps.ts";
 import {
   type Declarations,
   groupField,

@@ -6,7 +6,7 @@
  * stop waiting after a few seconds.
  */
 
-import { BackgroundTasks } from "../../../base/background_tasks.ts";
+import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
 import { isTemporary, TrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
 import { parseAddress } from "../../../consensus/net/address.ts";

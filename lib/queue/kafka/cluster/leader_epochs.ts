@@ -7,7 +7,7 @@
  * and offsets therefore carry the current term of the leader that serves them.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { HIGHEST_LEVEL, LEADER_EPOCHS_LEVEL } from "../../../base/levels.ts";
 import type { ServedPartition } from "../../broker/served_partition.ts";
 import type { KafkaPeer } from "../dispatcher.ts";

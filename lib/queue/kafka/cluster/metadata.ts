@@ -3,7 +3,7 @@
  * missing topics automatically when a client requests them.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { isValidName } from "../../../base/limits.ts";
 import {
   type ClusterMetadata,

@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { withTimeout } from "../../../base/retry.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
 import { isVisible } from "../security/authorized_operations.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import type { Handler, Handlers, KafkaPeer } from "../dispatcher.ts";

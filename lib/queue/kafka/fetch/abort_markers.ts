@@ -6,8 +6,8 @@
  * DESIGN.md describes what each client does with them.
  */
 
-import { int16At, viewOf } from "../../../base/bytes.ts";
-import { crc32c } from "../../../base/crc32c.ts";
+import { int16At, viewOf } from "../../../base/encoding/bytes.ts";
+import { crc32c } from "../../../base/encoding/crc32c.ts";
 import {
   BATCH_HEADER_BYTES,
   CRC_START,

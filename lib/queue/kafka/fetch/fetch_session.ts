@@ -7,8 +7,8 @@
  * partitions are *pending*, and the next fetch examines them as if the request had listed them.
  */
 
-import { ChangeNotifier, type Waiter } from "../../../base/change_notifier.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { ChangeNotifier, type Waiter } from "../../../base/async/change_notifier.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { BatchReader } from "../../broker/fetch/fetching.ts";
 import { kafkaError } from "../wire/error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";

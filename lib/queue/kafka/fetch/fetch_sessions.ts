@@ -4,7 +4,7 @@
  * it serves one request at a time. A client whose session is gone starts again with a full fetch.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { Random } from "../../../base/prng.ts";
 import { principalName } from "../../access/access.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";

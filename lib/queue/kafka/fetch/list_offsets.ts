@@ -3,7 +3,7 @@
  * leader epoch.
  */
 
-import { binarySearch } from "../../../base/binary_search.ts";
+import { binarySearch } from "../../../base/collections/binary_search.ts";
 import { recordsOf } from "../../batch/batch_reader.ts";
 import { batchAt, type Isolation } from "../../broker/fetch/fetching.ts";
 import { listOffsets } from "../../broker/fetch/offsets.ts";

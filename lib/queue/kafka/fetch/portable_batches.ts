@@ -4,8 +4,8 @@
  * they were sent.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
 import { limits } from "../../../base/limits.ts";
 import { isPortable, portableCopy } from "../../batch/portable_compression.ts";
 import type { BatchReader } from "../../broker/fetch/fetching.ts";

@@ -5,7 +5,7 @@
  * batch, the gap is replaced with a marker (`abort_markers.ts`).
  */
 
-import { int32At, int64At } from "../../../base/bytes.ts";
+import { int32At, int64At } from "../../../base/encoding/bytes.ts";
 import {
   emptyBatch,
   field,

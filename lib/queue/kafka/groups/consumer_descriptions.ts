@@ -2,8 +2,8 @@
 
 import { toTrilogError } from "../../../base/errors.ts";
 import { visibleDescription } from "../../access/group_visibility.ts";
-import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
-import { encodeAssignment, encodeSubscription } from "../../protocol/kafka_assignment.ts";
+import { displayGroupName, storedGroupName } from "../../protocol/groups/group_names.ts";
+import { encodeAssignment, encodeSubscription } from "../../protocol/groups/kafka_assignment.ts";
 import {
   describeGroupMethod,
   type GroupDescription,

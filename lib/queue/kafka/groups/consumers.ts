@@ -9,7 +9,7 @@
 import { toTrilogError } from "../../../base/errors.ts";
 import { STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
 import { isValidName } from "../../../base/limits.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import {
   type AssignmentStrategy,
   type GroupAssignment,
@@ -18,8 +18,8 @@ import {
   type KafkaGroupView,
   leaveGroupMethod,
 } from "../../protocol/mod.ts";
-import { whyNotConvertible } from "../../protocol/classic_consumers.ts";
-import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
+import { whyNotConvertible } from "../../protocol/groups/classic_consumers.ts";
+import { displayGroupName, storedGroupName } from "../../protocol/groups/group_names.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";

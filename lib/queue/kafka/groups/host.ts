@@ -22,7 +22,7 @@ import {
 } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../wire/error_codes.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
+import { storedGroupName } from "../../protocol/groups/group_names.ts";
 import type { KafkaHost } from "../host.ts";
 import type { KafkaResponse } from "../messages/mod.ts";
 import type { TopicIds } from "../cluster/topic_ids.ts";

@@ -3,14 +3,14 @@
  * classic consumer groups. The broker forwards them to the group's coordinator.
  */
 
-import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import {
   REPEATED_CHECKS_LEVEL,
   STATIC_MEMBERS_LEVEL,
   SYNC_GROUP_CHECKS_LEVEL,
 } from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import {
   joinKafkaGroupMethod,
   type JoinKafkaGroupRequest,
@@ -25,7 +25,7 @@ import {
 } from "../../protocol/mod.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
-import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import { subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
 import { type Handler, type RequestContext, requireLogin } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";

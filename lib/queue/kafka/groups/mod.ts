@@ -3,7 +3,7 @@
  * DescribeGroups, ListGroups and DeleteGroups. `../DESIGN.md` explains how they work together.
  */
 
-import { EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
@@ -12,7 +12,7 @@ import {
   EMPTY_ID_GROUP,
   storedGroupName,
   storedOffsetsGroupName,
-} from "../../protocol/group_names.ts";
+} from "../../protocol/groups/group_names.ts";
 import { deleteGroupMethod, kafkaGroupsMethod, type KafkaGroupView } from "../../protocol/mod.ts";
 import { groupOperations } from "../security/authorized_operations.ts";
 import { grantTicketInAdvance } from "../transactions/coordinator_tickets.ts";

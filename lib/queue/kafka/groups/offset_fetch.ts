@@ -3,7 +3,7 @@
 import { toTrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
 import type { PartitionPin } from "../../client/connection/access.ts";
-import { storedOffsetsGroupName } from "../../protocol/group_names.ts";
+import { storedOffsetsGroupName } from "../../protocol/groups/group_names.ts";
 import { type KafkaGroupView, storedOffsetMethod } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../wire/error_codes.ts";

@@ -4,7 +4,7 @@
  */
 
 import { isTemporary } from "../../../base/errors.ts";
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import { PartitionReads } from "../../client/consumer/partition_reads.ts";
@@ -15,8 +15,8 @@ import {
   reserveGenerationMethod,
   storeOffsetMethod,
 } from "../../protocol/mod.ts";
-import { COMMIT_REQUEST_PREFIX } from "../../protocol/groups.ts";
-import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import { COMMIT_REQUEST_PREFIX } from "../../protocol/groups/groups.ts";
+import { subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";

@@ -6,7 +6,7 @@
 
 import { CLUSTER } from "../../access/access.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
-import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import { subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
 import type { KafkaGroupView } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";

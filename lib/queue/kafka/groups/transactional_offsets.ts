@@ -4,11 +4,11 @@
  * distinguishes the group from a deleted group of the same name.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
-import { crc32c } from "../../../base/crc32c.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
+import { crc32c } from "../../../base/encoding/crc32c.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
 import {
   type RequestOf,

@@ -5,9 +5,9 @@
  * large only when they are decompressed.
  */
 
-import { type Clock, sleep } from "../../../base/clock.ts";
+import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { KeyedMutex } from "../../../base/keyed_mutex.ts";
+import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
 import type { Principal } from "../../access/access.ts";
 import { type BatchHeader, readBatchHeader } from "../../batch/batch_header.ts";
 import { isSplittable, splitBatch } from "../../batch/split.ts";

@@ -5,7 +5,7 @@
  * (`large_batches.ts`).
  */
 
-import { EMPTY_BYTES, viewOf } from "../../../base/bytes.ts";
+import { EMPTY_BYTES, viewOf } from "../../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import {
   BATCH_PREFIX_BYTES,
@@ -26,7 +26,7 @@ import { batchAt } from "../../broker/fetch/fetching.ts";
 import { earlierBatchFirst } from "../../broker/produce/first_batches.ts";
 import { MissingKeysError } from "../../broker/produce/missing_keys.ts";
 import { ServedPartition } from "../../broker/served_partition.ts";
-import { internalTopicError } from "../../protocol/work.ts";
+import { internalTopicError } from "../../protocol/jobs/work.ts";
 import {
   type Handler,
   type KafkaPeer,

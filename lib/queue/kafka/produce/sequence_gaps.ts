@@ -5,8 +5,8 @@
  * to be the producer's oldest unacknowledged one. `../../broker/DESIGN.md` gives the reasons.
  */
 
-import type { Clock } from "../../../base/clock.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { precedes } from "../../broker/produce/arrivals.ts";
 import { type IncomingBatch, positionOf } from "./unrecorded_batches.ts";
 

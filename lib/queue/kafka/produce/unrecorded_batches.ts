@@ -4,9 +4,9 @@
  * later, it must not take the batch behind such a batch for its producer's oldest one.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { limits } from "../../../base/limits.ts";
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { ABANDONED_AFTER_MS, precedes } from "../../broker/produce/arrivals.ts";
 import { kafkaHeaderOf } from "../../broker/produce/first_batches.ts";
 import type { KafkaPeer } from "../dispatcher.ts";

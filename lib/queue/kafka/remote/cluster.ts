@@ -4,9 +4,9 @@
  * its brokers. It uses only old API versions, which every cluster supports.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { Retry } from "../../../base/retry.ts";
+import { Retry } from "../../../base/async/retry.ts";
 import { formatAddress } from "../../../consensus/net/address.ts";
 import type { Sockets } from "../../../consensus/net/socket.ts";
 import { kafkaError } from "../wire/error_codes.ts";

@@ -3,9 +3,9 @@
  * arrive in the order of their requests.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { withTimeout } from "../../../base/retry.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
 import type { Socket, Sockets } from "../../../consensus/net/socket.ts";
 import { FrameReader } from "../wire/frame_reader.ts";
 import { readResponse, writeRequest } from "../wire/frames.ts";

@@ -3,7 +3,7 @@
  * the password, and uses PLAIN only on an encrypted connection.
  */
 
-import { textOf, utf8 } from "../../../base/bytes.ts";
+import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { MIN_ITERATIONS } from "../../../consensus/net/credentials.ts";
 import { MAX_ITERATIONS, PasswordKeys } from "../../../consensus/net/scram.ts";

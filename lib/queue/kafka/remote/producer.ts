@@ -4,9 +4,9 @@
  * stored only once.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { Retry } from "../../../base/retry.ts";
+import { Retry } from "../../../base/async/retry.ts";
 import { NO_PRODUCER, renumberBatch } from "../../batch/batch_header.ts";
 import { type BatchBuilder } from "../../batch/batch_writer.ts";
 import type { Compression } from "../../batch/compression.ts";

@@ -2,7 +2,7 @@
  * This module tracks the SASL login of one Kafka connection and the principal that results from it.
  */
 
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import {
   AuthenticatedLogin,

@@ -4,7 +4,7 @@
  * messages one at a time. It ends by returning the user's name or by throwing {@link KafkaRefusal}.
  */
 
-import { textOf, utf8 } from "../../../base/bytes.ts";
+import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
 import { isCurrentVerifier, type UserDirectory } from "../../../consensus/net/credentials.ts";
 import type { LoginChecker } from "../../../consensus/net/login_attempts.ts";
 import {

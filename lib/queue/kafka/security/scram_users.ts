@@ -3,7 +3,7 @@
  * manage the same users as `trilog user`.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../../base/limits.ts";
 import {

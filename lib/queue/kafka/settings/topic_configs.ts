@@ -8,8 +8,12 @@
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../../base/limits.ts";
-import { withTimeout } from "../../../base/retry.ts";
-import { AUTO_CREATE, type TopicOption, topicOptionsMethod } from "../../protocol/topic_options.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
+import {
+  AUTO_CREATE,
+  type TopicOption,
+  topicOptionsMethod,
+} from "../../protocol/topics/topic_options.ts";
 import type { ClusterView } from "../cluster/cluster_view.ts";
 import { noSuchTopicError } from "../outcomes.ts";
 import { effectiveValue, explicitSettings, NO_CONFIG, type TopicConfig } from "./configs.ts";

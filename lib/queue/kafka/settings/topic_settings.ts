@@ -5,7 +5,7 @@
  */
 
 import { limits } from "../../../base/limits.ts";
-import { compactionDefaults } from "../../protocol/compaction.ts";
+import { compactionDefaults } from "../../protocol/topics/compaction.ts";
 
 /** Kafka's codes for the types of settings. */
 export const SettingType = {

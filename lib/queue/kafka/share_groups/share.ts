@@ -8,7 +8,7 @@
  * request does not report them.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { isTemporary, toTrilogError } from "../../../base/errors.ts";
 import { BatchBuilder, headersSize } from "../../batch/batch_writer.ts";
 import { patchBaseOffset } from "../../batch/batch_header.ts";
@@ -16,15 +16,15 @@ import {
   callCoordinatorPartition,
   coordinatorPartitionOf,
 } from "../../client/connection/coordinators.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
-import { isKeyOnlyHeader } from "../../protocol/parent_link.ts";
+import { storedGroupName } from "../../protocol/groups/group_names.ts";
+import { isKeyOnlyHeader } from "../../protocol/jobs/parent_link.ts";
 import {
   UNCHANGED_SETTINGS,
   type WorkJob,
   workMethod,
   type WorkRequest,
   type WorkResponse,
-} from "../../protocol/work.ts";
+} from "../../protocol/jobs/work.ts";
 import {
   type Handler,
   type Handlers,

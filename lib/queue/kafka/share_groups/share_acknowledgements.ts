@@ -3,7 +3,7 @@
  * session. As in Kafka, the acknowledgements for one partition are applied together or not at all.
  */
 
-import type { Delivery, WorkResult } from "../../protocol/work.ts";
+import type { Delivery, WorkResult } from "../../protocol/jobs/work.ts";
 import { kafkaError } from "../wire/error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
 import {

@@ -12,7 +12,7 @@ import {
   resetWork,
   workGroups,
 } from "../../client/jobs/work_groups.ts";
-import { displayGroupName, storedGroupName } from "../../protocol/group_names.ts";
+import { displayGroupName, storedGroupName } from "../../protocol/groups/group_names.ts";
 import type { RequestOf, resetWorkMethod } from "../../protocol/mod.ts";
 import { groupOperations } from "../security/authorized_operations.ts";
 import type { Handler, Handlers, RequestContext } from "../dispatcher.ts";

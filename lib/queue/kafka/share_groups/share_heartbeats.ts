@@ -3,9 +3,9 @@
  * only the broker that receives a member's heartbeats needs to know the member.
  */
 
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { settingsOfWork } from "../../client/jobs/work_groups.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
+import { storedGroupName } from "../../protocol/groups/group_names.ts";
 import type { Handler } from "../dispatcher.ts";
 import { kafkaError } from "../wire/error_codes.ts";
 import { type GroupsHost, heartbeatError, mayConsume, readGroupView } from "../groups/host.ts";

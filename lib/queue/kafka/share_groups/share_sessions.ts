@@ -4,7 +4,7 @@
  * member has acquired but not yet acknowledged. A session ends when its connection closes.
  */
 
-import type { Delivery, Outcome, WorkResponse, WorkResult } from "../../protocol/work.ts";
+import type { Delivery, Outcome, WorkResponse, WorkResult } from "../../protocol/jobs/work.ts";
 import type { KafkaPeer } from "../dispatcher.ts";
 import { kafkaError } from "../wire/error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";

@@ -9,13 +9,13 @@ import {
   coordinatorPartitionOf,
 } from "../../client/connection/coordinators.ts";
 import { settingsOfWork } from "../../client/jobs/work_groups.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
+import { storedGroupName } from "../../protocol/groups/group_names.ts";
 import {
   type SettingsUpdate,
   UNCHANGED_SETTINGS,
   workMethod,
   type WorkSettings,
-} from "../../protocol/work.ts";
+} from "../../protocol/jobs/work.ts";
 import type { DescribedSetting, Setting } from "../settings/configs.ts";
 import { kafkaError, KafkaRefusal } from "../wire/error_codes.ts";
 import { coordinatorAccess, REQUEST_TIMEOUT_MS } from "../groups/host.ts";

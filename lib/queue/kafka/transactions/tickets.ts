@@ -7,7 +7,7 @@
  * rules.
  */
 
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { NO_TICKET } from "../../protocol/transactional_ids.ts";
 
 /**

@@ -5,7 +5,7 @@
  * because it may follow a commit whose response was lost.
  */
 
-import { RecentMap } from "../../../base/lru.ts";
+import { RecentMap } from "../../../base/collections/lru.ts";
 import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
 import { transactionalIdsMethod } from "../../protocol/mod.ts";
 import { subjectOfId } from "./coordinator_tickets.ts";

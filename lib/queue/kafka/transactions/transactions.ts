@@ -13,7 +13,7 @@ import {
 import type { Random } from "../../../base/prng.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../batch/batch_header.ts";
 import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
+import { storedGroupName } from "../../protocol/groups/group_names.ts";
 import {
   addParticipantsMethod,
   beginProducerMethod,

@@ -4,7 +4,7 @@
  * response. Large frames use the pool of the process (`buffer_pool.ts`).
  */
 
-import { acquireBytes, poison, releaseBuffer } from "../../../base/buffer_pool.ts";
+import { acquireBytes, poison, releaseBuffer } from "../../../base/encoding/buffer_pool.ts";
 
 /** The sizes of small buffers are the powers of two in this range. */
 export const MIN_FRAME_BUFFER_BYTES = 512;

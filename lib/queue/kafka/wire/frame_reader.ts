@@ -3,7 +3,7 @@
  * that many bytes.
  */
 
-import { int32At } from "../../../base/bytes.ts";
+import { int32At } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Socket } from "../../../consensus/net/socket.ts";
 import { FRAME_LENGTH_BYTES } from "./wire.ts";

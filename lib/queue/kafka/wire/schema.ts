@@ -9,7 +9,7 @@
  * skipped.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { FRAME_LENGTH_BYTES, malformedMessage, type WireReader, WireWriter } from "./wire.ts";
 
 /** The wire format of one version of a message. */

@@ -16,7 +16,7 @@ import {
   setInt64At,
   textOf,
   viewOf,
-} from "../../../base/bytes.ts";
+} from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import {
   acquireFrameBytes,

@@ -5,7 +5,7 @@
  * imports the same state however often it retries the import.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import { type AnyCommand, command } from "../command.ts";

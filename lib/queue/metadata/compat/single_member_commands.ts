@@ -4,7 +4,7 @@
  * batched commands of `group_batches.ts` instead, even for a single member.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import type { GroupsState } from "../groups/group_state.ts";
 import {
   groupMember,
@@ -17,7 +17,7 @@ import {
   requireGroup,
 } from "../groups/groups.ts";
 import { command, leaderDecision } from "../command.ts";
-import { type GroupGeneration, groupGeneration } from "../../protocol/groups.ts";
+import { type GroupGeneration, groupGeneration } from "../../protocol/groups/groups.ts";
 
 /**
  * Adds a member to a group, or changes its subscription. The first member chooses the group's

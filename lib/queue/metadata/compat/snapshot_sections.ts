@@ -4,7 +4,7 @@
  * sections that hold consumer groups at feature level 1.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { groupCodec, groupFields, kafkaGroupCodec } from "../groups/group_records.ts";
 import { storedRequest } from "../requests.ts";
 import { listSection, recordSection, type Section } from "../section_builders.ts";

@@ -10,7 +10,7 @@
  * counts of members with the same subscription differ by at most one.
  */
 
-import type { AssignmentStrategy } from "../../protocol/groups.ts";
+import type { AssignmentStrategy } from "../../protocol/groups/groups.ts";
 
 export interface Subscriber {
   readonly id: string;

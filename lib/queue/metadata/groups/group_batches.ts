@@ -4,7 +4,7 @@
  * individually.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
 import { command, leaderDecision } from "../command.ts";

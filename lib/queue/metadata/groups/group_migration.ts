@@ -6,20 +6,20 @@
  * group that has only classic members into a classic group.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { GROUP_MIGRATION_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { command } from "../command.ts";
-import { whyNotConvertible } from "../../protocol/classic_consumers.ts";
-import { storedGroupName } from "../../protocol/group_names.ts";
-import { strategy } from "../../protocol/groups.ts";
+import { whyNotConvertible } from "../../protocol/groups/classic_consumers.ts";
+import { storedGroupName } from "../../protocol/groups/group_names.ts";
+import { strategy } from "../../protocol/groups/groups.ts";
 import {
   type AssignedKafkaPartition,
   assignedPartitions,
   encodeAssignment,
   subscriptionOf,
-} from "../../protocol/kafka_assignment.ts";
+} from "../../protocol/groups/kafka_assignment.ts";
 import {
   type ClassicMembership,
   type ConsumerGroup,

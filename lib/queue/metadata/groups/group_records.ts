@@ -3,11 +3,11 @@
  * offsets are stored separately (`committed_offsets.ts`).
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { GROUP_MIGRATION_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
-import { pack, unpack } from "../../../base/msgpack.ts";
-import { storedLogTime } from "../../../base/time_kinds.ts";
-import { strategy } from "../../protocol/groups.ts";
+import { pack, unpack } from "../../../base/encoding/msgpack.ts";
+import { storedLogTime } from "../../../base/time/time_kinds.ts";
+import { strategy } from "../../protocol/groups/groups.ts";
 
 const protocol = t.record({
   /** The name of an assignment strategy, such as `range`. */

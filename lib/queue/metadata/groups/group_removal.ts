@@ -18,10 +18,10 @@
  *   offset, which a later cleanup deletes.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TOPIC_REMOVAL_LEVEL } from "../../../base/levels.ts";
-import { deleteGroupMethod, groupGeneration } from "../../protocol/groups.ts";
-import { assignedPartitions, subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import { deleteGroupMethod, groupGeneration } from "../../protocol/groups/groups.ts";
+import { assignedPartitions, subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
 import { command } from "../command.ts";
 import { type ConsumerGroup, metadataOf } from "./group_records.ts";
 import type { GroupsState, GroupsView } from "./group_state.ts";

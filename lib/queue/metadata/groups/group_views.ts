@@ -4,8 +4,8 @@
  */
 
 import { limits } from "../../../base/limits.ts";
-import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import { NATIVE_PROTOCOL_TYPE } from "../../protocol/kafka_groups.ts";
+import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
+import { NATIVE_PROTOCOL_TYPE } from "../../protocol/groups/kafka_groups.ts";
 import type {
   AssignedPartition,
   GroupAssignment,
@@ -21,7 +21,7 @@ import {
   type KafkaGroup,
   metadataOf,
 } from "./group_records.ts";
-import { assignedPartitions, subscribedTopics } from "../../protocol/kafka_assignment.ts";
+import { assignedPartitions, subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
 import type { GroupsView } from "./group_state.ts";
 import { sortedValues } from "../state.ts";
 

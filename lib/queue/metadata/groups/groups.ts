@@ -7,7 +7,7 @@
  * partition.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { GROUP_TOPICS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
@@ -18,7 +18,7 @@ import {
   groupGeneration,
   reserveGenerationMethod,
   strategy,
-} from "../../protocol/groups.ts";
+} from "../../protocol/groups/groups.ts";
 import { memberFields } from "../../protocol/method.ts";
 import { command } from "../command.ts";
 import { type ConsumerGroup, type GroupMember, type GroupPartition } from "./group_records.ts";

@@ -40,14 +40,14 @@
  *   offset twice is harmless.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import { leaderDecision } from "../command.ts";
 import { type JoinedKafkaMember, joinedKafkaMember } from "./group_records.ts";
 import type { GroupsState } from "./group_state.ts";
 import { newGroup, rebalance } from "./groups.ts";
-import { assignedPartitions } from "../../protocol/kafka_assignment.ts";
+import { assignedPartitions } from "../../protocol/groups/kafka_assignment.ts";
 
 const done = t.record({ done: t.flag });
 const notDone = { done: false };

@@ -4,8 +4,8 @@
  * those rules, because otherwise messages would get different offsets after an upgrade.
  */
 
-import { RecencyMap } from "../../../base/lru.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import { RecencyMap } from "../../../base/collections/lru.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { encodeTable, type Producer, ProducerTable, storedProducers } from "../producers.ts";
 import { RequestTable } from "../requests.ts";

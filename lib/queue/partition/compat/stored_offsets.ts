@@ -9,10 +9,10 @@
  * correct ones after it. The handling of record batches never depends on committed offsets.
  */
 
-import * as t from "../../../base/codec.ts";
-import { concatBytes } from "../../../base/bytes.ts";
+import * as t from "../../../base/encoding/codec.ts";
+import { concatBytes } from "../../../base/encoding/bytes.ts";
 import { COORDINATOR_LEVEL, levelOf } from "../../../base/levels.ts";
-import { type Packable, unpack } from "../../../base/msgpack.ts";
+import { type Packable, unpack } from "../../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { GroupOffsetTable } from "../offsets/committed_offsets.ts";
 import { applyOffsetCommand, type OffsetTables } from "../offsets/offset_tables.ts";

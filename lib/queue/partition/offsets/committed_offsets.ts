@@ -6,11 +6,11 @@
  * that never repeats a number.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { COORDINATOR_LEVEL, OFFSET_ORDER_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { CommandOf, GroupResult } from "../commands.ts";
 
 const storedFence = t.record({

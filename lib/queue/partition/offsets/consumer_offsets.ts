@@ -5,10 +5,10 @@
  * message, or the same empty result.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { CommandOf, DequeueResult } from "../commands.ts";
 
 /** The range of offsets in a partition. */

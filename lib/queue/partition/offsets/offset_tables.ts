@@ -4,7 +4,7 @@
  * feature level 1, of the partition's own state machine.
  */
 
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import {
   deletedResponse,
   dequeueResponse,

@@ -4,7 +4,7 @@
  * responses. It operates on encoded values, in which a record is an array of fields.
  */
 
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 
 type Transform = (packed: Packable) => Packable;
 

@@ -3,7 +3,7 @@
  * API. Each such consumer has one offset per partition.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { method, partitionFields, readMethod, type ResponseOf, withConclusive } from "../method.ts";
 
 /**

@@ -3,7 +3,7 @@
  * belongs to one topic and has a numeric id that is never reused.
  */
 
-import * as t from "../../../base/codec.ts";
+import * as t from "../../../base/encoding/codec.ts";
 import { commandMethod, method, readMethod, type ResponseOf, withConclusive } from "../method.ts";
 
 export type RegistrationKind = "producer" | "consumer";

@@ -3,7 +3,7 @@
 import type { MessageCounts } from "../../client/jobs/sqs_queue.ts";
 import { settingsOfWork } from "../../client/jobs/work_groups.ts";
 import { isForeignGroupError, sqsGroupOf } from "../../protocol/mod.ts";
-import { redriveOf } from "../../protocol/sqs_redrive.ts";
+import { redriveOf } from "../../protocol/sqs/sqs_redrive.ts";
 import type { Action, ActionContext } from "../action.ts";
 import type { Catalog, Queue } from "./catalog.ts";
 import { changeQueue, currentQueue, messagesOf, timestampOf } from "./queue_access.ts";

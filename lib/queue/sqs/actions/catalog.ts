@@ -3,8 +3,8 @@
 import { isValidName } from "../../../base/limits.ts";
 import type { Topics } from "../../client/connection/topic_directory.ts";
 import { compactionOf, type QueueSettings, sqsGroupOf } from "../../protocol/mod.ts";
-import { redriveIn } from "../../protocol/sqs_redrive.ts";
-import type { TopicEntry } from "../../protocol/topic_directory.ts";
+import { redriveIn } from "../../protocol/sqs/sqs_redrive.ts";
+import type { TopicEntry } from "../../protocol/topics/topic_directory.ts";
 import { withDefaults } from "./queue_attributes.ts";
 import { isFifoName } from "./queue_names.ts";
 import { type StoredValues, storedValuesOf } from "./stored_values.ts";

@@ -4,8 +4,8 @@
  */
 
 import { createHash } from "node:crypto";
-import { charactersOf } from "../../../base/bytes.ts";
-import { crc32c } from "../../../base/crc32c.ts";
+import { charactersOf } from "../../../base/encoding/bytes.ts";
+import { crc32c } from "../../../base/encoding/crc32c.ts";
 import type { Receipt } from "../../protocol/mod.ts";
 import { SqsError } from "../errors.ts";
 import { bytesOfToken, quoted } from "./parameters.ts";

@@ -7,8 +7,8 @@
  * All of them are forwarded as soon as a poll gets a message or fails.
  */
 
-import type { Clock, Timer } from "../../../base/clock.ts";
-import { every } from "../../../base/periodic.ts";
+import type { Clock, Timer } from "../../../base/time/clock.ts";
+import { every } from "../../../base/async/periodic.ts";
 import type { ActionContext } from "../action.ts";
 import type { Queue } from "./catalog.ts";
 

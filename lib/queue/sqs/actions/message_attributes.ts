@@ -1,7 +1,7 @@
 /** This module validates, selects and digests the attributes of messages. */
 
 import { createHash } from "node:crypto";
-import { utf8, viewOf } from "../../../base/bytes.ts";
+import { utf8, viewOf } from "../../../base/encoding/bytes.ts";
 import type { AttributeValue } from "../action.ts";
 import { isValidText, parameterError, quoted } from "./parameters.ts";
 

@@ -4,7 +4,7 @@
  * attributes, and other clients see attributes as headers.
  */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import type { RecordHeader } from "../../batch/batch_writer.ts";
 import {
   type Attribute,

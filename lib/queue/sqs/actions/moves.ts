@@ -1,10 +1,10 @@
 /** This module implements the actions for tasks that move messages out of a dead-letter queue. */
 
-import { displayText, utf8 } from "../../../base/bytes.ts";
+import { displayText, utf8 } from "../../../base/encoding/bytes.ts";
 import type { Permission } from "../../access/access.ts";
 import type { MoveTask } from "../../client/jobs/sqs_queue.ts";
 import type { UnsentLetters } from "../../protocol/mod.ts";
-import { nameInArn } from "../../protocol/sqs_redrive.ts";
+import { nameInArn } from "../../protocol/sqs/sqs_redrive.ts";
 import type { Action, ActionContext } from "../action.ts";
 import { SqsError } from "../errors.ts";
 import type { Catalog, Queue } from "./catalog.ts";

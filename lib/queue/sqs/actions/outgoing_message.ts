@@ -1,8 +1,8 @@
 /** This module validates a message that is sent through SQS, and converts it to a record. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import { MAX_DELAY_MS } from "../../protocol/mod.ts";
-import { QUEUE_DELAY_HEADER } from "../../protocol/sqs.ts";
+import { QUEUE_DELAY_HEADER } from "../../protocol/sqs/sqs.ts";
 import { withJobHeaders } from "../../client/jobs/job_message.ts";
 import { type EncodedMessage, encodeMessage } from "../../client/producer/outgoing.ts";
 import type { ActionContext, Input } from "../action.ts";

@@ -1,8 +1,8 @@
 /** This module holds the checks and the error texts that several actions share. */
 
 import { limits } from "../../../base/limits.ts";
-import { utf8 } from "../../../base/bytes.ts";
-import { exceedsJsonLimits } from "../../../base/json.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
+import { exceedsJsonLimits } from "../../../base/encoding/json.ts";
 import { MAX_JSON_DEPTH } from "../../http/schema.ts";
 import { SqsError } from "../errors.ts";
 

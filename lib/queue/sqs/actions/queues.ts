@@ -1,6 +1,6 @@
 /** This module implements the actions that create, find, list, purge and delete queues. */
 
-import { displayText, utf8 } from "../../../base/bytes.ts";
+import { displayText, utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { SqsQueue } from "../../client/jobs/sqs_queue.ts";
 import {

@@ -1,6 +1,6 @@
 /** This module presents a stored message, which any protocol may have sent, as an SQS message. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import type { ReceivedMessage } from "../../client/jobs/sqs_queue.ts";
 import { ID_HEADER } from "../../protocol/mod.ts";
 import type { ActionContext, AttributeValue, Input, SqsMessage } from "../action.ts";

@@ -1,6 +1,6 @@
 /** This module reads the attributes `RedrivePolicy` and `RedriveAllowPolicy`. */
 
-import { nameInArn } from "../../protocol/sqs_redrive.ts";
+import { nameInArn } from "../../protocol/sqs/sqs_redrive.ts";
 import type { SqsError } from "../errors.ts";
 import { jsonObjectOf, quoted, valueError } from "./parameters.ts";
 

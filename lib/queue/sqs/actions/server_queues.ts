@@ -9,7 +9,7 @@ import type { Producer } from "../../client/producer/producer.ts";
 import type { ActionContext } from "../action.ts";
 import { noSuchQueueError } from "../errors.ts";
 import { Catalog, type Queue } from "./catalog.ts";
-import { requireOpenCluster } from "../../protocol/closed_cluster.ts";
+import { requireOpenCluster } from "../../protocol/backups/closed_cluster.ts";
 
 /**
  * The timeout of a request to the cluster. It is longer than a failover, and shorter than the

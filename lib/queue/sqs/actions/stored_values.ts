@@ -5,7 +5,7 @@
  */
 
 import { limits } from "../../../base/limits.ts";
-import { SQS_OPTION_PREFIX, type TopicOption } from "../../protocol/topic_options.ts";
+import { SQS_OPTION_PREFIX, type TopicOption } from "../../protocol/topics/topic_options.ts";
 
 export type StoredValues = Readonly<Record<string, string | undefined>>;
 /** A null value removes the stored one. */

@@ -3,8 +3,8 @@
  * and sockets.
  */
 
-import { textOf } from "../../../base/bytes.ts";
-import { sleep } from "../../../base/clock.ts";
+import { textOf } from "../../../base/encoding/bytes.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { Sockets } from "../../../consensus/net/socket.ts";

@@ -3,7 +3,7 @@
  * the network between them, and the checks of their invariants.
  */
 
-import { checkBuffers } from "../../../base/buffer_pool.ts";
+import { checkBuffers } from "../../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";

@@ -7,7 +7,7 @@ import { raftGroupName } from "../../../queue/broker/replicas/replica_manifest.t
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { votersAmong } from "../../../consensus/node/member_plan.ts";
 import { replicationFactorOf } from "../../../queue/metadata/replication_factor.ts";
-import { votersOf } from "../../../queue/protocol/voters.ts";
+import { votersOf } from "../../../queue/protocol/cluster/voters.ts";
 import type { Deployment } from "./deployment.ts";
 import { METADATA_GROUP } from "./machine.ts";
 

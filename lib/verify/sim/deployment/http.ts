@@ -4,10 +4,10 @@
  * replaced, because it runs on the real event loop, which the virtual clock does not control.
  */
 
-import { concatBytes, displayText, textOf, utf8 } from "../../../base/bytes.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { concatBytes, displayText, textOf, utf8 } from "../../../base/encoding/bytes.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { withTimeout } from "../../../base/retry.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
 import {
   type OtherConnection,
   type OtherProtocol,

@@ -4,9 +4,9 @@
  * manager role, a complete `Broker`, or both.
  */
 
-import { createLogger, type Logger, silentLogger } from "../../../base/logger.ts";
-import { hexOf } from "../../../base/bytes.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import { createLogger, type Logger, silentLogger } from "../../../base/logging/logger.ts";
+import { hexOf } from "../../../base/encoding/bytes.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { Host, type HostOptions } from "../../../consensus/multiraft/host.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";

@@ -7,7 +7,7 @@ import type { ReplicaMoveSettings } from "../../../queue/manager/replica_mover.t
 import { journalBytesOf, type WorldOptions } from "../options.ts";
 import { goodLinks, type LinkQuality } from "../links.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
-import type { ShareName } from "../../../base/memory_budget.ts";
+import type { ShareName } from "../../../base/load/memory_budget.ts";
 
 /**
  * The time without heartbeats after which a server that lost its disk may reclaim its name at

@@ -23,7 +23,7 @@ import type {
   WorkGroupCoordinator,
   WorkGroupCoordinatorOptions,
 } from "../../../queue/coordinator/work_groups/coordinator.ts";
-import { MemoryBudget } from "../../../base/memory_budget.ts";
+import { MemoryBudget } from "../../../base/load/memory_budget.ts";
 import type { RuntimeMemory } from "../../../queue/broker/memory/process_guard.ts";
 
 export class ManagerMachine extends Machine {

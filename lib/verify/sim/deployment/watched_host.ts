@@ -6,7 +6,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import type { Packable } from "../../../base/msgpack.ts";
+import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { ReplicaId } from "../../../consensus/raft/types.ts";
 import { Host, type HostOptions } from "../../../consensus/multiraft/host.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";

@@ -4,7 +4,7 @@
  */
 
 import { MEMORY_BOUNDS_LEVEL } from "../../../base/levels.ts";
-import type { ShareName } from "../../../base/memory_budget.ts";
+import type { ShareName } from "../../../base/load/memory_budget.ts";
 import { Prng } from "../../../base/prng.ts";
 import type { Deployment } from "../deployment/deployment.ts";
 import type { ClusterPlan } from "./plan.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { TrilogError } from "../../../base/errors.ts";
-import type { LostRange } from "../../../queue/protocol/epoch_offsets.ts";
+import type { LostRange } from "../../../queue/protocol/topics/epoch_offsets.ts";
 import type { Permission } from "../../../queue/protocol/users.ts";
 import type { ExcuseName } from "./excuses.ts";
 import type { FrontEnd } from "./plan.ts";

@@ -4,7 +4,7 @@
  * audit checks that every topic holds each acknowledged message once, and no refused one.
  */
 
-import { displayText } from "../../../base/bytes.ts";
+import { displayText } from "../../../base/encoding/bytes.ts";
 import { readAll } from "../deployment/clients.ts";
 import type { Clocks } from "./clocks.ts";
 import type { ExcuseName } from "./excuses.ts";

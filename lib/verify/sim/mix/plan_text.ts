@@ -1,7 +1,7 @@
 /** This module describes a plan in plain words, and reads and writes it as JSON. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { counted } from "../../../base/units.ts";
+import { counted } from "../../../base/text/units.ts";
 import { ACTIONS, workloadNamed } from "./catalog.ts";
 import type { ClusterPlan, Plan, TopicPlan } from "./plan.ts";
 

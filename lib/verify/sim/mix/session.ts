@@ -3,10 +3,10 @@
  * use every front end, and records its calls in the history.
  */
 
-import { sleep } from "../../../base/clock.ts";
+import { sleep } from "../../../base/time/clock.ts";
 import { type ErrorCode, isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
-import { withTimeout } from "../../../base/retry.ts";
+import { withTimeout } from "../../../base/async/retry.ts";
 import type { RemoteUser } from "../../../queue/kafka/remote/login.ts";
 import { ClientProcess } from "../deployment/clients.ts";
 import type { Deployment } from "../deployment/deployment.ts";

@@ -1,6 +1,6 @@
 /** This module draws the users of a run, creates them, and keeps their current passwords. */
 
-import { utf8 } from "../../../base/bytes.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { MIN_ITERATIONS, type UserVerifiers } from "../../../consensus/net/credentials.ts";
 import { verifiersOf } from "../../../consensus/net/scram.ts";

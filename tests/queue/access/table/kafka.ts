@@ -3,7 +3,7 @@
  * broker answers.
  */
 
-import { utf8 } from "../../../../lib/base/bytes.ts";
+import { utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
 import type {
   ApiName,

@@ -3,7 +3,7 @@
  * manager or a broker serves.
  */
 
-import * as t from "../../../../lib/base/codec.ts";
+import * as t from "../../../../lib/base/encoding/codec.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../../lib/base/errors.ts";
 import { raftViewMethod } from "../../../../lib/consensus/node/raft_view.ts";
 import { brokerDelegatedMethod } from "../../../../lib/queue/access/delegation.ts";
@@ -27,7 +27,10 @@ import { MANAGERS_GROUP } from "../../../../lib/server/stored_commands.ts";
 import { joinRequest, type UserSession } from "../secured_cluster.ts";
 import * as objects from "./objects.ts";
 import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } from "./row.ts";
-import { restoreKeysMethod, saveKeysMethod } from "../../../../lib/queue/protocol/store_backups.ts";
+import {
+  restoreKeysMethod,
+  saveKeysMethod,
+} from "../../../../lib/queue/protocol/backups/store_backups.ts";
 import { storeCommands, storeQueries } from "../../../../lib/queue/protocol/store_format.ts";
 
 /** The fields that {@link row} fills in unless the request has them. */

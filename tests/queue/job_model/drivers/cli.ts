@@ -9,7 +9,7 @@ import { command as job } from "../../../../cmd/job.ts";
 import { command as produce } from "../../../../cmd/produce.ts";
 import { command as schedule } from "../../../../cmd/schedule.ts";
 import { command as work } from "../../../../cmd/work.ts";
-import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { toTrilogError } from "../../../../lib/base/errors.ts";
 import { withClient } from "../../../../lib/cli/shared/queue_client.ts";
 import type { CommandLauncher } from "../../../../lib/cli/work/launcher.ts";

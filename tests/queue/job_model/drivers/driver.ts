@@ -3,7 +3,7 @@
  * product's entry points. To add an entry point, implement it and list it in `drivers.ts`.
  */
 
-import { displayText } from "../../../../lib/base/bytes.ts";
+import { displayText } from "../../../../lib/base/encoding/bytes.ts";
 import type { ClientProcess } from "../../../../lib/verify/sim/deployment/clients.ts";
 import type {
   Answer,

@@ -1,6 +1,6 @@
 /** This module drives a work group through the HTTP API. */
 
-import { sleep } from "../../../../lib/base/clock.ts";
+import { sleep } from "../../../../lib/base/time/clock.ts";
 import { request } from "../../../../lib/verify/sim/deployment/http.ts";
 import type { Answer, Counts, JobRequest, ListedJob, Outcome } from "../model/history.ts";
 import {

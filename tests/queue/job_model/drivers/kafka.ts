@@ -1,8 +1,8 @@
 /** This module drives a work group through Kafka's protocol, as a producer and a share group. */
 
-import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
-import { sleep } from "../../../../lib/base/clock.ts";
-import { KeyedMutex } from "../../../../lib/base/keyed_mutex.ts";
+import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../../lib/base/time/clock.ts";
+import { KeyedMutex } from "../../../../lib/base/async/keyed_mutex.ts";
 import { batchesIn, recordsOf } from "../../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";

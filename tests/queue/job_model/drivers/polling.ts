@@ -3,9 +3,9 @@
  * runs its jobs concurrently, and renews their leases until it has reported every outcome.
  */
 
-import { type Clock, sleep } from "../../../../lib/base/clock.ts";
+import { type Clock, sleep } from "../../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
-import { withTimeout } from "../../../../lib/base/retry.ts";
+import { withTimeout } from "../../../../lib/base/async/retry.ts";
 import type { Outcome } from "../model/history.ts";
 import type { Delivery, Handler, WorkerOptions } from "./driver.ts";
 

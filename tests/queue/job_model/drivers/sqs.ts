@@ -1,6 +1,6 @@
 /** This module drives a queue through Amazon SQS's API, in the JSON dialect. */
 
-import { sleep } from "../../../../lib/base/clock.ts";
+import { sleep } from "../../../../lib/base/time/clock.ts";
 import type { ActionName, Input, Output, SqsMessage } from "../../../../lib/queue/sqs/action.ts";
 import { receiptOf } from "../../../../lib/queue/sqs/actions/identifiers.ts";
 import { request } from "../../../../lib/verify/sim/deployment/http.ts";

@@ -3,8 +3,8 @@
  */
 
 import { TrilogError } from "../../../../lib/base/errors.ts";
-import { utf8 } from "../../../../lib/base/bytes.ts";
-import { sleep } from "../../../../lib/base/clock.ts";
+import { utf8 } from "../../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../../lib/base/time/clock.ts";
 import { CoordinatorLink } from "../../../../lib/queue/broker/links/coordinator_link.ts";
 import {
   commitKafkaOffset,

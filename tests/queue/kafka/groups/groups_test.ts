@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { concatBytes } from "../../../../lib/base/bytes.ts";
+import { concatBytes } from "../../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../../lib/base/limits.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";
 import { commitOf, GroupsWorld, joinOf, NO_MEMBER, subscription, TOPIC_ID } from "./fixture.ts";

@@ -4,9 +4,9 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { concatBytes, utf8 } from "../../../../lib/base/bytes.ts";
+import { concatBytes, utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
-import { encodeAssignment } from "../../../../lib/queue/protocol/kafka_assignment.ts";
+import { encodeAssignment } from "../../../../lib/queue/protocol/groups/kafka_assignment.ts";
 import { GroupCluster } from "../../consumer_groups/group_cluster.ts";
 import { assignmentOf } from "../../manager/kafka_group_fixture.ts";
 import { commitOf, joinOf } from "./fixture.ts";

@@ -1,10 +1,10 @@
 /** These tests change a group between Kafka's two group protocols while it has members. */
 
 import { assertEquals } from "@std/assert";
-import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { THIRD_LEVEL } from "../../../../lib/base/levels.ts";
 import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
-import { encodeAssignment } from "../../../../lib/queue/protocol/kafka_assignment.ts";
+import { encodeAssignment } from "../../../../lib/queue/protocol/groups/kafka_assignment.ts";
 import { assignmentOf } from "../../manager/kafka_group_fixture.ts";
 import { GROUP, KafkaCluster, succeed, TOPIC } from "../../transactions/kafka_cluster.ts";
 import { commitOf, joinOf, subscription } from "./fixture.ts";

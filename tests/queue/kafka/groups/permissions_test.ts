@@ -8,8 +8,8 @@ import {
   MemberPermissions,
   type NamedMember,
 } from "../../../../lib/queue/kafka/groups/permissions.ts";
-import { storedGroupName } from "../../../../lib/queue/protocol/group_names.ts";
-import { NATIVE_PROTOCOL_TYPE } from "../../../../lib/queue/protocol/kafka_groups.ts";
+import { storedGroupName } from "../../../../lib/queue/protocol/groups/group_names.ts";
+import { NATIVE_PROTOCOL_TYPE } from "../../../../lib/queue/protocol/groups/kafka_groups.ts";
 import type { KafkaGroupView } from "../../../../lib/queue/protocol/mod.ts";
 import { subscription } from "./fixture.ts";
 

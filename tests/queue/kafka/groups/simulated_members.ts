@@ -3,15 +3,15 @@
  * the Java client's steps, and record everything that would harm an application.
  */
 
-import { concatBytes } from "../../../../lib/base/bytes.ts";
-import { sleep } from "../../../../lib/base/clock.ts";
+import { concatBytes } from "../../../../lib/base/encoding/bytes.ts";
+import { sleep } from "../../../../lib/base/time/clock.ts";
 import { kafkaError } from "../../../../lib/queue/kafka/wire/error_codes.ts";
 import type { ApiName, KafkaRequestInput } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { RemoteConnection } from "../../../../lib/queue/kafka/remote/connection.ts";
 import {
   assignedPartitions,
   subscriptionOf,
-} from "../../../../lib/queue/protocol/kafka_assignment.ts";
+} from "../../../../lib/queue/protocol/groups/kafka_assignment.ts";
 import { GroupCluster } from "../../consumer_groups/group_cluster.ts";
 import { assignmentOf } from "../../manager/kafka_group_fixture.ts";
 import { commitOf, subscription } from "./fixture.ts";

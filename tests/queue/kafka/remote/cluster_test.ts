@@ -1,7 +1,7 @@
 /** These tests check the client for external Kafka clusters. */
 
 import { assertEquals } from "@std/assert";
-import { systemClock } from "../../../../lib/base/system_clock.ts";
+import { systemClock } from "../../../../lib/base/time/system_clock.ts";
 import type { Socket } from "../../../../lib/consensus/net/socket.ts";
 import { writeResponse } from "../../../../lib/queue/kafka/wire/frames.ts";
 import { RemoteCluster } from "../../../../lib/queue/kafka/remote/cluster.ts";

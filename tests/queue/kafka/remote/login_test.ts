@@ -1,7 +1,7 @@
 /** These tests check the SASL login to an external Kafka cluster. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import type { Principal } from "../../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../../lib/consensus/net/scram.ts";

@@ -1,7 +1,7 @@
 /** This module runs a generated program as a handler. python/tests/generated has its twin. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { type Clock, sleep } from "../../../../lib/base/clock.ts";
+import { type Clock, sleep } from "../../../../lib/base/time/clock.ts";
 import { PermanentError } from "../../../../lib/queue/client/workers/job_errors.ts";
 import { CHOSEN_DELAY_MS, INSERTED_WAIT, type Interruption } from "./judge.ts";
 import type { Part, Program } from "./programs.ts";

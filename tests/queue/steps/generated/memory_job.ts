@@ -1,7 +1,7 @@
 /** This module runs one job of a generated program on virtual time, with the library's own classes. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { type Clock, sleep, type Timer } from "../../../../lib/base/clock.ts";
+import { type Clock, sleep, type Timer } from "../../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { runnerOf } from "../../../../lib/queue/client/queues/queue_worker.ts";
 import { AttemptLog } from "../../../../lib/queue/client/logs/attempt_log.ts";

@@ -3,7 +3,7 @@
  * plain data, so that Python can continue a job. A test compares it with a real coordinator.
  */
 
-import { textOf } from "../../../../lib/base/bytes.ts";
+import { textOf } from "../../../../lib/base/encoding/bytes.ts";
 
 interface Entry {
   kind: string;

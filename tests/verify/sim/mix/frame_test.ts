@@ -1,8 +1,8 @@
 /** These tests check the parts of the mix that judge no feature: shrinking, reports and requests. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { concatBytes, utf8, viewOf } from "../../../../lib/base/bytes.ts";
-import { pack } from "../../../../lib/base/msgpack.ts";
+import { concatBytes, utf8, viewOf } from "../../../../lib/base/encoding/bytes.ts";
+import { pack } from "../../../../lib/base/encoding/msgpack.ts";
 import { servers } from "../../../../lib/verify/sim/mix/cluster_plan.ts";
 import { Coverage } from "../../../../lib/verify/sim/mix/coverage.ts";
 import { requestNames } from "../../../../lib/verify/sim/mix/faults/requests.ts";

@@ -1,7 +1,7 @@
 /** These tests check the simulated disk and its faults. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { SimDisk } from "../../../../lib/verify/sim/disk.ts";

@@ -1,7 +1,7 @@
 /** These tests check that the ledgers of transactions and of messages detect each violation. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../../../lib/base/bytes.ts";
+import { utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { History } from "../../../../lib/verify/sim/mix/history.ts";
 import { Judge } from "../../../../lib/verify/sim/mix/judge.ts";
 import { MessageLedger } from "../../../../lib/verify/sim/mix/messages.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../../lib/base/errors.ts";
-import type { Packable } from "../../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { type LinkOptions, perfectLink, SimNetwork } from "../../../../lib/verify/sim/network.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";

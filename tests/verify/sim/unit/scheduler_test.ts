@@ -1,7 +1,7 @@
 /** These tests check the simulator's scheduler, clocks and processes. */
 
 import { assert, assertEquals, assertNotEquals, assertRejects, assertThrows } from "@std/assert";
-import { sleep } from "../../../../lib/base/clock.ts";
+import { sleep } from "../../../../lib/base/time/clock.ts";
 import { AssertionError } from "@std/assert/assertion-error";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { exactClock, SimClock } from "../../../../lib/verify/sim/clock.ts";

@@ -4,7 +4,7 @@
  * will not be retried). The other jobs with the key wait, in offset order.
  */
 
-import { hexOf } from "../../../../base/bytes.ts";
+import { hexOf } from "../../../../base/encoding/bytes.ts";
 
 interface KeyQueue {
   offset: number;

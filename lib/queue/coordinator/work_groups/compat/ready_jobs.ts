@@ -7,7 +7,7 @@
 
 import { BinaryHeap } from "@std/data-structures/binary-heap";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import { NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
+import { NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
 import type { Change, ChangeKind } from "../table/changes.ts";
 import { endOf, type FetchedRecords } from "../message_source.ts";
 import { notBeforeOf, timeIn } from "../dispatch/job_headers.ts";
@@ -15,7 +15,7 @@ import { KeyOrder } from "./key_order.ts";
 import { wasReleased } from "./released_jobs.ts";
 import { roundedDueTime } from "../work_rules.ts";
 import type { WorkTable } from "../table/work_table.ts";
-import type { Dates } from "../../../../base/dates.ts";
+import type { Dates } from "../../../../base/time/dates.ts";
 import { EXPIRY_RECHECK_MS, expiryOf } from "../dispatch/expiry.ts";
 
 export interface ReadyJobsOptions {

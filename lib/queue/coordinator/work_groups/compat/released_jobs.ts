@@ -4,11 +4,11 @@
  * release gives an undelivered job a due time that its producer did not ask for.
  */
 
-import type { Dates } from "../../../../base/dates.ts";
+import type { Dates } from "../../../../base/time/dates.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import { timeIn } from "../dispatch/job_headers.ts";
 import type { JobRange } from "../table/job_states.ts";
-import { NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
+import { NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
 
 /** Rounding makes a due time later than its header by less than this. */
 const ROUNDING_MS = 1_024;

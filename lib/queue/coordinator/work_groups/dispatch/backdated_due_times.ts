@@ -10,9 +10,9 @@
 
 import { TrilogError } from "../../../../base/errors.ts";
 import { BACKDATED_STATE_LEVEL, JOB_SCAN_LEVEL } from "../../../../base/levels.ts";
-import type { TimeStep } from "../../../../base/time_step.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
-import { MAX_JOB_TIME_MS } from "../../../protocol/delays.ts";
+import type { TimeStep } from "../../../../base/time/time_step.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
+import { MAX_JOB_TIME_MS } from "../../../protocol/jobs/delays.ts";
 import { decodeCommand } from "../../commands.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { type ChangeKind, decodeChanges } from "../table/changes.ts";

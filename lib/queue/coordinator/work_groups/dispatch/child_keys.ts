@@ -6,7 +6,7 @@
  * without a bound. One search serves all children that have become due since the previous one.
  */
 
-import { hexOf } from "../../../../base/bytes.ts";
+import { hexOf } from "../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import { classesOfQueues, type JobRange } from "../table/job_states.ts";

@@ -7,7 +7,7 @@
  * In an ordered group, a child with a key is never promoted, because that would be a claim to its key.
  */
 
-import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
+import { type JobPriority, PRIORITIES } from "../../../protocol/jobs/work.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import { classesOfQueues } from "../table/job_states.ts";
 import { type ChildKeysOptions, messagesAt } from "./child_keys.ts";

@@ -7,15 +7,19 @@
  */
 
 import { assert } from "../../../../base/assert.ts";
-import { hexOf } from "../../../../base/bytes.ts";
+import { hexOf } from "../../../../base/encoding/bytes.ts";
 import { DEBOUNCE_LEVEL } from "../../../../base/levels.ts";
 import type { LeaderLimits } from "../../../../base/server_limits.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
-import { childHeaderIn } from "../../../protocol/parent_link.ts";
-import { EXPIRES_HEADER, NOT_BEFORE_HEADER, type WorkSettings } from "../../../protocol/work.ts";
-import type { DebounceSetting } from "../../../protocol/work_features.ts";
+import { childHeaderIn } from "../../../protocol/jobs/parent_link.ts";
+import {
+  EXPIRES_HEADER,
+  NOT_BEFORE_HEADER,
+  type WorkSettings,
+} from "../../../protocol/jobs/work.ts";
+import type { DebounceSetting } from "../../../protocol/jobs/work_features.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";

@@ -7,9 +7,9 @@
  * settings. `../DESIGN.md` has the reasons for the times.
  */
 
-import { sleep } from "../../../../base/clock.ts";
+import { sleep } from "../../../../base/time/clock.ts";
 import { TrilogError } from "../../../../base/errors.ts";
-import type { Delivery, WorkRequest, WorkSettings } from "../../../protocol/work.ts";
+import type { Delivery, WorkRequest, WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../../machine.ts";
 import { mayPrefetch } from "../limits/group_limits.ts";

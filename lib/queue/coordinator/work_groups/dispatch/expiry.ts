@@ -4,10 +4,10 @@
  * discarded until the clock is trusted or corrected.
  */
 
-import type { DateState } from "../../../../base/dates.ts";
-import type { DateMs } from "../../../../base/time_kinds.ts";
+import type { DateState } from "../../../../base/time/dates.ts";
+import type { DateMs } from "../../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import { EXPIRES_HEADER } from "../../../protocol/work.ts";
+import { EXPIRES_HEADER } from "../../../protocol/jobs/work.ts";
 import type { SharePartition } from "../../machine.ts";
 import { roundedDueTime } from "../work_rules.ts";
 import { timeIn } from "./job_headers.ts";

@@ -1,16 +1,16 @@
 /** PURE. This module reads the headers with which a producer controls the delivery of a job. */
 
-import { displayText } from "../../../../base/bytes.ts";
-import type { Dates } from "../../../../base/dates.ts";
-import type { DateMs, LogMs } from "../../../../base/time_kinds.ts";
+import { displayText } from "../../../../base/encoding/bytes.ts";
+import type { Dates } from "../../../../base/time/dates.ts";
+import type { DateMs, LogMs } from "../../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import { timeOfHeader } from "../../../protocol/delays.ts";
+import { timeOfHeader } from "../../../protocol/jobs/delays.ts";
 import {
   type JobPriority,
   NOT_BEFORE_HEADER,
   PRIORITIES,
   PRIORITY_HEADER,
-} from "../../../protocol/work.ts";
+} from "../../../protocol/jobs/work.ts";
 
 function headerText({ headers }: Pick<BatchRecord, "headers">, name: string): string | null {
   if (headers.length === 0) return null;

@@ -10,7 +10,7 @@
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import { EXPIRES_HEADER, PRIORITIES } from "../../../protocol/work.ts";
+import { EXPIRES_HEADER, PRIORITIES } from "../../../protocol/jobs/work.ts";
 import { timeIn } from "./job_headers.ts";
 import { compareLines, type Line } from "../keys/line.ts";
 import { classesOfQueues, QUEUE_COUNT, QUEUE_KINDS, queueNumber } from "../table/job_states.ts";

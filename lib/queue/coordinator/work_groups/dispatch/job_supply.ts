@@ -3,10 +3,10 @@
  * scans every share partition of the coordinator partition, and assigns due jobs to requests.
  */
 
-import { ChangeNotifier } from "../../../../base/change_notifier.ts";
+import { ChangeNotifier } from "../../../../base/async/change_notifier.ts";
 import { JOB_SCAN_LEVEL } from "../../../../base/levels.ts";
-import { offsetsWithoutJumps } from "../../../protocol/epoch_offsets.ts";
-import { FULL_TABLE_REASON, type WorkRequest } from "../../../protocol/work.ts";
+import { offsetsWithoutJumps } from "../../../protocol/topics/epoch_offsets.ts";
+import { FULL_TABLE_REASON, type WorkRequest } from "../../../protocol/jobs/work.ts";
 import type { CountedPartition } from "../job_counts.ts";
 import {
   type CoordinatorLeadership,

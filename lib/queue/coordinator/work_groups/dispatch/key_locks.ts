@@ -5,7 +5,7 @@
  * offset in memory, and not the message.
  */
 
-import { hexOf } from "../../../../base/bytes.ts";
+import { hexOf } from "../../../../base/encoding/bytes.ts";
 import { assert } from "../../../../base/assert.ts";
 
 interface KeyLock {

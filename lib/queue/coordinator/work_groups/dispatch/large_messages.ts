@@ -5,7 +5,7 @@
  * and is evicted when other queues wait for that memory.
  */
 
-import type { Release } from "../../../../base/byte_reservations.ts";
+import type { Release } from "../../../../base/load/byte_reservations.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import { contentBytesOf, memoryOfAll, type MessageCache } from "./message_cache.ts";
 import { LARGE_PAGE_BYTES, type PartitionScanOptions } from "./partition_scan.ts";

@@ -11,7 +11,7 @@ import { KEY_CLAIMS_LEVEL } from "../../../../base/levels.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import { wasReleased } from "../compat/released_jobs.ts";
-import { sqsGroupOf } from "../../../protocol/sqs.ts";
+import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { Change } from "../table/changes.ts";
 import type { DueJobs } from "./due_jobs.ts";

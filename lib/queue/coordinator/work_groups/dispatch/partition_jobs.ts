@@ -6,8 +6,8 @@
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import { sqsGroupOf } from "../../../protocol/sqs.ts";
-import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
+import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
+import { type JobPriority, PRIORITIES } from "../../../protocol/jobs/work.ts";
 import type { SharePartition } from "../../machine.ts";
 import { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
 import type { GroupKeys } from "../keys/group_keys.ts";

@@ -5,17 +5,17 @@
  * at a time, and always continues at the end of the table.
  */
 
-import type { Release } from "../../../../base/byte_reservations.ts";
-import type { Clock } from "../../../../base/clock.ts";
+import type { Release } from "../../../../base/load/byte_reservations.ts";
+import type { Clock } from "../../../../base/time/clock.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import {
   isNextRange,
   type LostRange,
   offsetsWithoutJumps,
-} from "../../../protocol/epoch_offsets.ts";
-import { isForOtherGroup } from "../../../protocol/only_group.ts";
-import { childHeaderIn } from "../../../protocol/parent_link.ts";
-import type { JobPriority, WorkSettings } from "../../../protocol/work.ts";
+} from "../../../protocol/topics/epoch_offsets.ts";
+import { isForOtherGroup } from "../../../protocol/jobs/only_group.ts";
+import { childHeaderIn } from "../../../protocol/jobs/parent_link.ts";
+import type { JobPriority, WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
 import type { Debouncer } from "./debouncer.ts";
@@ -29,7 +29,7 @@ import { isFull, type Round } from "./round.ts";
 import type { ScanBudget } from "./scan_budget.ts";
 import { roundedDueTime } from "../work_rules.ts";
 import type { LeaderLimits } from "../../../../base/server_limits.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
 
 export interface PartitionScanOptions {
   readonly clock: Clock;

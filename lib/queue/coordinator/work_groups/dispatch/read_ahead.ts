@@ -3,7 +3,7 @@
  * that will be delivered next and of those whose keys must be checked, and evicts all others.
  */
 
-import type { Release } from "../../../../base/byte_reservations.ts";
+import type { Release } from "../../../../base/load/byte_reservations.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import type { FetchedRanges, FetchedRecords } from "../message_source.ts";
 import type { DueJobs } from "./due_jobs.ts";

@@ -4,7 +4,7 @@
  * turns with fresh jobs, and among the former, suspects take turns with the others.
  */
 
-import { PRIORITIES } from "../../../protocol/work.ts";
+import { PRIORITIES } from "../../../protocol/jobs/work.ts";
 import { queueNumber } from "../table/job_states.ts";
 
 const WEIGHTS = [16, 4, 1];

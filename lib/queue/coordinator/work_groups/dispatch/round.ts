@@ -3,15 +3,15 @@
  * which it collects the changes for one log entry.
  */
 
-import type { Dates } from "../../../../base/dates.ts";
+import type { Dates } from "../../../../base/time/dates.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import type { WorkRequest } from "../../../protocol/work.ts";
+import type { WorkRequest } from "../../../protocol/jobs/work.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { contentBytesOf } from "./message_cache.ts";
 import type { AssignedJob, Worker } from "./workers.ts";
 import type { ServerLimits } from "../../../../base/server_limits.ts";
 import type { Marks } from "../../../../base/marks.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
 
 export interface Round {
   /** The changes so far. The tables do not reflect them until the entry is committed. */

@@ -6,8 +6,8 @@
  * that memory.
  */
 
-import { ByteReservations } from "../../../../base/byte_reservations.ts";
-import type { Clock } from "../../../../base/clock.ts";
+import { ByteReservations } from "../../../../base/load/byte_reservations.ts";
+import type { Clock } from "../../../../base/time/clock.ts";
 
 const BYTES_PER_MS = 20_000;
 /** While nothing is scanned, unused budget accumulates for at most this long. */

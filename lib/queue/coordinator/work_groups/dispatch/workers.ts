@@ -9,7 +9,7 @@
  */
 
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import type { Delivery, WorkJob, WorkRequest, WorkResponse } from "../../../protocol/work.ts";
+import type { Delivery, WorkJob, WorkRequest, WorkResponse } from "../../../protocol/jobs/work.ts";
 import type { SharePartition } from "../../machine.ts";
 import { IDENTIFIED_PREFIX, type Receiver } from "../../../protocol/mod.ts";
 import { assert } from "../../../../base/assert.ts";

@@ -3,22 +3,22 @@
  * dead-letter topic.
  */
 
-import { utf8 } from "../../../../base/bytes.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
 import { limits } from "../../../../base/limits.ts";
-import { mixOf } from "../../../../base/mix.ts";
+import { mixOf } from "../../../../base/encoding/mix.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { RecordHeader } from "../../../batch/batch_writer.ts";
 import { LARGEST_LIMITS, sizeLimitsOf } from "../../../batch/size_limits.ts";
-import { DEAD_ERRORS_HEADER, type FailedAttempt } from "../../../protocol/jobs.ts";
-import { PARENT_HEADER } from "../../../protocol/parent_link.ts";
-import { SQS_GROUP_PREFIX } from "../../../protocol/sqs.ts";
+import { DEAD_ERRORS_HEADER, type FailedAttempt } from "../../../protocol/jobs/jobs.ts";
+import { PARENT_HEADER } from "../../../protocol/jobs/parent_link.ts";
+import { SQS_GROUP_PREFIX } from "../../../protocol/sqs/sqs.ts";
 import {
   CLUSTER_HEADER,
   ORIGIN_HEADER,
   originHeadersOf,
   originOf,
-} from "../../../protocol/sqs_origin.ts";
-import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
+} from "../../../protocol/sqs/sqs_origin.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
 import type { SharePartition } from "../../machine.ts";
 
 /** What a letter says about the death of its job. */

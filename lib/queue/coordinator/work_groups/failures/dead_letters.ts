@@ -7,8 +7,8 @@
  * jobs.
  */
 
-import { cachedByVersion } from "../../../../base/cached.ts";
-import { sleep } from "../../../../base/clock.ts";
+import { cachedByVersion } from "../../../../base/collections/cached.ts";
+import { sleep } from "../../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../../base/errors.ts";
 import { FIFO_LETTERS_LEVEL, JOB_MANAGEMENT_LEVEL } from "../../../../base/levels.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
@@ -20,9 +20,9 @@ import type { SharePartition } from "../../machine.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import { partitionOfKey } from "../../../batch/murmur2.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";
-import type { LetterLag, UnsentLetters } from "../../../protocol/dead_letters.ts";
-import { sqsGroupOf } from "../../../protocol/sqs.ts";
-import type { WorkSettings } from "../../../protocol/work.ts";
+import type { LetterLag, UnsentLetters } from "../../../protocol/jobs/dead_letters.ts";
+import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
+import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import { isRefusal, LetterBacklog, RETRY_DELAY_MS } from "./letter_backlog.ts";
 import { nowFor } from "../retention_time.ts";
 import { SecondLevelLetters } from "./second_level_letters.ts";

@@ -3,12 +3,12 @@
  * as the changes that end the attempts, so that no crash separates the two.
  */
 
-import { utf8 } from "../../../../base/bytes.ts";
-import * as t from "../../../../base/codec.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
+import * as t from "../../../../base/encoding/codec.ts";
 import { limits } from "../../../../base/limits.ts";
-import type { Delivery, JobError, WorkResult } from "../../../protocol/work.ts";
-import { bytesOfAllSent } from "../../../protocol/job_messages.ts";
-import { textIndexFields } from "../../../protocol/jobs.ts";
+import type { Delivery, JobError, WorkResult } from "../../../protocol/jobs/work.ts";
+import { bytesOfAllSent } from "../../../protocol/jobs/job_messages.ts";
+import { textIndexFields } from "../../../protocol/jobs/jobs.ts";
 import { FIELD_BYTES } from "../results/result_batch.ts";
 import { indexesOf } from "./failure_log.ts";
 import { TextTable } from "./text_table.ts";

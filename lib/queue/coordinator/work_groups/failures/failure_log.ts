@@ -4,11 +4,11 @@
  * group are stored once, and when the log is full the largest group loses its oldest records.
  */
 
-import { utf8 } from "../../../../base/bytes.ts";
-import * as t from "../../../../base/codec.ts";
-import { mixOf } from "../../../../base/mix.ts";
-import type { Packable } from "../../../../base/msgpack.ts";
-import { type FailedAttempt, textIndexFields } from "../../../protocol/jobs.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
+import * as t from "../../../../base/encoding/codec.ts";
+import { mixOf } from "../../../../base/encoding/mix.ts";
+import type { Packable } from "../../../../base/encoding/msgpack.ts";
+import { type FailedAttempt, textIndexFields } from "../../../protocol/jobs/jobs.ts";
 import { textAt, TextTable } from "./text_table.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../../base/server_limits.ts";
 

@@ -3,7 +3,7 @@
  * divides the log into pages for a backup.
  */
 
-import type { FailurePage } from "../../../protocol/jobs.ts";
+import type { FailurePage } from "../../../protocol/jobs/jobs.ts";
 import { type EntryFailures, MAX_ERROR_BYTES } from "./failure_batch.ts";
 import { type FailureLog, indexesOf, textsOf } from "./failure_log.ts";
 import type { WorkTable } from "../table/work_table.ts";

@@ -10,8 +10,8 @@
  * jobs may still have that length.
  */
 
-import { cachedByVersion } from "../../../../base/cached.ts";
-import type { Delivery } from "../../../protocol/work.ts";
+import { cachedByVersion } from "../../../../base/collections/cached.ts";
+import type { Delivery } from "../../../protocol/jobs/work.ts";
 import type { JobChanges } from "../table/changes.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";

@@ -6,7 +6,7 @@
 
 import { toTrilogError, type TrilogError } from "../../../../base/errors.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import type { UnsentLetters } from "../../../protocol/dead_letters.ts";
+import type { UnsentLetters } from "../../../protocol/jobs/dead_letters.ts";
 import { isTopicDeletedError } from "../../leadership.ts";
 import { contentBytes } from "../dispatch/message_cache.ts";
 import { classesOf, type JobRange } from "../table/job_states.ts";

@@ -7,7 +7,7 @@
  */
 
 import { LOST_DELIVERIES_LEVEL } from "../../../../base/levels.ts";
-import type { Delivery } from "../../../protocol/work.ts";
+import type { Delivery } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { longestLeaseMs, type WorkGroup } from "../../machine.ts";
 import { deliveryKeyOf, type Workers } from "../dispatch/workers.ts";

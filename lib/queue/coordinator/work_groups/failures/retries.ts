@@ -4,8 +4,8 @@
  * a timeout. All times are log times.
  */
 
-import { mix } from "../../../../base/mix.ts";
-import type { Outcome, WorkResult, WorkSettings } from "../../../protocol/work.ts";
+import { mix } from "../../../../base/encoding/mix.ts";
+import type { Outcome, WorkResult, WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { Change, JobChanges } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";
 import { roundedDueTime } from "../work_rules.ts";

@@ -7,7 +7,7 @@
 
 import { limits } from "../../../../base/limits.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";
-import { sqsGroupOf } from "../../../protocol/sqs.ts";
+import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { MessageSource } from "../message_source.ts";

@@ -1,6 +1,6 @@
 /** MACHINE. This module defines the stored times of `orphan_waits.ts`. */
 
-import * as t from "../../../../base/codec.ts";
+import * as t from "../../../../base/encoding/codec.ts";
 
 export const storedOrphans = t.list(t.record({
   sharePartition: t.whole,

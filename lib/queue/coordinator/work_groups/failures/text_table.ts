@@ -1,6 +1,6 @@
 /** PURE. This module numbers texts, so that an entry or a snapshot contains each of them once. */
 
-import { utf8 } from "../../../../base/bytes.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../../base/errors.ts";
 
 export class TextTable {

@@ -9,8 +9,8 @@
  */
 
 import { SUSPECT_JOBS_LEVEL } from "../../../../base/levels.ts";
-import { formatDuration } from "../../../../base/units.ts";
-import type { Delivery, JobError, WorkSettings } from "../../../protocol/work.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
+import type { Delivery, JobError, WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { LeasedJob } from "../dispatch/workers.ts";
 import type { JobChanges } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";

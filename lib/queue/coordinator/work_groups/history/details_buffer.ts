@@ -4,8 +4,8 @@
  * part of the replicated state, and no state machine may read it.
  */
 
-import { utf8Length } from "../../../../base/bytes.ts";
-import type { FailedAttempt } from "../../../protocol/jobs.ts";
+import { utf8Length } from "../../../../base/encoding/bytes.ts";
+import type { FailedAttempt } from "../../../protocol/jobs/jobs.ts";
 import type { JobRecord } from "../steps/job_record.ts";
 
 /** The limit for all coordinator partitions of a broker with ample memory. */

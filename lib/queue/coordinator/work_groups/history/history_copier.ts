@@ -4,19 +4,19 @@
  * appends their entries, and then advances the stored cursor, so a pass that fails is repeated.
  */
 
-import { cachedByVersion } from "../../../../base/cached.ts";
-import { sleep } from "../../../../base/clock.ts";
+import { cachedByVersion } from "../../../../base/collections/cached.ts";
+import { sleep } from "../../../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError } from "../../../../base/errors.ts";
-import { unwrapDiskFull } from "../../../../base/retry.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
+import { unwrapDiskFull } from "../../../../base/async/retry.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import {
   encodeEntry,
   encodeGap,
   type GapReason,
   type HistoryMessage,
-} from "../../../protocol/job_history.ts";
-import { MIN_HISTORY_RESULTS_MS } from "../../../protocol/work_features.ts";
+} from "../../../protocol/jobs/job_history.ts";
+import { MIN_HISTORY_RESULTS_MS } from "../../../protocol/jobs/work_features.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import { type CoordinatorLeadership, leaderLimitsOf } from "../../leadership.ts";
 import type { MessageSource } from "../message_source.ts";

@@ -3,9 +3,9 @@
  * and the period of those that were lost before they could be copied.
  */
 
-import * as t from "../../../../base/codec.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
-import { GAP_REASONS, type GapReason } from "../../../protocol/job_history.ts";
+import * as t from "../../../../base/encoding/codec.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
+import { GAP_REASONS, type GapReason } from "../../../protocol/jobs/job_history.ts";
 
 const gapReason = t.word(...GAP_REASONS);
 

@@ -1,10 +1,10 @@
 /** PURE. This module builds the entry of a finished job from its result, its message and its details. */
 
-import { displayText } from "../../../../base/bytes.ts";
-import type { DateMs, LogMs } from "../../../../base/time_kinds.ts";
+import { displayText } from "../../../../base/encoding/bytes.ts";
+import type { DateMs, LogMs } from "../../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import type { DetailsState, EntryStep, HistoryEntry } from "../../../protocol/job_history.ts";
-import { ID_HEADER, MAX_ID_BYTES } from "../../../protocol/job_ids.ts";
+import type { DetailsState, EntryStep, HistoryEntry } from "../../../protocol/jobs/job_history.ts";
+import { ID_HEADER, MAX_ID_BYTES } from "../../../protocol/jobs/job_ids.ts";
 import type { StoredResult } from "../results/group_results.ts";
 import { dateOrNull } from "../results/result_batch.ts";
 import type { StoredStep } from "../steps/job_record.ts";

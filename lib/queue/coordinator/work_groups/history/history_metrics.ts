@@ -2,7 +2,7 @@
 
 import { MetricCollector } from "../../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../../base/metrics.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
 import { MAX_QUEUES } from "../job_metrics.ts";
 import type { GroupResults } from "../results/group_results.ts";
 import type { WorkGroup } from "../table/work_group.ts";

@@ -1,11 +1,16 @@
 /** This module appends the entries and gaps of one work group to its partition of a history topic. */
 
-import { utf8 } from "../../../../base/bytes.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import { BatchBuilder } from "../../../batch/batch_writer.ts";
 import { partitionOfKey } from "../../../batch/murmur2.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";
-import { encodeGap, gapOf, type HistoryMessage, summaryOf } from "../../../protocol/job_history.ts";
+import {
+  encodeGap,
+  gapOf,
+  type HistoryMessage,
+  summaryOf,
+} from "../../../protocol/jobs/job_history.ts";
 
 /** The requests that a coordinator makes to the topic of a history. */
 export interface HistoryTransport {

@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../../../base/assert.ts";
-import { senderOf } from "../../../protocol/job_steps.ts";
+import { senderOf } from "../../../protocol/jobs/job_steps.ts";
 import type { GroupMachine, SharePartition, WorkGroup } from "../../machine.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../failures/failure_log.ts";
 import { bytesOfMessage, bytesOfNotice, type CoordinatorOutbox } from "../outbox/outbox.ts";

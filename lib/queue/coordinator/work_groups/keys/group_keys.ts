@@ -5,8 +5,8 @@
  */
 
 import { BinaryHeap } from "@std/data-structures/binary-heap";
-import type { Clock, Timer } from "../../../../base/clock.ts";
-import type { PerKeySetting } from "../../../protocol/work_features.ts";
+import type { Clock, Timer } from "../../../../base/time/clock.ts";
+import type { PerKeySetting } from "../../../protocol/jobs/work_features.ts";
 import type { OffsetMap } from "../dispatch/offset_map.ts";
 import { type Rate, RateLimit } from "../limits/rate_limit.ts";
 import type { KeyName } from "./key_names.ts";

@@ -6,8 +6,8 @@
 import { BinaryHeap } from "@std/data-structures/binary-heap";
 import { limits } from "../../../../base/limits.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
-import { type ListedKeys, MAX_SAMPLED_JOBS } from "../../../protocol/job_keys.ts";
-import { NOT_BEFORE_HEADER } from "../../../protocol/work.ts";
+import { type ListedKeys, MAX_SAMPLED_JOBS } from "../../../protocol/jobs/job_keys.ts";
+import { NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
 import type { SharePartition, WorkGroup } from "../../machine.ts";
 import { timeIn } from "../dispatch/job_headers.ts";
 import type { MessageSource } from "../message_source.ts";

@@ -1,6 +1,6 @@
 /** PURE. This module converts between the keys of messages and the strings by which maps find them. */
 
-import { charactersOf } from "../../../../base/bytes.ts";
+import { charactersOf } from "../../../../base/encoding/bytes.ts";
 
 /** A string with one character for each byte of a key, or null for the jobs without a key. */
 export type KeyName = string | null;

@@ -8,7 +8,7 @@ import { BinaryHeap } from "@std/data-structures/binary-heap";
 import { MAX_LINE_BYTES } from "../../../../base/server_limits.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
-import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
+import { type JobPriority, PRIORITIES } from "../../../protocol/jobs/work.ts";
 import { OffsetMap } from "../dispatch/offset_map.ts";
 import {
   classesOf,

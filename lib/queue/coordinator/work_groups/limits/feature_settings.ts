@@ -4,16 +4,16 @@
  */
 
 import { TrilogError } from "../../../../base/errors.ts";
-import { formatDuration } from "../../../../base/units.ts";
-import { validDelayMs } from "../../../protocol/delays.ts";
-import type { ConfigureRequest } from "../../../protocol/jobs.ts";
-import { SQS_GROUP_PREFIX } from "../../../protocol/sqs.ts";
-import type { WorkSettings } from "../../../protocol/work.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
+import { validDelayMs } from "../../../protocol/jobs/delays.ts";
+import type { ConfigureRequest } from "../../../protocol/jobs/jobs.ts";
+import { SQS_GROUP_PREFIX } from "../../../protocol/sqs/sqs.ts";
+import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import {
   MAX_KEY_RATE_PERIOD_MS,
   MIN_HISTORY_RESULTS_MS,
   topicsOfHistory,
-} from "../../../protocol/work_features.ts";
+} from "../../../protocol/jobs/work_features.ts";
 
 /** A group that gets a history keeps results for this long, unless it was told otherwise. */
 const HISTORY_RESULTS_MS = 3_600_000;

@@ -4,8 +4,8 @@
  * rate limit is a token bucket in memory, which a new coordinator starts empty.
  */
 
-import type { Timer } from "../../../../base/clock.ts";
-import type { Delivery, WorkSettings } from "../../../protocol/work.ts";
+import type { Timer } from "../../../../base/time/clock.ts";
+import type { Delivery, WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { WorkGroup } from "../../machine.ts";
 import { classesOf } from "../table/job_states.ts";

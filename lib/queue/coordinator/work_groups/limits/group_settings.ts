@@ -1,11 +1,11 @@
 /** PURE. This module computes and validates the settings that `trilog group set` gives a group. */
 
 import { TrilogError } from "../../../../base/errors.ts";
-import { formatDuration } from "../../../../base/units.ts";
-import { validDelayMs } from "../../../protocol/delays.ts";
-import type { ConfigureRequest } from "../../../protocol/jobs.ts";
-import { SQS_GROUP_PREFIX } from "../../../protocol/sqs.ts";
-import type { WorkSettings } from "../../../protocol/work.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
+import { validDelayMs } from "../../../protocol/jobs/delays.ts";
+import type { ConfigureRequest } from "../../../protocol/jobs/jobs.ts";
+import { SQS_GROUP_PREFIX } from "../../../protocol/sqs/sqs.ts";
+import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import { mergeSettings } from "../work_rules.ts";
 import { featureConflict, withFeatures } from "./feature_settings.ts";
 

@@ -5,8 +5,8 @@
  */
 
 import { TrilogError } from "../../../../base/errors.ts";
-import { withMessage } from "../../../protocol/queue_terms.ts";
-import type { WorkSettings } from "../../../protocol/work.ts";
+import { withMessage } from "../../../protocol/jobs/queue_terms.ts";
+import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import { featureConflict } from "./feature_settings.ts";
 
 type Removal = (settings: WorkSettings) => Partial<WorkSettings>;

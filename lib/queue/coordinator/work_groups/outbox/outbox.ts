@@ -8,16 +8,16 @@
  * form a numbered batch that never changes, so that every leader sends the same one.
  */
 
-import { batched } from "../../../../base/batched.ts";
-import * as t from "../../../../base/codec.ts";
-import { mixOf } from "../../../../base/mix.ts";
-import type { Packable } from "../../../../base/msgpack.ts";
+import { batched } from "../../../../base/collections/batched.ts";
+import * as t from "../../../../base/encoding/codec.ts";
+import { mixOf } from "../../../../base/encoding/mix.ts";
+import type { Packable } from "../../../../base/encoding/msgpack.ts";
 import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
 import { partitionOfKey } from "../../../batch/murmur2.ts";
 import { type PartitionRef, partitionRef } from "../../../protocol/coordinators.ts";
-import { bytesOfSent, contentFields } from "../../../protocol/job_messages.ts";
-import { type Notice, notice, receiverOf, senderOf } from "../../../protocol/job_steps.ts";
-import { childHeader } from "../../../protocol/parent_link.ts";
+import { bytesOfSent, contentFields } from "../../../protocol/jobs/job_messages.ts";
+import { type Notice, notice, receiverOf, senderOf } from "../../../protocol/jobs/job_steps.ts";
+import { childHeader } from "../../../protocol/jobs/parent_link.ts";
 import { bytesOfEnding, bytesOfLink } from "../steps/job_record.ts";
 import { detached, WithheldPages } from "./withheld_pages.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../../base/server_limits.ts";

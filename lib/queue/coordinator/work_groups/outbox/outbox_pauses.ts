@@ -3,7 +3,7 @@
  * the views that they take meanwhile. Both exist only in the leader's memory.
  */
 
-import type { Timer } from "../../../../base/clock.ts";
+import type { Timer } from "../../../../base/time/clock.ts";
 import { type BackupLease, BackupLeases } from "../../backup_leases.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { BackupView } from "../steps/backup_view.ts";

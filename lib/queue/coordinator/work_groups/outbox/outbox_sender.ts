@@ -4,12 +4,12 @@
  * be sent again, because it is removed from the outbox only after its receiver has responded.
  */
 
-import { batched } from "../../../../base/batched.ts";
+import { batched } from "../../../../base/collections/batched.ts";
 import { type ErrorCode, toTrilogError } from "../../../../base/errors.ts";
 import { BatchBuilder } from "../../../batch/batch_writer.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";
-import { type Notice, senderOf } from "../../../protocol/job_steps.ts";
-import { encodeChildHeader } from "../../../protocol/parent_link.ts";
+import { type Notice, senderOf } from "../../../protocol/jobs/job_steps.ts";
+import { encodeChildHeader } from "../../../protocol/jobs/parent_link.ts";
 import type { BackupLeases } from "../../backup_leases.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../../leadership.ts";
 import type { RoundWrites } from "../steps/round_writes.ts";

@@ -3,12 +3,12 @@
  * notice must not arrive before the record of its receiver, and an abandoned restore must send nothing.
  */
 
-import * as t from "../../../../base/codec.ts";
-import { mixOf } from "../../../../base/mix.ts";
-import type { Packable } from "../../../../base/msgpack.ts";
+import * as t from "../../../../base/encoding/codec.ts";
+import { mixOf } from "../../../../base/encoding/mix.ts";
+import type { Packable } from "../../../../base/encoding/msgpack.ts";
 import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
-import { receiverOf } from "../../../protocol/job_steps.ts";
-import { type StepsPage, stepsPage } from "../../../protocol/step_backups.ts";
+import { receiverOf } from "../../../protocol/jobs/job_steps.ts";
+import { type StepsPage, stepsPage } from "../../../protocol/backups/step_backups.ts";
 
 /** The table remembers this many of the topics that it has released. */
 const MAX_RELEASED = 10_000;

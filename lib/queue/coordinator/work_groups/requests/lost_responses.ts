@@ -4,7 +4,7 @@
  */
 
 import { toTrilogError, TrilogError } from "../../../../base/errors.ts";
-import type { Delivery, WorkRequest } from "../../../protocol/work.ts";
+import type { Delivery, WorkRequest } from "../../../protocol/jobs/work.ts";
 import type { GroupMachine } from "../../machine.ts";
 import { rangesOf } from "../dispatch/read_ahead.ts";
 import { type AssignedJob, jobOf, type Worker, type Workers } from "../dispatch/workers.ts";

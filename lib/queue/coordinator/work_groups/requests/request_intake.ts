@@ -1,6 +1,6 @@
 /** This module accepts the requests of workers, detects retries, and queues them for a round. */
 
-import type { Delivery, WorkRequest, WorkResponse } from "../../../protocol/work.ts";
+import type { Delivery, WorkRequest, WorkResponse } from "../../../protocol/jobs/work.ts";
 import { countFittingResults } from "../failures/failure_batch.ts";
 import { type Authorize, BY_SERVER } from "../group_changes.ts";
 import type { GroupRegistration } from "../group_registration.ts";

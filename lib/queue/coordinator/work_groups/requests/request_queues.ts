@@ -1,7 +1,7 @@
 /** This module holds the requests of workers from their arrival until their response. */
 
 import { TrilogError } from "../../../../base/errors.ts";
-import type { WorkResponse } from "../../../protocol/work.ts";
+import type { WorkResponse } from "../../../protocol/jobs/work.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";
 import type { JobRequest } from "../dispatch/round.ts";
 import type { Collaborator } from "../life_cycle.ts";

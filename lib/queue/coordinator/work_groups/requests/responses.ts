@@ -1,7 +1,7 @@
 /** This module responds to the requests of workers, and records the leases that they receive. */
 
 import { idempotencyKeyOf } from "../../../client/workers/idempotency_key.ts";
-import type { Delivery, WorkResponse } from "../../../protocol/work.ts";
+import type { Delivery, WorkResponse } from "../../../protocol/jobs/work.ts";
 import { type GroupLimits, mayPrefetch } from "../limits/group_limits.ts";
 import type { RecentDeliveries, Worker, Workers } from "../dispatch/workers.ts";
 import { classesOfQueues } from "../table/job_states.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module collects the requests that get jobs in a dispatch round, for its log entry. */
 
-import * as t from "../../../../base/codec.ts";
-import type { Delivery, WorkRequest } from "../../../protocol/work.ts";
+import * as t from "../../../../base/encoding/codec.ts";
+import type { Delivery, WorkRequest } from "../../../protocol/jobs/work.ts";
 
 /** A request that an entry serves, with its jobs in their order. */
 export const servedRequest = t.record({

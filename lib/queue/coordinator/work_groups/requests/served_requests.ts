@@ -6,7 +6,7 @@
  * and a job without a record only waits for its lease, so snapshots and checksums omit them.
  */
 
-import type { Delivery } from "../../../protocol/work.ts";
+import type { Delivery } from "../../../protocol/jobs/work.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { workerKeyOf } from "../worker_ids.ts";
 import type { ServedRequest } from "./served_batch.ts";

@@ -3,11 +3,15 @@
  * unfinished jobs. Stored records never change, so a snapshot can refer to them while it is written.
  */
 
-import { binarySearch } from "../../../../base/binary_search.ts";
-import { utf8Length } from "../../../../base/bytes.ts";
-import * as t from "../../../../base/codec.ts";
-import { RESULT_OUTCOMES, resultFields, successorField } from "../../../protocol/job_results.ts";
-import type { GapReason } from "../../../protocol/job_history.ts";
+import { binarySearch } from "../../../../base/collections/binary_search.ts";
+import { utf8Length } from "../../../../base/encoding/bytes.ts";
+import * as t from "../../../../base/encoding/codec.ts";
+import {
+  RESULT_OUTCOMES,
+  resultFields,
+  successorField,
+} from "../../../protocol/jobs/job_results.ts";
+import type { GapReason } from "../../../protocol/jobs/job_history.ts";
 import {
   type HistoryCursor,
   type StoredGap,

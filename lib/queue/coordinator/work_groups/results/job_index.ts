@@ -1,7 +1,7 @@
 /** MACHINE. This module indexes records about jobs by address and by id. */
 
-import { binarySearch } from "../../../../base/binary_search.ts";
-import { stemOfRerun } from "../../../protocol/reruns.ts";
+import { binarySearch } from "../../../../base/collections/binary_search.ts";
+import { stemOfRerun } from "../../../protocol/jobs/reruns.ts";
 
 export interface IdentifiedJob {
   readonly sharePartition: number;

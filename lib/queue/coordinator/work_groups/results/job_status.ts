@@ -1,14 +1,14 @@
 /** PURE. This module describes a job in any state, and lists the results of a group. */
 
-import { utf8 } from "../../../../base/bytes.ts";
-import { crc32c } from "../../../../base/crc32c.ts";
-import type { LogMs, SettledMs } from "../../../../base/time_kinds.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
+import { crc32c } from "../../../../base/encoding/crc32c.ts";
+import type { LogMs, SettledMs } from "../../../../base/time/time_kinds.ts";
 import type {
   ListedResult,
   listResultsMethod,
   PinnedAddress,
   WireJobStatus,
-} from "../../../protocol/job_results.ts";
+} from "../../../protocol/jobs/job_results.ts";
 import type { RequestOf, ResponseOf } from "../../../protocol/method.ts";
 import type { SharePartition } from "../../machine.ts";
 import { describeJob, type SearchContext } from "../job_search.ts";

@@ -3,7 +3,7 @@
  * waited and run. The samples exist only in the leader's memory.
  */
 
-import type { Percentiles } from "../../../protocol/job_results.ts";
+import type { Percentiles } from "../../../protocol/jobs/job_results.ts";
 
 const MAX_SAMPLES = 1_000;
 

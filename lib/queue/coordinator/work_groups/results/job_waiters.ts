@@ -3,7 +3,7 @@
  * memory, so their callers repeat them after a failover.
  */
 
-import type { Clock } from "../../../../base/clock.ts";
+import type { Clock } from "../../../../base/time/clock.ts";
 import type { JobChanges } from "../table/changes.ts";
 import type { StoredResult } from "./group_results.ts";
 

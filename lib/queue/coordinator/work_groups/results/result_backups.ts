@@ -1,6 +1,6 @@
 /** MACHINE. This module divides the results of a group into pages for a backup, and restores them. */
 
-import * as t from "../../../../base/codec.ts";
+import * as t from "../../../../base/encoding/codec.ts";
 import { JOB_HISTORY_LEVEL } from "../../../../base/levels.ts";
 import type { WorkTable } from "../table/work_table.ts";
 import {

@@ -3,12 +3,12 @@
  * the same entry as the changes that finish the jobs, so that no crash separates the two.
  */
 
-import { displayText, utf8Length } from "../../../../base/bytes.ts";
-import * as t from "../../../../base/codec.ts";
+import { displayText, utf8Length } from "../../../../base/encoding/bytes.ts";
+import * as t from "../../../../base/encoding/codec.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
-import { ID_HEADER, MAX_ID_BYTES } from "../../../protocol/job_ids.ts";
-import { exceededLimitOf, MAX_RESULT_BYTES } from "../../../protocol/job_results.ts";
-import type { WorkResult } from "../../../protocol/work.ts";
+import { ID_HEADER, MAX_ID_BYTES } from "../../../protocol/jobs/job_ids.ts";
+import { exceededLimitOf, MAX_RESULT_BYTES } from "../../../protocol/jobs/job_results.ts";
+import type { WorkResult } from "../../../protocol/jobs/work.ts";
 
 const jobFields = {
   sharePartition: t.whole,

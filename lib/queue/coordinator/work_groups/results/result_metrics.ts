@@ -2,7 +2,7 @@
 
 import { MetricCollector } from "../../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../../base/metrics.ts";
-import type { WireJobStatistics } from "../../../protocol/job_results.ts";
+import type { WireJobStatistics } from "../../../protocol/jobs/job_results.ts";
 import type { WorkGroup } from "../../machine.ts";
 import { MAX_QUEUES } from "../job_metrics.ts";
 

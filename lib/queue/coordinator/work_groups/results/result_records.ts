@@ -1,7 +1,7 @@
 /** MACHINE. This module stores the results of the jobs that one log entry finishes. */
 
-import { binarySearch } from "../../../../base/binary_search.ts";
-import type { ResultOutcome } from "../../../protocol/job_results.ts";
+import { binarySearch } from "../../../../base/collections/binary_search.ts";
+import type { ResultOutcome } from "../../../protocol/jobs/job_results.ts";
 import type { FailureLog } from "../failures/failure_log.ts";
 import type { DetailsBuffer } from "../history/details_buffer.ts";
 import type { JobRecord } from "../steps/job_record.ts";

@@ -4,11 +4,11 @@
  * loses its oldest results.
  */
 
-import { batched } from "../../../../base/batched.ts";
-import * as t from "../../../../base/codec.ts";
+import { batched } from "../../../../base/collections/batched.ts";
+import * as t from "../../../../base/encoding/codec.ts";
 import { JOB_HISTORY_LEVEL } from "../../../../base/levels.ts";
-import { mixOf } from "../../../../base/mix.ts";
-import type { Packable } from "../../../../base/msgpack.ts";
+import { mixOf } from "../../../../base/encoding/mix.ts";
+import type { Packable } from "../../../../base/encoding/msgpack.ts";
 import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
 import { cursorAt, historyCursor, unrecordedJobs } from "../history/history_cursor.ts";
 import { isOlderThan, type RetentionTime } from "../retention_time.ts";

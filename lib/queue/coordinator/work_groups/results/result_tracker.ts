@@ -3,10 +3,15 @@
  * rounds, keeps the progress and the timings of jobs, and wakes the requests that wait for a job.
  */
 
-import { cachedByVersion } from "../../../../base/cached.ts";
+import { cachedByVersion } from "../../../../base/collections/cached.ts";
 import { TrilogError } from "../../../../base/errors.ts";
-import { MAX_PROGRESS_BYTES, type WireJobStatistics } from "../../../protocol/job_results.ts";
-import type { WorkJob, WorkRequest, WorkResponse, WorkResult } from "../../../protocol/work.ts";
+import { MAX_PROGRESS_BYTES, type WireJobStatistics } from "../../../protocol/jobs/job_results.ts";
+import type {
+  WorkJob,
+  WorkRequest,
+  WorkResponse,
+  WorkResult,
+} from "../../../protocol/jobs/work.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { Round } from "../dispatch/round.ts";

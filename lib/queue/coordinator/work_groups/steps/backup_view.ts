@@ -4,12 +4,12 @@
  * only the references to them.
  */
 
-import type { Dates } from "../../../../base/dates.ts";
-import type { Packable } from "../../../../base/msgpack.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
-import type { Notice } from "../../../protocol/job_steps.ts";
-import type { ViewPage } from "../../../protocol/step_backups.ts";
-import { endOfSavedSharePartition } from "../../../protocol/work.ts";
+import type { Dates } from "../../../../base/time/dates.ts";
+import type { Packable } from "../../../../base/encoding/msgpack.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
+import type { Notice } from "../../../protocol/jobs/job_steps.ts";
+import type { ViewPage } from "../../../protocol/backups/step_backups.ts";
+import { endOfSavedSharePartition } from "../../../protocol/jobs/work.ts";
 import type { GroupMachine } from "../../machine.ts";
 import { currentSharePartitions } from "../job_search.ts";
 import { bytesOfMessage, bytesOfNotice, type CoordinatorOutbox } from "../outbox/outbox.ts";

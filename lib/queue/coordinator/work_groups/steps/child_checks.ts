@@ -3,8 +3,8 @@
  * notice, such as the deletion of a message before its group has scanned it.
  */
 
-import { batched } from "../../../../base/batched.ts";
-import type { Notice } from "../../../protocol/job_steps.ts";
+import { batched } from "../../../../base/collections/batched.ts";
+import type { Notice } from "../../../protocol/jobs/job_steps.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { bytesOfNotice } from "../outbox/outbox.ts";
 import { NOTICE_BYTES, type OutboxTransport } from "../outbox/outbox_sender.ts";

@@ -9,8 +9,12 @@ import {
   type ChildEntry,
   type Notice,
   RESERVED_SHARE,
-} from "../../../protocol/job_steps.ts";
-import { type GroupJob, isRepairable, type ParentLink } from "../../../protocol/parent_link.ts";
+} from "../../../protocol/jobs/job_steps.ts";
+import {
+  type GroupJob,
+  isRepairable,
+  type ParentLink,
+} from "../../../protocol/jobs/parent_link.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import type { OutboxMessage } from "../outbox/outbox.ts";
 import {

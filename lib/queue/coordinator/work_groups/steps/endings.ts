@@ -3,10 +3,10 @@
  * job, it puts the job's messages, its outcome and the notice for its parent into the outbox.
  */
 
-import { utf8 } from "../../../../base/bytes.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
 import { DEAD_CHILDREN_LEVEL } from "../../../../base/levels.ts";
-import type { SentMessage } from "../../../protocol/job_messages.ts";
-import type { ResultOutcome } from "../../../protocol/job_results.ts";
+import type { SentMessage } from "../../../protocol/jobs/job_messages.ts";
+import type { ResultOutcome } from "../../../protocol/jobs/job_results.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import type { Change } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";

@@ -3,16 +3,16 @@
  * its parent. Records never change, so a snapshot can refer to them while it is written.
  */
 
-import { utf8Length } from "../../../../base/bytes.ts";
-import * as t from "../../../../base/codec.ts";
+import { utf8Length } from "../../../../base/encoding/bytes.ts";
+import * as t from "../../../../base/encoding/codec.ts";
 import {
   type ChildEnding,
   type ChildEntry,
   stepFields,
   type StoredSignal,
   storedSignal,
-} from "../../../protocol/job_steps.ts";
-import { type ParentLink, parentLink } from "../../../protocol/parent_link.ts";
+} from "../../../protocol/jobs/job_steps.ts";
+import { type ParentLink, parentLink } from "../../../protocol/jobs/parent_link.ts";
 
 /** All times of a stored step are log times. */
 export const storedStep = t.record({

@@ -1,9 +1,9 @@
 /** MACHINE. This module stores the job records of one coordinator partition. It never evicts any. */
 
-import { batched } from "../../../../base/batched.ts";
-import * as t from "../../../../base/codec.ts";
-import { mixOf } from "../../../../base/mix.ts";
-import type { Packable } from "../../../../base/msgpack.ts";
+import { batched } from "../../../../base/collections/batched.ts";
+import * as t from "../../../../base/encoding/codec.ts";
+import { mixOf } from "../../../../base/encoding/mix.ts";
+import type { Packable } from "../../../../base/encoding/msgpack.ts";
 import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
 import { isOpen, type JobRecord, jobRecord } from "./job_record.ts";
 import { assert } from "../../../../base/assert.ts";

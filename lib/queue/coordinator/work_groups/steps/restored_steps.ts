@@ -1,6 +1,6 @@
 /** MACHINE. This module restores job records, and passes the rest of a restore's pages to the outbox. */
 
-import type { SavedRecord, StepsPage } from "../../../protocol/step_backups.ts";
+import type { SavedRecord, StepsPage } from "../../../protocol/backups/step_backups.ts";
 import { isInSameTopic } from "../../consumer_groups/offset_store.ts";
 import type { ClosedTopic } from "../outbox/withheld_pages.ts";
 import { recordAppend, recordDrop } from "./children.ts";

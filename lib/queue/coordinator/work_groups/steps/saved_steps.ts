@@ -1,7 +1,7 @@
 /** PURE. This module converts, divides and validates the records and messages in a backup. */
 
-import { bytesOfSent, MAX_SENT_BYTES } from "../../../protocol/job_messages.ts";
-import { MAX_RESULT_BYTES } from "../../../protocol/job_results.ts";
+import { bytesOfSent, MAX_SENT_BYTES } from "../../../protocol/jobs/job_messages.ts";
+import { MAX_RESULT_BYTES } from "../../../protocol/jobs/job_results.ts";
 import {
   type ChildEnding,
   MAX_RECORD_BYTES,
@@ -12,9 +12,9 @@ import {
   problemOfStepName,
   receivingJobOf,
   senderOf,
-} from "../../../protocol/job_steps.ts";
-import { PARENT_HEADER } from "../../../protocol/parent_link.ts";
-import type { SavedRecord, StepsPage } from "../../../protocol/step_backups.ts";
+} from "../../../protocol/jobs/job_steps.ts";
+import { PARENT_HEADER } from "../../../protocol/jobs/parent_link.ts";
+import type { SavedRecord, StepsPage } from "../../../protocol/backups/step_backups.ts";
 import { problemOfJson } from "../results/result_batch.ts";
 import { recordFrom } from "./restored_steps.ts";
 

@@ -3,12 +3,12 @@
  * written in the same entry as the changes of the jobs' states, so that no crash separates the two.
  */
 
-import * as t from "../../../../base/codec.ts";
+import * as t from "../../../../base/encoding/codec.ts";
 import { BACKDATED_STATE_LEVEL, SAVE_MESSAGES_LEVEL } from "../../../../base/levels.ts";
-import { storedLogTime } from "../../../../base/time_kinds.ts";
-import { sentMessage } from "../../../protocol/job_messages.ts";
-import { notice, STEP_KINDS } from "../../../protocol/job_steps.ts";
-import { type ParentLink, parentLink } from "../../../protocol/parent_link.ts";
+import { storedLogTime } from "../../../../base/time/time_kinds.ts";
+import { sentMessage } from "../../../protocol/jobs/job_messages.ts";
+import { notice, STEP_KINDS } from "../../../protocol/jobs/job_steps.ts";
+import { type ParentLink, parentLink } from "../../../protocol/jobs/parent_link.ts";
 import { bytesOfLink } from "./job_record.ts";
 
 const jobFields = { sharePartition: t.whole, offset: t.whole } as const;
@@ -22,7 +22,7 @@ const childOrigin = t.record({
 });
 export type ChildOrigin = t.Decoded<typeof childOrigin>;
 
-/** A step, a cursor or a wait of a running job. `protocol/job_steps.ts` describes the fields. */
+/** A step, a cursor or a wait of a running job. `protocol/jobs/job_steps.ts` describes the fields. */
 const stepWrite = t.record({
   ...jobFields,
   delivery: t.whole,

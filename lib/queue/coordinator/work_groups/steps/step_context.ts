@@ -1,6 +1,6 @@
 /** MACHINE. This module defines what the rules for steps, children and endings share. */
 
-import type { GroupJob } from "../../../protocol/parent_link.ts";
+import type { GroupJob } from "../../../protocol/jobs/parent_link.ts";
 import type { SharePartition, WorkGroup } from "../table/work_group.ts";
 import type { FailureLog } from "../failures/failure_log.ts";
 import type { CoordinatorOutbox } from "../outbox/outbox.ts";
@@ -8,7 +8,7 @@ import type { ResultTable } from "../results/result_table.ts";
 import type { Change, ChangeKind } from "../table/changes.ts";
 import type { RecordTable } from "./record_table.ts";
 import type { ServerLimits } from "../../../../base/server_limits.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
 
 /** The part of the coordinator partition's state that the rules use. */
 export interface StepState {

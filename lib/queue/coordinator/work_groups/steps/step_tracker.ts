@@ -4,23 +4,23 @@
  */
 
 import { type ErrorCode, TrilogError } from "../../../../base/errors.ts";
-import { counted, groupedNumber } from "../../../../base/units.ts";
-import { visible } from "../../../../base/visible.ts";
+import { counted, groupedNumber } from "../../../../base/text/units.ts";
+import { visible } from "../../../../base/text/visible.ts";
 import {
   BACKDATED_STATE_LEVEL,
   levelTooLowError,
   RESCANNED_CHILDREN_LEVEL,
   SAVE_MESSAGES_LEVEL,
 } from "../../../../base/levels.ts";
-import { bytesOfAllSent } from "../../../protocol/job_messages.ts";
-import { MAX_RESULT_BYTES } from "../../../protocol/job_results.ts";
+import { bytesOfAllSent } from "../../../protocol/jobs/job_messages.ts";
+import { MAX_RESULT_BYTES } from "../../../protocol/jobs/job_results.ts";
 import {
   type Notice,
   type StepRequest,
   type StepResponse,
   WAKE_SIGNAL,
-} from "../../../protocol/job_steps.ts";
-import type { Delivery, WorkRequest } from "../../../protocol/work.ts";
+} from "../../../protocol/jobs/job_steps.ts";
+import type { Delivery, WorkRequest } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { Round } from "../dispatch/round.ts";

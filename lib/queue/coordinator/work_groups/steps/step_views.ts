@@ -1,7 +1,7 @@
 /** PURE. This module shows the steps of a job to its worker, and as a timeline. */
 
-import type { Dates } from "../../../../base/dates.ts";
-import type { ChildEntry, WireTimeline } from "../../../protocol/job_steps.ts";
+import type { Dates } from "../../../../base/time/dates.ts";
+import type { ChildEntry, WireTimeline } from "../../../protocol/jobs/job_steps.ts";
 import { bytesOfStep, isOpen, type JobRecord, type StoredStep } from "./job_record.ts";
 
 /** A page of a timeline ends at this size, so that the response fits into a frame. */

@@ -1,8 +1,8 @@
 /** MACHINE. This module applies the steps, cursors and waits of running jobs, and signals. */
 
 import { STABLE_SENT_KEYS_LEVEL } from "../../../../base/levels.ts";
-import { MAX_JOB_TIME_MS } from "../../../protocol/delays.ts";
-import type { SentMessage } from "../../../protocol/job_messages.ts";
+import { MAX_JOB_TIME_MS } from "../../../protocol/jobs/delays.ts";
+import type { SentMessage } from "../../../protocol/jobs/job_messages.ts";
 import type { Change } from "../table/changes.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { hasTimedOut, noticesForChildren } from "./children.ts";

@@ -3,7 +3,7 @@
  * treats it as any other signal, and keeps the first deadline of a wait, so the leader does the rest.
  */
 
-import { type StepRequest, WAKE_SIGNAL } from "../../../protocol/job_steps.ts";
+import { type StepRequest, WAKE_SIGNAL } from "../../../protocol/jobs/job_steps.ts";
 import { isOpen, type JobRecord, stepNamed } from "./job_record.ts";
 
 /**

@@ -12,9 +12,9 @@ import {
   JOB_SCAN_LEVEL,
   KEY_CLAIMS_LEVEL,
 } from "../../../../base/levels.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
 import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
-import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
+import { type JobPriority, PRIORITIES } from "../../../protocol/jobs/work.ts";
 import { FailureBatch } from "../failures/failure_batch.ts";
 import type { StoredOrphans } from "../failures/stored_orphans.ts";
 import { ServedBatch } from "../requests/served_batch.ts";

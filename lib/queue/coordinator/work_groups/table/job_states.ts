@@ -7,8 +7,8 @@
  * coordinator partition's log.
  */
 
-import type { LogMs } from "../../../../base/time_kinds.ts";
-import { type JobPriority, PRIORITIES } from "../../../protocol/work.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
+import { type JobPriority, PRIORITIES } from "../../../protocol/jobs/work.ts";
 import type { Span } from "./span_map.ts";
 
 /**

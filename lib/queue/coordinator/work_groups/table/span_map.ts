@@ -9,7 +9,7 @@
  */
 
 import { assert } from "../../../../base/assert.ts";
-import { binarySearch } from "../../../../base/binary_search.ts";
+import { binarySearch } from "../../../../base/collections/binary_search.ts";
 
 /** A range of offsets [from, to) with the same tag and value. */
 export interface Span {

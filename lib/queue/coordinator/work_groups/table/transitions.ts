@@ -4,7 +4,7 @@
  */
 
 import { type HasFeatureLevel, JOB_SCAN_LEVEL, levelOf } from "../../../../base/levels.ts";
-import type { LogMs } from "../../../../base/time_kinds.ts";
+import type { LogMs } from "../../../../base/time/time_kinds.ts";
 import type { Change } from "./changes.ts";
 import {
   isUnstarted,

@@ -1,6 +1,6 @@
 /** PURE. This module declares the replicated state of a work group. */
 
-import type { WorkSettings } from "../../../protocol/work.ts";
+import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { WorkTable } from "./work_table.ts";
 
 /** A share partition, which is the state of one work group in one topic partition. */

@@ -8,7 +8,7 @@
  * delivered or delayed.
  */
 
-import * as t from "../../../../base/codec.ts";
+import * as t from "../../../../base/encoding/codec.ts";
 import {
   DEBOUNCE_LEVEL,
   JOB_COUNTS_LEVEL,
@@ -17,7 +17,7 @@ import {
   KEY_CLAIMS_LEVEL,
   levelOf,
 } from "../../../../base/levels.ts";
-import type { Packable } from "../../../../base/msgpack.ts";
+import type { Packable } from "../../../../base/encoding/msgpack.ts";
 import type { OffsetRange } from "../../../batch/record_selection.ts";
 import { VarintReader, writeVarlong } from "../../../batch/varint.ts";
 import {
@@ -26,7 +26,7 @@ import {
   type SavedJobs,
   type SavedSharePartition,
   type SharePartitionStatus,
-} from "../../../protocol/work.ts";
+} from "../../../protocol/jobs/work.ts";
 import type { Change, ChangeKind } from "./changes.ts";
 import {
   CLASS_COUNT,

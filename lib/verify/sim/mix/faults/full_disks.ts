@@ -6,7 +6,7 @@
 import { FOURTH_LEVEL } from "../../../../base/levels.ts";
 import { coordinatorPartitionOf } from "../../../../queue/client/connection/coordinators.ts";
 import { STORE_PARTITION } from "../../../../queue/protocol/store.ts";
-import { COORDINATOR_TOPIC } from "../../../../queue/protocol/work.ts";
+import { COORDINATOR_TOPIC } from "../../../../queue/protocol/jobs/work.ts";
 import { missingServers } from "../operator/members.ts";
 import { choosePartition } from "../operator/placement.ts";
 import { createTopic } from "../operator/topics.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { Prng } from "../../../../base/prng.ts";
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import type { DrawingSetting } from "../plan.ts";
 import { type Action, sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";

@@ -6,7 +6,7 @@
 import { SALVAGE_LEVEL } from "../../../../base/levels.ts";
 import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import type { Assessment } from "../../../../cli/cluster/partition_recovery.ts";
 import type { Membership, RaftStatus } from "../../../../consensus/raft/types.ts";
 import { ServedPartition } from "../../../../queue/broker/served_partition.ts";

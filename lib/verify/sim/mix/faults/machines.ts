@@ -1,7 +1,7 @@
 /** This module declares the passing faults of processes, links and disks that destroy no data. */
 
 import type { Prng } from "../../../../base/prng.ts";
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import { drawFault, type Fault, type FaultTarget, type SharedFault } from "../../faults.ts";
 import { DISK_OPERATIONS } from "../../process_disk.ts";
 import { machineNamesOf, type Setting } from "../plan.ts";

@@ -1,6 +1,6 @@
 /** This module declares the faults in which all servers stop at once, or the managers are away. */
 
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import { busiestCoordinator } from "../operator/placement.ts";
 import { useShortTopic } from "../operator/topics.ts";
 import { sharedAction } from "../workload.ts";

@@ -1,6 +1,6 @@
 /** This module declares the faults that kill, stop or pause the programs of workloads. */
 
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import { PROGRAM_ROLES, type ProgramRole } from "../programs.ts";
 import { sharedAction } from "../workload.ts";
 import { drawDuration } from "./machines.ts";

@@ -6,7 +6,7 @@
  * module also charges the server for each request.
  */
 
-import { charactersOf, viewOf } from "../../../../base/bytes.ts";
+import { charactersOf, viewOf } from "../../../../base/encoding/bytes.ts";
 import { Channel } from "../../../../consensus/net/channels.ts";
 import { FRAME_HEADER_BYTES } from "../../../../consensus/net/frame.ts";
 import { startsWithLetter } from "../../../../consensus/net/other_protocols.ts";

@@ -1,6 +1,6 @@
 /** This module declares the passing faults of clocks, and the sleep of all machines. */
 
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import { machineNamesOf, type Setting } from "../plan.ts";
 import { sharedAction } from "../workload.ts";

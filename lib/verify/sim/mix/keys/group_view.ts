@@ -3,7 +3,7 @@
  * uses only the replicated tables and the messages, and none of the leader's state for keys.
  */
 
-import { displayText } from "../../../../base/bytes.ts";
+import { displayText } from "../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../queue/batch/batch_reader.ts";
 import type { GroupMachine, WorkGroup } from "../../../../queue/coordinator/machine.ts";
 import type { Round } from "../../../../queue/coordinator/work_groups/dispatch/round.ts";
@@ -13,8 +13,8 @@ import {
   queueKindOf,
 } from "../../../../queue/coordinator/work_groups/table/job_states.ts";
 import type { SharePartition } from "../../../../queue/coordinator/work_groups/table/work_group.ts";
-import { PARENT_HEADER } from "../../../../queue/protocol/parent_link.ts";
-import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../../queue/protocol/work.ts";
+import { PARENT_HEADER } from "../../../../queue/protocol/jobs/parent_link.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../../queue/protocol/jobs/work.ts";
 
 /** The kinds of changes that give a job to a worker. */
 export const DELIVERY_KINDS: readonly string[] = ["lease", "prefetch", "early_lease"];

@@ -4,7 +4,7 @@
  */
 
 import type { Prng } from "../../../../base/prng.ts";
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import { isCurrentVerifier } from "../../../../consensus/net/credentials.ts";
 import { grantMethod, type Method, setPasswordMethod } from "../../../../queue/protocol/mod.ts";
 import type { Call, Period } from "../history.ts";

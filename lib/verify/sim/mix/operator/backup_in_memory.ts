@@ -1,6 +1,6 @@
 /** This module keeps a backup file in memory, in its real format. */
 
-import { concatBytes } from "../../../../base/bytes.ts";
+import { concatBytes } from "../../../../base/encoding/bytes.ts";
 import { FIRST_LEVEL } from "../../../../base/levels.ts";
 import {
   type BackupOutput,

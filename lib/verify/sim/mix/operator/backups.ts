@@ -2,7 +2,7 @@
 
 import { BACKUP_ROUTINE_LEVEL } from "../../../../base/levels.ts";
 import type { Prng } from "../../../../base/prng.ts";
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import { backUp } from "../../../../cli/backup/backup.ts";
 import { BACKUP_LIMITS } from "../../../../cli/backup/backup_source.ts";
 import * as protocol from "../../../../queue/protocol/mod.ts";

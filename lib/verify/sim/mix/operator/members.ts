@@ -1,7 +1,7 @@
 /** This module declares the operator's changes to the servers of a cluster and to their addresses. */
 
 import { limits } from "../../../../base/limits.ts";
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import type { MemberChange } from "../../../../consensus/node/protocol.ts";
 import {
   changeManagersMethod,

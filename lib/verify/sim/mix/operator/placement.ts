@@ -2,7 +2,7 @@
 
 import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import { raftGroupName } from "../../../../queue/broker/replicas/replica_manifest.ts";
 import type { Partition } from "../../../../queue/metadata/state.ts";
 import {

@@ -8,7 +8,7 @@ import {
   RESUMABLE_RESTORES_LEVEL,
 } from "../../../../base/levels.ts";
 import type { Prng } from "../../../../base/prng.ts";
-import { formatDuration } from "../../../../base/units.ts";
+import { formatDuration } from "../../../../base/text/units.ts";
 import { selectForCluster } from "../../../../cli/backup/restore_only.ts";
 import { checkRestorable, RESTORE_LIMITS } from "../../../../cli/backup/restore_plan.ts";
 import { ResumableRestore } from "../../../../cli/backup/restore_resumable.ts";

@@ -1,7 +1,7 @@
 /** This module declares the operator's commands on the topics of any workload. */
 
 import type { Prng } from "../../../../base/prng.ts";
-import { formatDuration, formatSize } from "../../../../base/units.ts";
+import { formatDuration, formatSize } from "../../../../base/text/units.ts";
 import { deleteTopicMethod } from "../../../../queue/protocol/mod.ts";
 import type { Call } from "../history.ts";
 import type { Setting, TopicPlan } from "../plan.ts";

@@ -2,7 +2,7 @@
 
 import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import { formatDuration } from "../../../../../base/units.ts";
+import { formatDuration } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { EVENT } from "./ledger.ts";
 import { RunningEvents, type Settings } from "./running.ts";

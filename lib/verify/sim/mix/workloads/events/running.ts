@@ -2,7 +2,7 @@
 
 import type { EventTopic } from "../../../../../queue/client/events/event.ts";
 import { PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
-import { ONLY_GROUP_HEADER } from "../../../../../queue/protocol/only_group.ts";
+import { ONLY_GROUP_HEADER } from "../../../../../queue/protocol/jobs/only_group.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";

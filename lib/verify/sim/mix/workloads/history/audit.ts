@@ -3,7 +3,7 @@
  * stored, and with the messages that were sent.
  */
 
-import { displayText } from "../../../../../base/bytes.ts";
+import { displayText } from "../../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
 import {
   entryOf,
@@ -12,7 +12,7 @@ import {
   type HistoryEntry,
   type HistoryGap,
   identityOfEntry,
-} from "../../../../../queue/protocol/job_history.ts";
+} from "../../../../../queue/protocol/jobs/job_history.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import { readAll } from "../../../deployment/clients.ts";
 import type { ExcuseName } from "../../excuses.ts";

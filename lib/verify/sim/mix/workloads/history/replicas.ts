@@ -11,7 +11,7 @@ import type {
   GroupResults,
   StoredResult,
 } from "../../../../../queue/coordinator/work_groups/results/group_results.ts";
-import { identityOfEntry } from "../../../../../queue/protocol/job_history.ts";
+import { identityOfEntry } from "../../../../../queue/protocol/jobs/job_history.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ServedReplica } from "../../../../../queue/replica/served_replica.ts";
 import type { MixWorld } from "../../world.ts";

@@ -3,7 +3,7 @@
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
 import type { Queue } from "../../../../../queue/client/queues/queue.ts";
-import type { HistoryEntry } from "../../../../../queue/protocol/job_history.ts";
+import type { HistoryEntry } from "../../../../../queue/protocol/jobs/job_history.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { Session } from "../../session.ts";

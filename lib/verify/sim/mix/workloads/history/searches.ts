@@ -3,7 +3,7 @@
  * compares the pages with all jobs that were added.
  */
 
-import { displayText } from "../../../../../base/bytes.ts";
+import { displayText } from "../../../../../base/encoding/bytes.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import type {
   FoundJob,

@@ -1,6 +1,6 @@
 /** This module adds the jobs of the workload `jobs` through each front end, and judges their ids. */
 
-import { utf8 } from "../../../../../base/bytes.ts";
+import { utf8 } from "../../../../../base/encoding/bytes.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import { BatchBuilder } from "../../../../../queue/batch/batch_writer.ts";
 

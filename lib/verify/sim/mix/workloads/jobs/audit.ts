@@ -3,7 +3,7 @@
  * clients have been told about their jobs.
  */
 
-import { textOf } from "../../../../../base/bytes.ts";
+import { textOf } from "../../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
 import { readAll } from "../../../deployment/clients.ts";
 import type { ExcuseName } from "../../excuses.ts";

@@ -1,7 +1,7 @@
 /** This module declares the actions of the workload `jobs` for a group with `perKey` or `debounce`. */
 
 import type { Prng } from "../../../../../base/prng.ts";
-import { counted, formatDuration } from "../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawKeyChange } from "../../keys/settings.ts";
 import { actionsOf } from "../../workload.ts";
 import type { RunningJobs } from "./running.ts";

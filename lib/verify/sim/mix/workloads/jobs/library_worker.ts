@@ -14,7 +14,7 @@ import {
   workMethod,
   type WorkRequest,
   type WorkResponse,
-} from "../../../../../queue/protocol/work.ts";
+} from "../../../../../queue/protocol/jobs/work.ts";
 import type { Session } from "../../session.ts";
 import type { EarlyDeliveries } from "./early_deliveries.ts";
 import { queueOf } from "./front_ends.ts";

@@ -2,7 +2,7 @@
 
 import { THIRD_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import { counted, formatDuration } from "../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { hasThreeMachines } from "../../faults/time.ts";
 import { keyTraitsOf } from "../../keys/settings.ts";

@@ -2,7 +2,7 @@
 
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { STORE_LEVEL } from "../../../../../base/levels.ts";
-import { counted, formatDuration } from "../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import { drawTarget, targetText } from "../../faults/machines.ts";
 import type { WorkloadPlan } from "../../plan.ts";

@@ -1,7 +1,7 @@
 /** This module declares the workload `relay`, in which relays turn the rows of a table into jobs. */
 
 import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
-import { counted, formatDuration } from "../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { MIN_UNIQUE_FOR_MS, QUEUE, RunningRelays, type Settings } from "./running.ts";

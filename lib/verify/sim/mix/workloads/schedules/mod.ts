@@ -5,7 +5,7 @@
 
 import { SCHEDULES_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import { formatDuration } from "../../../../../base/units.ts";
+import { formatDuration } from "../../../../../base/text/units.ts";
 import type { Machine } from "../../../deployment/machine.ts";
 import { clockErrorText, hasThreeMachines, mayBeWrong } from "../../faults/time.ts";
 import { machineNamesOf } from "../../plan.ts";

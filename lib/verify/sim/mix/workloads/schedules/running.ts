@@ -1,6 +1,6 @@
 /** This module runs the workload `schedules`: its calls, its worker, and its final reading. */
 
-import { textOf } from "../../../../../base/bytes.ts";
+import { textOf } from "../../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
 import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
 import { readAll } from "../../../deployment/clients.ts";

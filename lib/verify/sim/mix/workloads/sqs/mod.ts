@@ -2,12 +2,12 @@
 
 import { SQS_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import { counted, formatDuration } from "../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import {
   changeMessagesMethod,
   endReceiveMethod,
   receiveMessagesMethod,
-} from "../../../../../queue/protocol/sqs.ts";
+} from "../../../../../queue/protocol/sqs/sqs.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import type { Attributes, Habits, Receive, Settings } from "./records.ts";
 import { SqsRun } from "./run.ts";

@@ -3,7 +3,7 @@
  * request, and makes up to three attempts after a failed connection, a timeout or a status of 5xx.
  */
 
-import { utf8 } from "../../../../../base/bytes.ts";
+import { utf8 } from "../../../../../base/encoding/bytes.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import { type Permission, userKeyMethod } from "../../../../../queue/protocol/mod.ts";
 import type { ActionName, Input, Output } from "../../../../../queue/sqs/action.ts";

@@ -2,7 +2,7 @@
 
 import { JobFailedError, type JobHandle } from "../../../../../queue/client/jobs/job_handle.ts";
 import type { JobTimeline } from "../../../../../queue/client/steps/step_types.ts";
-import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
+import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";

@@ -1,6 +1,6 @@
 /** This module compares the final topics and counts with what the programs of workflows have observed. */
 
-import { displayText } from "../../../../../base/bytes.ts";
+import { displayText } from "../../../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { readAll } from "../../../deployment/clients.ts";
 import type { ExcuseName } from "../../excuses.ts";

@@ -6,7 +6,7 @@
 
 import { RESCANNED_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
 import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
-import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
+import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";

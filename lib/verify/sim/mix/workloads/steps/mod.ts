@@ -2,8 +2,8 @@
 
 import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import { counted, formatDuration } from "../../../../../base/units.ts";
-import { WAKE_SIGNAL } from "../../../../../queue/protocol/job_steps.ts";
+import { counted, formatDuration } from "../../../../../base/text/units.ts";
+import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { keyTraitsOf } from "../../keys/settings.ts";
 import { actionsOf, type Workload } from "../../workload.ts";

@@ -1,7 +1,7 @@
 /** This module generates workflows as plain data: trees of jobs with steps, waits and children. */
 
 import type { Prng } from "../../../../../base/prng.ts";
-import { counted, formatDuration } from "../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import type { PartKind, Settings } from "./settings.ts";
 
 /** One thing that a handler does. Its position in the handler is its name. */

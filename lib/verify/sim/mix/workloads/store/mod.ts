@@ -3,7 +3,7 @@
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { STORE_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import { formatDuration } from "../../../../../base/units.ts";
+import { formatDuration } from "../../../../../base/text/units.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";

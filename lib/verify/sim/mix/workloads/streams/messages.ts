@@ -2,7 +2,7 @@
 
 import { COMPACTION_LEVEL, FIRST_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import { counted, formatDuration } from "../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import type { Draft } from "../../draft.ts";
 import { firstLevelOf, type TopicPlan, type WorkloadPlan } from "../../plan.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../../workload.ts";

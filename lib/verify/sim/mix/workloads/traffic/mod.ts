@@ -1,7 +1,7 @@
 /** This module declares the workload `traffic`, which judges how fast the cluster works. */
 
 import { THIRD_LEVEL } from "../../../../../base/levels.ts";
-import { formatDuration } from "../../../../../base/units.ts";
+import { formatDuration } from "../../../../../base/text/units.ts";
 import { logarithmic } from "../../weights.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { BULK_TOPIC, QUEUES, Traffic } from "./running.ts";

@@ -3,7 +3,7 @@
  * follows the Java client's `AbstractCoordinator` and `ConsumerCoordinator`, and commits after polls.
  */
 
-import { concatBytes, utf8, viewOf } from "../../../../../../base/bytes.ts";
+import { concatBytes, utf8, viewOf } from "../../../../../../base/encoding/bytes.ts";
 import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
 import type { Session } from "../../../session.ts";
 import type { MixWorld } from "../../../world.ts";

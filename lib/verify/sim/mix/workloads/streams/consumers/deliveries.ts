@@ -1,6 +1,6 @@
 /** This module records what readers and groups receive from a topic, and checks that they agree. */
 
-import { displayText } from "../../../../../../base/bytes.ts";
+import { displayText } from "../../../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../../../queue/batch/batch_reader.ts";
 import type { ExcuseName } from "../../../excuses.ts";
 import type { MixWorld } from "../../../world.ts";

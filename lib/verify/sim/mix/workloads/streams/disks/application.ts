@@ -3,7 +3,7 @@
  * starts the cleanup, and knows which of its messages the cluster must still hold.
  */
 
-import { utf8 } from "../../../../../../base/bytes.ts";
+import { utf8 } from "../../../../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../../../../base/errors.ts";
 import type { Producer } from "../../../../../../queue/client/producer/producer.ts";
 import { withJobHeaders } from "../../../../../../queue/client/jobs/job_message.ts";

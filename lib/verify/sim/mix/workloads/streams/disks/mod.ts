@@ -5,7 +5,7 @@
  */
 
 import { OPEN_JOB_COMPACTION_LEVEL } from "../../../../../../base/levels.ts";
-import { counted } from "../../../../../../base/units.ts";
+import { counted } from "../../../../../../base/text/units.ts";
 import { SPARE_FILE } from "../../../../../../consensus/storage/layout.ts";
 import { ServedPartition } from "../../../../../../queue/broker/served_partition.ts";
 import { readAll } from "../../../../deployment/clients.ts";

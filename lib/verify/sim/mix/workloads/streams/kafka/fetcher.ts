@@ -3,7 +3,7 @@
  * keeps a fetch session (KIP-227) with each leader, like the Java client's `FetchSessionHandler`.
  */
 
-import { int32At, int64At } from "../../../../../../base/bytes.ts";
+import { int32At, int64At } from "../../../../../../base/encoding/bytes.ts";
 import { formatAddress } from "../../../../../../consensus/net/address.ts";
 import { BATCH_PREFIX_BYTES, field } from "../../../../../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../../../../../queue/batch/batch_reader.ts";

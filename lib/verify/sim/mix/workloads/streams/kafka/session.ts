@@ -3,7 +3,7 @@
  * that all Kafka clients make.
  */
 
-import { sleep } from "../../../../../../base/clock.ts";
+import { sleep } from "../../../../../../base/time/clock.ts";
 import { toTrilogError } from "../../../../../../base/errors.ts";
 import { formatAddress } from "../../../../../../consensus/net/address.ts";
 import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";

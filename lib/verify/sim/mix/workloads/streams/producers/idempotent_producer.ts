@@ -4,8 +4,8 @@
  * all unacknowledged batches again, which the partition then cannot recognise as duplicates.
  */
 
-import { utf8 } from "../../../../../../base/bytes.ts";
-import { type Clock } from "../../../../../../base/clock.ts";
+import { utf8 } from "../../../../../../base/encoding/bytes.ts";
+import { type Clock } from "../../../../../../base/time/clock.ts";
 import { limits } from "../../../../../../base/limits.ts";
 import { BatchBuilder } from "../../../../../../queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";

@@ -4,7 +4,7 @@
  */
 
 import { FIRST_LEVEL, TRANSACTIONS_LEVEL } from "../../../../../../base/levels.ts";
-import { counted } from "../../../../../../base/units.ts";
+import { counted } from "../../../../../../base/text/units.ts";
 import { TIME_FAULTS } from "../../../faults/time.ts";
 import { firstLevelOf, type WorkloadPlan } from "../../../plan.ts";
 import type { Session } from "../../../session.ts";

@@ -5,7 +5,7 @@
  * each abort. The producer reports the responses that would harm the real client.
  */
 
-import { utf8 } from "../../../../../../base/bytes.ts";
+import { utf8 } from "../../../../../../base/encoding/bytes.ts";
 import { BatchBuilder } from "../../../../../../queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
 import type {

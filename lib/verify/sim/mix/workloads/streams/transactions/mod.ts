@@ -5,7 +5,7 @@
 
 import { TRANSACTION_TICKETS_LEVEL, TRANSACTIONS_LEVEL } from "../../../../../../base/levels.ts";
 import type { Prng } from "../../../../../../base/prng.ts";
-import { counted, formatDuration } from "../../../../../../base/units.ts";
+import { counted, formatDuration } from "../../../../../../base/text/units.ts";
 import {
   addParticipantsMethod,
   beginProducerMethod,

@@ -1,0 +1,162 @@
+/**
+ * PURE. This module admits the appends of all protocols to a server that is short of processor time.
+ * Without it, the server would begin every append and finish none in time. See "Overload" in
+ * `../server/DESIGN.md`.
+ */
+
+import type { Clock, Timer } from "../time/clock.ts";
+import { TrilogError } from "../errors.ts";
+import type { EventLoopDelay } from "./event_loop_delay.ts";
+import { limits } from "../limits.ts";
+import { RefusalPacer } from "./refusal_pacer.ts";
+
+/** This many appends may always run, so that they can share their syncs and their messages. */
+const MIN_WINDOW = 128;
+/** The window is the number of appends that the server finishes in this time. */
+const WINDOW_MS = 500;
+/** An append that takes longer probably waits for an unavailable partition, and leaves the window. */
+const RUNNING_MS = 3_000;
+/** An overload has ended when nothing was refused for this long. */
+const CALM_MS = 10_000;
+/** A burst has ended when nothing has arrived for this long. */
+const BURST_GAP_MS = 1_000;
+const CHECK_MS = 100;
+
+export interface Append<Result> {
+  start(): Promise<Result>;
+  /** Is called instead of `start` if the append cannot wait any longer. Without it, it starts then. */
+  refuse?(error: TrilogError): Promise<Result>;
+  /** Lowers `limits.appendWaitMs`. */
+  readonly maxWaitMs?: number;
+  /** The memory that the append holds while it waits, unless another limit covers it. */
+  readonly bytes?: number;
+  /** Returns whether the caller has stopped waiting. */
+  isAbandoned?(): boolean;
+}
+
+interface Waiting {
+  readonly append: Append<unknown>;
+  readonly sinceMs: number;
+  resolve(result: unknown): void;
+}
+
+/** All refusals share one error, because a stack trace would be a large part of their cost. */
+const REFUSAL = new TrilogError(
+  "overloaded",
+  "Cannot accept messages: the server is short of processor time, and has stored none of them. " +
+    "Try again later",
+);
+
+export class AppendQueue {
+  refusedCount = 0;
+  readonly refusals: RefusalPacer;
+  /** Both sets are in the order of arrival. */
+  private readonly waiting = new Set<Waiting>();
+  private readonly running = new Set<{ readonly startMs: number }>();
+  private waitingBytes = 0;
+  private window = MIN_WINDOW;
+  private finished = { count: 0, sinceMs: 0 };
+  private arrivedAtMs = -Infinity;
+  private refusedAtMs = -Infinity;
+  private timer: Timer | null = null;
+
+  constructor(
+    private readonly clock: Pick<Clock, "monotonicMs" | "after">,
+    private readonly loopDelay: Pick<EventLoopDelay, "isLate">,
+  ) {
+    this.refusals = new RefusalPacer(clock, () => this.isLimiting);
+  }
+
+  /** While this is false, appends may bypass the queue. */
+  get isLimiting(): boolean {
+    return this.loopDelay.isLate || this.waiting.size > 0;
+  }
+
+  /**
+   * Returns the error for an append that arrives now, or null if it may wait. A burst may form a long
+   * queue. Once that has failed to drain in time, the queue stays short, so that refusals are quick.
+   */
+  refuseAtEntry(): TrilogError | null {
+    if (this.waiting.size === 0) return null;
+    const isOverloaded = this.clock.monotonicMs() - this.refusedAtMs < CALM_MS;
+    const isFull = this.waiting.size >= (isOverloaded ? 2 * this.window : limits.waitingAppends) ||
+      this.waitingBytes >= limits.waitingAppendBytes;
+    return isFull ? this.countRefusal() : null;
+  }
+
+  /** Starts an append after those that have arrived earlier, or refuses it. */
+  run<Result>(append: Append<Result>): Promise<Result> {
+    if (!this.isLimiting) return append.start();
+    const refusal = append.refuse && this.refuseAtEntry();
+    if (refusal) return append.refuse!(refusal);
+    if (this.waiting.size === 0 && this.running.size < this.window) return this.start(append);
+    const sinceMs = this.arrivedAtMs = this.clock.monotonicMs();
+    this.waitingBytes += append.bytes ?? 0;
+    this.timer ??= this.clock.after(CHECK_MS, () => this.check());
+    return new Promise((resolve) => {
+      this.waiting.add({ append, sinceMs, resolve });
+    });
+  }
+
+  private start<Result>(append: Append<Result>): Promise<Result> {
+    const running = { startMs: this.clock.monotonicMs() };
+    this.running.add(running);
+    const result = Promise.try(append.start);
+    const finish = () => {
+      if (this.running.delete(running)) this.finished.count += 1;
+      this.refusals.recordFinishedAppend();
+      this.startWaiting();
+    };
+    result.then(finish, finish);
+    return result;
+  }
+
+  private startWaiting(): void {
+    for (const waiting of this.waiting) {
+      if (this.running.size >= this.window) return;
+      if (waiting.append.isAbandoned?.()) this.expire(waiting);
+      else this.leave(waiting, this.start(waiting.append));
+    }
+  }
+
+  private check(): void {
+    const nowMs = this.clock.monotonicMs();
+    const elapsedMs = nowMs - this.finished.sinceMs;
+    if (elapsedMs >= WINDOW_MS) {
+      this.window = Math.max(MIN_WINDOW, this.finished.count * WINDOW_MS / elapsedMs);
+      this.finished = { count: 0, sinceMs: nowMs };
+    }
+    // In a server that is on time, the running appends wait for something other than the processor.
+    for (const running of this.running) {
+      if (!this.loopDelay.isLate || nowMs - running.startMs >= RUNNING_MS) {
+        this.running.delete(running);
+      }
+    }
+    this.startWaiting();
+    // The rest of a burst delays no other call, so it may take as long as its callers wait.
+    const hasEnded = nowMs - Math.max(this.arrivedAtMs, this.refusedAtMs) >= BURST_GAP_MS;
+    const limitMs = hasEnded ? Infinity : limits.appendWaitMs;
+    for (const waiting of this.waiting) {
+      const { sinceMs, append: { maxWaitMs = Infinity } } = waiting;
+      if (nowMs - sinceMs >= Math.min(maxWaitMs, limitMs)) this.expire(waiting);
+    }
+    this.timer = this.waiting.size === 0 ? null : this.clock.after(CHECK_MS, () => this.check());
+  }
+
+  private expire(waiting: Waiting): void {
+    const { append } = waiting;
+    this.leave(waiting, append.refuse?.(this.countRefusal()) ?? this.start(append));
+  }
+
+  private leave(waiting: Waiting, result: Promise<unknown>): void {
+    this.waiting.delete(waiting);
+    this.waitingBytes -= waiting.append.bytes ?? 0;
+    waiting.resolve(result);
+  }
+
+  private countRefusal(): TrilogError {
+    this.refusedCount += 1;
+    this.refusedAtMs = this.clock.monotonicMs();
+    return REFUSAL;
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * PURE. This module decodes text from files, pipes and requests of any operating system. It removes
+ * the byte order mark that Windows programs put before text. It refuses UTF-16, which Windows
+ * PowerShell writes with `>`, and code pages such as Latin-1, with an error that names the
+ * encoding. If they were read as UTF-8, different letters would become the same character.
+ */
+
+import { concatBytes, EMPTY_BYTES, textOf } from "../encoding/bytes.ts";
+import { type ErrorCode, TrilogError } from "../errors.ts";
+
+const UTF8_BOM = [0xef, 0xbb, 0xbf];
+const UTF16_BOMS = [[0xff, 0xfe], [0xfe, 0xff]];
+const NEWLINE = 10;
+
+/** A conversion hint for Western European text, the most likely case. */
+const CONVERSION = "from Latin-1: iconv -f WINDOWS-1252 -t UTF-8";
+
+/**
+ * Returns the text of a whole file without its byte order mark. Throws an error with `code` if it
+ * is not UTF-8. `name` identifies the file in the message.
+ */
+export function fileText(bytes: Uint8Array, name: string, code: ErrorCode): string {
+  if (isUtf16(bytes)) throw utf16Error(name, code);
+  const content = withoutBom(bytes, name, code);
+  try {
+    return textOf(content);
+  } catch (thrown) {
+    const reason = `line ${firstInvalidLine(content)} is not UTF-8 (${CONVERSION})`;
+    throw new TrilogError(code, `Cannot read ${name}: ${reason}`, { cause: thrown });
+  }
+}
+
+/**
+ * Replaces CR with LF if all lines of the text end with CR alone. Other text is returned unchanged.
+ */
+export function withNewlines(text: string): string {
+  return text.endsWith("\r") && !text.includes("\n") ? text.replaceAll("\r", "\n") : text;
+}
+
+/** Whether text is UTF-16, judging by its byte order mark or else by its first characters. */
+export function isUtf16(bytes: Uint8Array): boolean {
+  if (UTF16_BOMS.some((mark) => beginsWith(bytes, mark))) return true;
+  const [a, b, c, d] = bytes;
+  return (a > 0 && b === 0 && c > 0 && d === 0) || (a === 0 && b > 0 && c === 0 && d > 0);
+}
+
+/**
+ * Yields the chunks of a text without its byte order mark. Throws `malformed` for UTF-16. A chunk
+ * is held back only if it could be the start of a byte order mark.
+ */
+export async function* textChunks(
+  input: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void, void> {
+  let prefix: Uint8Array | null = EMPTY_BYTES;
+  for await (const chunk of input) {
+    if (prefix === null) {
+      yield chunk;
+      continue;
+    }
+    prefix = prefix.length === 0 ? chunk : concatBytes([prefix, chunk]);
+    if (isBomPrefix(prefix)) continue;
+    yield withoutBom(prefix, "standard input", "malformed");
+    prefix = null;
+  }
+  if (prefix !== null && prefix.length > 0) yield prefix;
+}
+
+/** Yields the chunks unchanged, and calls `onDetected` if they start like UTF-16 text. */
+export async function* detectUtf16(
+  input: AsyncIterable<Uint8Array>,
+  onDetected: () => void,
+): AsyncGenerator<Uint8Array, void, void> {
+  let isFirst = true;
+  for await (const chunk of input) {
+    if (isFirst && isUtf16(chunk)) onDetected();
+    isFirst = false;
+    yield chunk;
+  }
+}
+
+function withoutBom(bytes: Uint8Array, name: string, code: ErrorCode): Uint8Array {
+  if (UTF16_BOMS.some((mark) => beginsWith(bytes, mark))) throw utf16Error(name, code);
+  return beginsWith(bytes, UTF8_BOM) ? bytes.subarray(UTF8_BOM.length) : bytes;
+}
+
+function utf16Error(name: string, code: ErrorCode): TrilogError {
+  return new TrilogError(code, `Cannot read ${name}: it is UTF-16, and UTF-8 is needed`);
+}
+
+/**
+ * Returns the number of the first invalid line, counting from 1. A newline byte is never part of
+ * another character, so a binary search can validate each half separately.
+ */
+function firstInvalidLine(bytes: Uint8Array): number {
+  let [start, end] = [0, bytes.length];
+  for (;;) {
+    const half = (start + end) >> 1;
+    const before = bytes.lastIndexOf(NEWLINE, half) + 1;
+    const cut = before > start ? before : bytes.indexOf(NEWLINE, half) + 1;
+    if (cut <= start || cut >= end) break;
+    if (isUtf8(bytes.subarray(start, cut))) start = cut;
+    else end = cut;
+  }
+  return bytes.subarray(0, start).reduce((count, byte) => byte === NEWLINE ? count + 1 : count, 1);
+}
+
+function isUtf8(bytes: Uint8Array): boolean {
+  try {
+    textOf(bytes);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function beginsWith(bytes: Uint8Array, mark: readonly number[]): boolean {
+  return mark.every((byte, at) => bytes[at] === byte);
+}
+
+function isBomPrefix(bytes: Uint8Array): boolean {
+  return [UTF8_BOM, ...UTF16_BOMS].some((mark) =>
+    bytes.length < mark.length && bytes.every((byte, at) => byte === mark[at])
+  );
+}

@@ -1,0 +1,280 @@
+/**
+ * PURE. This module declares the methods of jobs with steps, waits and children.
+ * `../coordinator/work_groups/steps/DESIGN.md` defines the terms.
+ */
+
+import { utf8Length } from "../../../base/encoding/bytes.ts";
+import * as t from "../../../base/encoding/codec.ts";
+import {
+  CHILD_TIMEOUTS_LEVEL,
+  JOB_STEPS_LEVEL,
+  REPAIRABLE_CHILDREN_LEVEL,
+  SAVE_MESSAGES_LEVEL,
+} from "../../../base/levels.ts";
+import { sentMessage } from "./job_messages.ts";
+import { pinnedAddress, RESULT_OUTCOMES } from "./job_results.ts";
+import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "../method.ts";
+import { type GroupJob, groupJob, parentLink } from "./parent_link.ts";
+import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+
+const STEPS = { since: JOB_STEPS_LEVEL, act: "use jobs with steps" } as const;
+
+/** The limits of one job's record. Cursors and waits count as steps. */
+export const MAX_STEPS: number = DEFAULT_LIMITS.stepsPerJob;
+export const MAX_RECORD_BYTES: number = DEFAULT_LIMITS.stepBytesPerJob;
+/** The endings of children leave this share of a record for the parent's later steps. */
+export const RESERVED_SHARE = 3 / 16;
+export const MAX_STEP_NAME_BYTES = 128;
+/** The number of signal names in one wait, and of signals that a job has not consumed. */
+export const MAX_SIGNALS: number = DEFAULT_LIMITS.signalsPerJob;
+/** The size of the signals that a job has not consumed. It leaves room for the job's steps. */
+export const MAX_SIGNALS_BYTES: number = DEFAULT_LIMITS.signalBytesPerJob;
+
+/** This signal ends the present or next sleep of a job, or lets another wait time out. */
+export const WAKE_SIGNAL = "trilog-wake";
+
+/** A `signal` step is a wait for one of several signals. The last three kinds are waits. */
+export const STEP_KINDS = ["step", "cursor", "sleep", "signal", "children"] as const;
+export type StepKind = typeof STEP_KINDS[number];
+
+/** Returns why a text cannot name a step or a signal, or null if it can. */
+export function problemOfStepName(name: unknown): string | null {
+  const isValid = typeof name === "string" && name !== "" && name.isWellFormed() &&
+    !/\p{Cc}/u.test(name) && utf8Length(name) <= MAX_STEP_NAME_BYTES;
+  return isValid
+    ? null
+    : `a name must be text of 1 to ${MAX_STEP_NAME_BYTES} bytes without control characters`;
+}
+
+const stepRequestFields = t.record({
+  sharePartition: t.whole,
+  offset: t.whole,
+  delivery: t.whole,
+  kind: t.word(...STEP_KINDS),
+  name: t.text,
+  /** The JSON text of the value of a step or a cursor, or null if it has none. */
+  value: t.nullable(t.text),
+  /** How long the function of a step ran. */
+  runMs: t.whole,
+  /** It rises with each save of a delivery, so that a delayed one is ignored. 0 disables that. */
+  sequence: t.whole,
+  /** The length of a sleep, or the timeout of another wait. */
+  forMs: t.nullable(t.whole),
+  /** The date at which a wait ends, if it has no `forMs`. */
+  untilMs: t.nullable(t.whole),
+  signals: t.list(t.text),
+  /** The messages that a step or a save sends, or the children to create. */
+  messages: t.list(sentMessage),
+  /** Marks a save that has messages, which an older server would store without them. */
+  sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
+  /** Whether the parent goes on waiting for a child that is dead. */
+  repairable: t.since(REPAIRABLE_CHILDREN_LEVEL, t.flag, false),
+});
+export type StepRequest = t.Decoded<typeof stepRequestFields>;
+
+/** Returns whether a request or a stored step is a wait for children that has a deadline. */
+export function hasChildTimeout(
+  { kind, forMs, untilMs }: Pick<StepRequest, "kind" | "untilMs"> & { forMs?: number | null },
+): boolean {
+  return kind === "children" && (forMs ?? untilMs) !== null;
+}
+
+/** A server of an earlier release would ignore the timeout of children, so it is not sent one. */
+const stepRequest: t.Codec<StepRequest> = {
+  ...stepRequestFields,
+  encode(request, level = Infinity, onOmitted) {
+    if (level < CHILD_TIMEOUTS_LEVEL && hasChildTimeout(request)) {
+      onOmitted?.("a timeout of children", CHILD_TIMEOUTS_LEVEL);
+    }
+    return stepRequestFields.encode(request, level, onOmitted);
+  },
+};
+
+const stepResponse = t.record({
+  /**
+   * - `stored` means that the step has a value, or that the wait has its answer.
+   * - `suspended` means that the wait has no answer yet, and has ended the delivery.
+   * - `fenced` means that the delivery had ended before, so that nothing was stored.
+   * - `refused` means that nothing was stored, and that the job is still running.
+   * - `dead` means that the request exceeded a limit, which has made the job dead.
+   */
+  status: t.word("stored", "suspended", "fenced", "refused", "dead"),
+  /** The JSON text of the stored value, or null if there is none. */
+  value: t.nullable(t.text),
+  /** The number of the running attempt, which a new step resets to 1. */
+  attempt: t.whole,
+  /** The code and the message of the error, for `refused` and `dead`. */
+  error: t.nullable(t.record({ code: t.token, message: t.text })),
+});
+export type StepResponse = t.Decoded<typeof stepResponse>;
+
+/**
+ * Stores steps and cursors of running jobs, and begins or repeats their waits. It is idempotent. The
+ * response ends early if the values do not fit, and the caller then repeats the remaining requests.
+ */
+export const storeStepsMethod = method(
+  "groups.store_steps",
+  { ...partitionFields, group: t.name, steps: t.list(stepRequest) },
+  { steps: t.list(stepResponse) },
+  STEPS,
+);
+
+/** Sends a signal to a job, which is named by its address or else by its id. */
+export const signalJobMethod = method("groups.signal_job", {
+  ...partitionFields,
+  group: t.name,
+  address: t.nullable(pinnedAddress),
+  id: t.nullable(t.text),
+  name: t.text,
+  /** The JSON text of the signal's value, or null if it has none. */
+  value: t.nullable(t.text),
+  /** A retry with the same id gets the same response, even if a wait has consumed the signal. */
+  requestId: t.token,
+}, {
+  /** The job, or null if the group has no such job. */
+  job: t.nullable(pinnedAddress),
+  /** It is `duplicate` if the job has a signal of this name that it has not consumed yet. */
+  outcome: t.word("stored", "duplicate", "finished"),
+}, STEPS);
+export type SignalRequest = RequestOf<typeof signalJobMethod>;
+
+/** How a child has ended. Its first ending counts, even if it is dead and is retried later. */
+export const childEnding = t.record({
+  state: t.word(...RESULT_OUTCOMES),
+  /** The JSON text of the child's result, or null if it has none. */
+  value: t.nullable(t.text),
+  /** The start of the child's last error, or null. */
+  error: t.nullable(t.text),
+  /** Whether the result or the error was left out, because the parent's record was full. */
+  isOmitted: t.flag,
+});
+export type ChildEnding = t.Decoded<typeof childEnding>;
+
+const childFields = {
+  group: t.name,
+  topic: t.name,
+  /** The partition and the offset are null until the outbox has chosen and written them. */
+  partition: t.nullable(t.whole),
+  offset: t.nullable(t.whole),
+  /** Whether the offset is confirmed. A child can end before its append is acknowledged. */
+  isSent: t.flag,
+  ending: t.nullable(childEnding),
+} as const;
+
+/** A child as its parent knows it. */
+export const childEntry = t.record(childFields);
+export type ChildEntry = t.Decoded<typeof childEntry>;
+
+/** A child in a timeline. With `awaitsRetry`, its `ending` is a death that the parent has not stored. */
+export type ShownChild = ChildEntry & { readonly awaitsRetry?: boolean };
+const shownChild = t.record<ShownChild>({
+  ...childFields,
+  awaitsRetry: t.since(REPAIRABLE_CHILDREN_LEVEL, t.flag, false),
+});
+
+export const stepFields = {
+  name: t.text,
+  kind: t.word(...STEP_KINDS),
+  /** The JSON text of the value of a step, a cursor or a consumed signal. */
+  value: t.nullable(t.text),
+  startedAtMs: t.whole,
+  /** It is null while a wait has no answer. */
+  endedAtMs: t.nullable(t.whole),
+  /** The number of the attempt that stored the step or began the wait. */
+  attempt: t.whole,
+  /** The deadline of a wait, or null if it has none. */
+  untilMs: t.nullable(t.whole),
+  /** The signals that a wait accepts, or null for other kinds. */
+  signals: t.nullable(t.list(t.text)),
+  /** The signal that a wait has consumed, or null. */
+  signal: t.nullable(t.text),
+  children: t.nullable(t.list(childEntry)),
+} as const;
+
+/** A signal that no wait has consumed yet. */
+export const storedSignal = t.record({ name: t.text, value: t.nullable(t.text), atMs: t.whole });
+export type StoredSignal = t.Decoded<typeof storedSignal>;
+
+/** Returns a page of the steps of an unfinished job, with dates in place of log times. */
+export const jobTimelineMethod = readMethod("groups.job_timeline", {
+  ...partitionFields,
+  group: t.name,
+  address: pinnedAddress,
+  /** The position of the first step of the page. */
+  from: t.whole,
+}, {
+  parent: t.nullable(groupJob),
+  signals: t.list(storedSignal),
+  steps: t.list(t.record({ ...stepFields, children: t.nullable(t.list(shownChild)) })),
+  /** The `from` of the next page, or null on the last page. */
+  next: t.nullable(t.whole),
+}, STEPS);
+export type WireTimeline = ResponseOf<typeof jobTimelineMethod>;
+
+/**
+ * A message between the coordinators of a parent and its child. `ended` goes to the parent's group.
+ * `cancel` and `check` go to the child's group, which answers a check only if the child is lost.
+ */
+export const notice = t.record({
+  kind: t.word("ended", "cancel", "check"),
+  link: parentLink,
+  child: groupJob,
+  /** It is null unless the kind is `ended`. */
+  ending: t.nullable(childEnding),
+});
+export type Notice = t.Decoded<typeof notice>;
+
+export function receivingJobOf({ kind, link, child }: Notice): GroupJob {
+  return kind === "ended" ? link.parent : child;
+}
+
+/** Returns the group that receives a notice. */
+export function receiverOf(sent: Notice): string {
+  return receivingJobOf(sent).group;
+}
+
+/** Returns the group that sends a notice. */
+export function senderOf({ kind, link, child }: Notice): string {
+  return kind === "ended" ? child.group : link.parent.group;
+}
+
+/** Applies notices. It is idempotent, and only servers may call it. */
+export const deliverNoticesMethod = method(
+  "groups.deliver_notices",
+  { ...partitionFields, notices: t.list(notice) },
+  {},
+  STEPS,
+);
+
+const childState = t.record({
+  state: t.word("open", "dead", "finished"),
+  /** The start of the last error of a dead child. */
+  error: t.nullable(t.text),
+});
+export type ChildState = t.Decoded<typeof childState>;
+
+/** Returns the present state of each child. Only servers may call it. */
+export const childStatesMethod = readMethod(
+  "groups.child_states",
+  { ...partitionFields, children: t.list(t.record({ link: parentLink, child: groupJob })) },
+  { states: t.list(childState) },
+  { since: REPAIRABLE_CHILDREN_LEVEL, act: "read the states of children" },
+);
+
+/**
+ * Appends a batch from the outbox of a coordinator partition, unless the partition has that batch or
+ * a later one. Only servers may call this method.
+ */
+export const appendOutboxMethod = method(
+  "broker.append_outbox",
+  {
+    ...partitionFields,
+    batch: t.binary,
+    coordinator: t.whole,
+    /** The epoch of the coordinator partition. An unclean recovery may have reset its numbers. */
+    coordinatorEpoch: t.whole,
+    number: t.whole,
+  },
+  { baseOffset: t.whole },
+  STEPS,
+);
