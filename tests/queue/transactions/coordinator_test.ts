@@ -1,7 +1,6 @@
 /**
  * These tests check transaction coordinators, with fake partitions that record their markers and
- * coordinator partitions that store offsets. Each failure that DESIGN.md lists for transactions has
- * a test.
+ * coordinator partitions that store offsets.
  */
 
 import { assertEquals } from "@std/assert";
