@@ -6,7 +6,8 @@
 import { raftViewMethod, serveRaftView } from "../consensus/node/raft_view.ts";
 import { directoryOptionsOf } from "../consensus/multiraft/process.ts";
 import { replayBeforeOpen } from "../consensus/storage/identity.ts";
-import { Broker, type BrokerOptions } from "../queue/broker/broker.ts";
+import { Broker } from "../queue/broker/broker.ts";
+import type { BrokerOptions } from "../queue/broker/options.ts";
 import { requireKnownState } from "../queue/broker/replicas/replica_start.ts";
 import { KafkaGateway } from "../queue/kafka/gateway.ts";
 import type { KafkaHost } from "../queue/kafka/host.ts";

@@ -244,7 +244,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "retention-during-restore",
-    file: "lib/queue/broker/broker.ts",
+    file: "lib/queue/broker/maintenance.ts",
     find: " || assigned.isRestoring",
     put: "",
     breaks: "Retention deletes the first messages before the restore has finished.",

@@ -74,7 +74,7 @@ async function restartWithoutManager(cluster, machine) {
   machine.stop("power");
   machine.start();
   await cluster.run(15_000);
-  assertEquals(machine.broker.coordinatorPartitions(), []);
+  assertEquals(machine.broker.replicas.coordinatorPartitions(), []);
   return [...machine.broker.coordinators.leaderships.all.values()].flatMap(({ work }) =>
     work ?? []
   );
