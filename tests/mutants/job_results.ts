@@ -33,7 +33,7 @@ export const jobResultMutants: readonly Mutant[] = [
   },
   {
     name: "refusal-hides-a-lost-response",
-    file: "lib/queue/client/client.ts",
+    file: "lib/queue/client/connection/leader_requests.ts",
     find: "failureOf(result, method, isLost || retry.mayHaveHappened)",
     put: 'failureOf(result, method, result.kind === "expired" && retry.mayHaveHappened)',
     breaks: "A stored job is reported as refused if a permission ends before the repetition.",

@@ -1,195 +1,86 @@
 /**
- * This module implements the queue's client. The client caches topics and partition leaders, routes
- * each request to the right server, and retries it until it gets a response.
+ * This module implements the queue's client. It assembles the parts that belong to one cluster, and
+ * offers the library's calls, which the subfolders implement.
  *
  * A closed client refuses all further calls, so that no retry loop keeps the program running.
  */
 
-import type { Clock } from "../../base/time/clock.ts";
-import { ClientClosedError, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { COORDINATOR_LEVEL, isUnsupportedVersion } from "../../base/levels.ts";
+import { ClientClosedError, TrilogError } from "../../base/errors.ts";
 import type { Random } from "../../base/prng.ts";
-import { Retry, withTimeout } from "../../base/async/retry.ts";
-import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
-import { newCounters } from "../../consensus/net/counters.ts";
-import { clientPolicy } from "../../consensus/net/handshake.ts";
-import { type Credential, tokenCredential, userCredential } from "../../consensus/net/keys.ts";
-import { MappedRpcClient } from "../../consensus/net/mapped_client.ts";
-import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
-import type { Sockets } from "../../consensus/net/socket.ts";
-import { TlsSockets } from "../../consensus/net/tls.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
+import type { Caller } from "../../consensus/net/rpc_client.ts";
+import type { Method } from "../protocol/method.ts";
+import { type ClusterMetadata, originMethod, type TopicMetadata } from "../protocol/mod.ts";
+import { CLIENT_OPTIONS, type ClientOptions } from "./client_options.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./connection/access.ts";
 import { AppendWindows } from "./connection/append_window.ts";
-import { ATTEMPT_TIMEOUT_MS } from "./connection/congestion.ts";
-import type { Deadline } from "./connection/deadline.ts";
-import { limitedOf, longPollMs } from "./connection/request_limit.ts";
 import { BrokerProbes } from "./connection/broker_probes.ts";
+import { type ClusterLink, REQUEST_TIMEOUT_MS } from "./connection/cluster_link.ts";
+import { ATTEMPT_TIMEOUT_MS } from "./connection/congestion.ts";
+import { createConnections } from "./connection/connections.ts";
+import type { Deadline } from "./connection/deadline.ts";
+import { askLeader, noteFailure, retriedRequest } from "./connection/leader_requests.ts";
+import { LeaderWatch } from "./connection/leader_watch.ts";
+import { Managers } from "./connection/managers.ts";
+import { MetadataCache } from "./connection/metadata_cache.ts";
+import { PartitionErrors } from "./connection/partition_errors.ts";
+import { probeServer } from "./connection/probe.ts";
+import { limitedOf } from "./connection/request_limit.ts";
+import { findRoute, pinnedRoute } from "./connection/route_lookup.ts";
+import { type Route, Routing } from "./connection/routing.ts";
+import { ClusterRestoredError, repeatedAfterRestore, Succession } from "./connection/succession.ts";
 import { Consumer } from "./consumer/consumer.ts";
 import type { ConsumerOptions } from "./consumer/consumer_options.ts";
+import { GroupRequests } from "./consumer/group_requests.ts";
+import { OffsetRequests } from "./consumer/offset_requests.ts";
+import { PartitionReader, type ReaderOptions } from "./consumer/partition_reader.ts";
+import { PartitionReads } from "./consumer/partition_reads.ts";
 import { EventTopic } from "./events/event.ts";
 import type { EventOptions } from "./events/event_types.ts";
-import { JobBacklog } from "./jobs/job_backlog.ts";
-import { JobSender } from "./jobs/job_sender.ts";
 import { splitOptions } from "./jobs/call_deadlines.ts";
 import type { DeadlineOptions, Enqueued, EnqueueOptions } from "./jobs/enqueue_options.ts";
-import { GroupRequests } from "./consumer/group_requests.ts";
+import { JobBacklog } from "./jobs/job_backlog.ts";
 import { JobGroup, listJobGroups } from "./jobs/job_group.ts";
+import { JobSender } from "./jobs/job_sender.ts";
 import type { JobGroupSummary } from "./jobs/job_types.ts";
+import type { Schedules } from "./jobs/schedule_options.ts";
+import { TopicSchedules } from "./jobs/schedules.ts";
+import { withLibraryAdvice } from "./library_advice.ts";
+import { LogWriter } from "./logs/log_writer.ts";
+import * as names from "./option_names.ts";
+import { addressesOption, durationOption } from "./options.ts";
+import { Producer } from "./producer/producer.ts";
+import type { ProducerOptions } from "./producer/producer_options.ts";
+import { Queue } from "./queues/queue.ts";
+import type { QueueOptions } from "./queues/queue_types.ts";
+import { Relay } from "./relay/relay.ts";
+import type { RelayOptions } from "./relay/relay_types.ts";
+import { publicPageOf, searchJobs } from "./search/job_search.ts";
+import type { JobSearchOptions, JobSearchPage } from "./search/search_types.ts";
+import type { Stored } from "./steps/step_types.ts";
 import { StoreRequests } from "./store/kv.ts";
 import { ClusterStoreBackend } from "./store/kv_cluster.ts";
 import type { KeyValueStore, KvRequestOptions } from "./store/kv_types.ts";
 import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./store/lock_types.ts";
 import { Locks } from "./store/locks.ts";
-import { OffsetRequests } from "./consumer/offset_requests.ts";
-import { LeaderWatch } from "./connection/leader_watch.ts";
-import { withLibraryAdvice } from "./library_advice.ts";
-import { LogWriter } from "./logs/log_writer.ts";
 import { printWarning } from "./system_stderr.ts";
-import { Managers, retryableIfWrongCluster } from "./connection/managers.ts";
-import { MetadataCache } from "./connection/metadata_cache.ts";
-import * as names from "./option_names.ts";
-import { failureOf } from "./connection/unknown_outcomes.ts";
-import { addressesOption, durationOption } from "./options.ts";
-import { probeServer } from "./connection/probe.ts";
-import { Producer } from "./producer/producer.ts";
-import type { ProducerOptions } from "./producer/producer_options.ts";
-import { Queue } from "./queues/queue.ts";
-import type { Stored } from "./steps/step_types.ts";
-import type { QueueOptions } from "./queues/queue_types.ts";
-import { PartitionReader, type ReaderOptions } from "./consumer/partition_reader.ts";
-import { callEncoded } from "../protocol/calls.ts";
-import {
-  type ClusterMetadata,
-  COORDINATOR_TOPIC,
-  originMethod,
-  type TopicMetadata,
-} from "../protocol/mod.ts";
-import type { Method } from "../protocol/method.ts";
-import { ClusterRestoredError, repeatedAfterRestore, Succession } from "./connection/succession.ts";
-import { publicAddressOf } from "./connection/public_addresses.ts";
-import { PartitionReads } from "./consumer/partition_reads.ts";
-import { Relay } from "./relay/relay.ts";
-import type { RelayOptions } from "./relay/relay_types.ts";
-import {
-  noSuchPartition,
-  type Route,
-  ROUTE_RETRY_DELAY_MS,
-  Routing,
-} from "./connection/routing.ts";
-import { publicPageOf, searchJobs } from "./search/job_search.ts";
-import type { JobSearchOptions, JobSearchPage } from "./search/search_types.ts";
-import type { Schedules } from "./jobs/schedule_options.ts";
-import { TopicSchedules } from "./jobs/schedules.ts";
-import type { OpenTelemetryApi } from "./tracing/open_telemetry.ts";
-import { Tracing } from "./tracing/tracing.ts";
-import type { Transaction } from "./transactions/transaction.ts";
-import { type TransactionOptions, Transactions } from "./transactions/transactions.ts";
-import { PartitionErrors } from "./connection/partition_errors.ts";
-import { type JobHandler, JobProcessor, type ProcessOptions } from "./workers/job_processor.ts";
 import {
   type AlterTopicOptions,
   type CreateTopicOptions,
   TopicAdmin,
   type TopicDetails,
 } from "./topic_admin.ts";
-import { type FieldNames, warnAboutUnknownFields } from "./warnings.ts";
-import { Worker } from "./workers/worker.ts";
+import { Tracing } from "./tracing/tracing.ts";
+import type { Transaction } from "./transactions/transaction.ts";
+import { type TransactionOptions, Transactions } from "./transactions/transactions.ts";
+import { warnAboutUnknownFields } from "./warnings.ts";
+import { type JobHandler, JobProcessor, type ProcessOptions } from "./workers/job_processor.ts";
 import type { WorkOptions } from "./workers/work_options.ts";
+import { Worker } from "./workers/worker.ts";
 
-/** Options for connecting to a cluster. Only `bootstrap` is required. */
-export interface ClientOptions {
-  /** The addresses (`host:port`) of one or more managers. */
-  readonly bootstrap: readonly string[];
-  /** The cluster token or the client token, if the cluster requires one. */
-  readonly token?: string;
-  /**
-   * The PEM certificate of the certificate authority that signed the servers' certificates. If it
-   * is set, the client connects with TLS.
-   */
-  readonly tlsCa?: string;
-  /** The user to log in as, instead of using a token. */
-  readonly user?: string;
-  /** The user's password. */
-  readonly password?: string;
-  /**
-   * The credential to authenticate with, as an alternative to `token`. It is ignored if `user` is
-   * set.
-   *
-   * @internal
-   */
-  readonly credential?: Credential;
-  /**
-   * The connections of the server that embeds this client. If they are set, the client opens none
-   * itself.
-   *
-   * @internal
-   */
-  readonly caller?: Caller;
-  /**
-   * The name of this client in the servers' logs, and of its workers unless they have their own. It
-   * has 1 to 249 letters, digits, dots, dashes or underscores.
-   */
-  readonly name?: string;
-  /**
-   * The package `@opentelemetry/api`, as `import * as api` gives it. If it is set, the client creates
-   * spans for the jobs that it adds and runs, and passes their context on in the jobs' headers.
-   */
-  readonly openTelemetry?: OpenTelemetryApi | undefined;
-  /**
-   * The default `timeoutMs` of the calls that add jobs. No request of a call that inspects or manages,
-   * such as `counts` or `kv.get`, takes longer either. Workers, consumers, producers, transactions and
-   * the waits for results and locks keep their own times.
-   */
-  readonly timeoutMs?: number | undefined;
-  /** The clock to use. Defaults to the system clock. */
-  readonly clock?: Clock;
-  /** The source of random numbers. Defaults to the system's. */
-  readonly random?: Random;
-  /** Generates the request ids by which servers detect retried changes. Defaults to random ids. */
-  readonly newRequestId?: () => string;
-  /**
-   * The network implementation. Defaults to the operating system's sockets.
-   *
-   * @internal
-   */
-  readonly sockets?: Sockets;
-  /**
-   * Receives the warnings that workers and calls otherwise print to the standard error.
-   *
-   * @internal
-   */
-  readonly warn?: (line: string) => void;
-  /**
-   * Whether the client continues with a cluster that was restored from a backup of its own. By
-   * default, only the clients of applications do.
-   *
-   * @internal
-   */
-  readonly followsRestores?: boolean | undefined;
-}
-
-const CLIENT_OPTIONS: FieldNames<ClientOptions> = {
-  bootstrap: true,
-  token: true,
-  tlsCa: true,
-  user: true,
-  password: true,
-  credential: true,
-  caller: true,
-  name: true,
-  openTelemetry: true,
-  timeoutMs: true,
-  clock: true,
-  random: true,
-  newRequestId: true,
-  sockets: true,
-  warn: true,
-  followsRestores: true,
-};
-
-/** The timeout of an interactive request, in milliseconds. */
-export const REQUEST_TIMEOUT_MS = 5_000;
+export { REQUEST_TIMEOUT_MS };
 
 /** A connection to a cluster. It creates queues, producers, consumers, workers and readers. */
 export class Client {
@@ -238,17 +129,11 @@ export class Client {
    * @internal
    */
   pinned!: this;
+  /** @internal */
+  link!: ClusterLink;
   /** Returns another client with the same options, for one cluster or for any. */
   private readonly duplicate: (clusterId: string | null) => Client;
-  /** The connections that this client owns, or null if it uses those of a server. */
-  private connections!: RpcClient | null;
   private expectedClusterId!: string | null;
-  private succession!: Succession | null;
-  private routing!: Routing;
-  private partitionErrors!: PartitionErrors;
-  private metadata!: MetadataCache;
-  private leaders!: LeaderWatch;
-  private offsetRequests!: OffsetRequests;
   private transactions!: Transactions;
   /** The view that each consumer uses, and that its transactions must use too. */
   private readonly consumerViews = new WeakMap<Consumer, Client>();
@@ -295,18 +180,26 @@ export class Client {
     const { clock, random } = this;
     this.pinned = this;
     this.expectedClusterId = clusterId;
-    this.succession = succession;
-    this.connections = options.caller === undefined ? this.createConnections(options) : null;
-    this.rpc = this.connections ?? options.caller!;
+    const connections = options.caller === undefined ? createConnections(this, options) : null;
+    this.rpc = connections ?? options.caller!;
     const bootstrap = addressesOption("bootstrap", options.bootstrap);
     this.managers = new Managers(this.rpc, clock, random, bootstrap, succession);
-    this.routing = new Routing(random);
-    this.partitionErrors = new PartitionErrors((raftGroupId) => this.routing.has(raftGroupId));
-    this.metadata = new MetadataCache(clock, random, this.managers, this.routing, this.reword);
+    const routing = new Routing(random);
+    const partitionErrors = new PartitionErrors((raftGroupId) => routing.has(raftGroupId));
+    const metadata = new MetadataCache(clock, random, this.managers, routing, this.reword);
     // Only servers probe, because a cluster has few of them, and may have thousands of clients.
-    const probes = this.connections === null ? new BrokerProbes(clock, this.rpc) : null;
-    this.leaders = new LeaderWatch(clock, this.rpc, this.routing, probes);
-    this.offsetRequests = new OffsetRequests(clock, this);
+    const probes = connections === null ? new BrokerProbes(clock, this.rpc) : null;
+    const leaders = new LeaderWatch(clock, this.rpc, routing, probes);
+    const offsetRequests = new OffsetRequests(clock, this);
+    this.link = {
+      connections,
+      succession,
+      routing,
+      partitionErrors,
+      metadata,
+      leaders,
+      offsetRequests,
+    };
     this.groups = new GroupRequests(clock, this);
     this.logWriter = new LogWriter(this, options.warn ?? printWarning);
     this.transactions = new Transactions(this);
@@ -332,8 +225,8 @@ export class Client {
       },
       follow: (successor) => {
         if (this.isClosed) throw new ClientClosedError(options.bootstrap[0]);
-        view.connections!.close(() => new ClusterRestoredError());
-        view.leaders.close();
+        view.link.connections!.close(() => new ClusterRestoredError());
+        view.link.leaders.close();
         this.follow(options, successor);
         (this.warn ?? printWarning)(
           "The cluster was restored from a backup, and this client continues with it. What was " +
@@ -351,33 +244,13 @@ export class Client {
    * @internal
    */
   get clusterId(): string | null {
-    return this.routing.clusterId ?? this.expectedClusterId;
+    return this.link.routing.clusterId ?? this.expectedClusterId;
   }
 
   /** Commands and servers pass their own options on together with those of the library. */
   private warnAboutUnknown(owner: string, options: unknown, known: object): void {
     if (this.reword === undefined) return;
     warnAboutUnknownFields(`the options of ${owner}`, options, known);
-  }
-
-  /** Creates the client's connections, which authenticate with the credentials in the options. */
-  private createConnections(options: ClientOptions): RpcClient {
-    const { name = "client" } = options;
-    // The cluster id is checked because another cluster may use the same partition ids for
-    // different topics.
-    const clusterId = () => this.clusterId;
-    return new MappedRpcClient({
-      bootstrap: options.bootstrap,
-      publicAddressOf,
-      policy: clientPolicy(name, credentialOf(options), this.newRequestId, clusterId),
-      clock: this.clock,
-      random: this.random,
-      counters: newCounters(),
-      reword: this.reword,
-      sockets: options.tlsCa === undefined
-        ? options.sockets
-        : new TlsSockets({ certificateAuthorities: [options.tlsCa], certificate: null }),
-    });
   }
 
   /**
@@ -400,7 +273,7 @@ export class Client {
     const client = new Client(options);
     try {
       deadlineMs ??= Math.min(REQUEST_TIMEOUT_MS, client.timeoutMs ?? Infinity);
-      await client.metadata.fetchBestAvailable(deadlineMs);
+      await client.link.metadata.fetchBestAvailable(deadlineMs);
       return client;
     } catch (error) {
       client.close();
@@ -413,7 +286,7 @@ export class Client {
    * available.
    */
   get trouble(): string | null {
-    return this.partitionErrors.current;
+    return this.link.partitionErrors.current;
   }
 
   /**
@@ -449,8 +322,8 @@ export class Client {
     this.originReader?.close();
     this.logWriter.close(() => this.duplicate(this.clusterId));
     this.locks.close();
-    this.leaders.close();
-    this.connections?.close();
+    this.link.leaders.close();
+    this.link.connections?.close();
   }
 
   /**
@@ -634,7 +507,7 @@ export class Client {
    * @internal
    */
   refresh(deadlineMs: number = REQUEST_TIMEOUT_MS): Promise<ClusterMetadata> {
-    return this.metadata.all(deadlineMs);
+    return this.link.metadata.all(deadlineMs);
   }
 
   /**
@@ -643,7 +516,7 @@ export class Client {
    * @internal
    */
   latestMetadata(deadlineMs: number = REQUEST_TIMEOUT_MS): Promise<void> {
-    return this.metadata.latest(deadlineMs);
+    return this.link.metadata.latest(deadlineMs);
   }
 
   /**
@@ -652,7 +525,7 @@ export class Client {
    * @internal
    */
   topic(name: string): Promise<TopicMetadata> {
-    return this.metadata.topic(name, REQUEST_TIMEOUT_MS);
+    return this.link.metadata.topic(name, REQUEST_TIMEOUT_MS);
   }
 
   /**
@@ -661,7 +534,7 @@ export class Client {
    * @internal
    */
   recentTopic(name: string): Promise<TopicMetadata> {
-    return this.metadata.recentTopic(name, REQUEST_TIMEOUT_MS);
+    return this.link.metadata.recentTopic(name, REQUEST_TIMEOUT_MS);
   }
 
   /**
@@ -670,7 +543,7 @@ export class Client {
    * @internal
    */
   partitionCount(topic: string): number | null {
-    return this.metadata.partitionCount(topic);
+    return this.link.metadata.partitionCount(topic);
   }
 
   /**
@@ -679,7 +552,7 @@ export class Client {
    * @internal
    */
   cachedTopic(name: string): TopicMetadata | undefined {
-    return this.metadata.cached(name);
+    return this.link.metadata.cached(name);
   }
 
   /**
@@ -713,179 +586,29 @@ export class Client {
   ): Promise<Result> {
     const { pinned } = this;
     const send = (given: RequestOptions) =>
-      this.retriedRequest(pinned, topic, partition, method, request, given);
+      retriedRequest(this, pinned, topic, partition, method, request, given);
     if (options.append === undefined || options.attempts !== undefined) return send(options);
     return this.appendWindows.of(topic, partition).send(options.append, options, send);
   }
 
-  /** Repeats a request at the partition's leader, for as long as the client stays with `pinned`. */
-  private async retriedRequest<Request extends PartitionRequest, Result>(
-    pinned: Client,
-    topic: string,
-    partition: number,
-    method: Method<Request, Result>,
-    request: Omit<Request, keyof PartitionRequest>,
-    { deadlineMs, signal, pin, group, onUnknownOutcome, attempts }: RequestOptions,
-  ): Promise<Result> {
-    let isLost = false;
-    if (group !== undefined) {
-      // A routing error is ignored here, because the attempts below will report it.
-      const route = await this.pinnedRoute(topic, partition, pin).catch(() => null);
-      const sent = route &&
-        await this.offsetRequests.sendToCoordinator(
-          group,
-          { topic, partition, ...route },
-          method,
-          request,
-        );
-      if (sent !== null && "response" in sent) return sent.response;
-      isLost = sent?.isLost ?? false;
-    }
-    const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);
-    let route: Route | null = null;
-    const result = await retry.run(async (remainingMs) => {
-      route = null;
-      this.requireSameCluster(pinned);
-      route = await this.routeWithin(remainingMs, topic, partition, pin);
-      this.requireSameCluster(pinned);
-      const timeoutMs = attempts?.start() ?? longPollMs(request) + ATTEMPT_TIMEOUT_MS;
-      const attemptMs = Math.min(retry.remainingMs, timeoutMs);
-      const response = await this.askLeader(route, method, request, attemptMs)
-        .catch((thrown) => {
-          const isUpgrading = topic === COORDINATOR_TOPIC &&
-            (method.later?.since ?? 0) <= COORDINATOR_LEVEL;
-          throw isUpgrading ? coordinatorError(toTrilogError(thrown)) : thrown;
-        });
-      attempts?.succeeded();
-      // Set the pin only after a response, because a cached route may belong to a topic that was
-      // deleted long ago.
-      if (pin !== undefined) pin.raftGroupId ??= route.raftGroupId;
-      return response;
-    }, (error) => {
-      if (error.outcomeUnknown) onUnknownOutcome?.();
-      const noRouteDelayMs = error.retryable ? ROUTE_RETRY_DELAY_MS : null;
-      const delayMs = route === null ? noRouteDelayMs : this.noteFailure(route, error);
-      const backoffMs = attempts?.failed(error) ?? 0;
-      if (delayMs === null) return null;
-      return signal?.aborted ? Infinity : Math.max(delayMs, backoffMs);
-    });
-    if (result.kind === "answered") return result.response;
-    throw failureOf(result, method, isLost || retry.mayHaveHappened);
-  }
-
-  /** A request may hold an offset or an address, so it does not continue in a restored cluster. */
-  private requireSameCluster(pinned: Client): void {
-    if (this.pinned !== pinned) throw new ClusterRestoredError();
-  }
-
-  /** Like {@link pinnedRoute}, but with a timeout. A cached route needs no timer. */
-  private routeWithin(
-    timeoutMs: number,
-    topic: string,
-    partition: number,
-    pin: PartitionPin | undefined,
-  ): Route | Promise<Route> {
-    const cached = this.metadata.cached(topic) && this.routing.route(topic, partition);
-    if (cached && matchesPin(cached, pin)) return cached;
-    return withTimeout(this.clock, timeoutMs, this.pinnedRoute(topic, partition, pin), () => {
-      const reason = `the managers did not report the leader of ${topic}/${partition} in time`;
-      return new TrilogError("unavailable", `Cannot use partition: ${reason}`);
-    });
-  }
-
-  /**
-   * Returns the route for a request. A request may carry a pin, which binds it to one Raft group.
-   * Rejects with `topic_replaced` if the pinned topic was deleted and created again.
-   *
-   * @internal
-   */
-  async pinnedRoute(
-    topic: string,
-    partition: number,
-    pin: PartitionPin | undefined,
-  ): Promise<Route> {
-    const cached = await this.route(topic, partition);
-    if (matchesPin(cached, pin)) return cached;
-    // The cached topic may be a deleted predecessor of the pinned one.
-    await this.metadata.latest(REQUEST_TIMEOUT_MS);
-    const latest = await this.route(topic, partition);
-    if (matchesPin(latest, pin)) return latest;
-    const reason = "its topic was deleted and created again";
-    throw new TrilogError("topic_replaced", `Cannot keep using ${topic}/${partition}: ${reason}`);
+  /** @internal */
+  pinnedRoute(topic: string, partition: number, pin: PartitionPin | undefined): Promise<Route> {
+    return pinnedRoute(this, topic, partition, pin);
   }
 
   /** @internal */
-  async route(topic: string, partition: number): Promise<Route> {
-    const cached = this.metadata.cached(topic);
-    const route = cached === undefined ? null : this.routing.route(topic, partition);
-    if (route !== null) return route;
-    let { partitions } = await this.topic(topic);
-    if (partitions[partition] === undefined) {
-      await this.metadata.latest(REQUEST_TIMEOUT_MS);
-      ({ partitions } = await this.topic(topic));
-    }
-    const fresh = this.routing.route(topic, partition);
-    if (fresh !== null) return fresh;
-    if (partitions[partition] === undefined) {
-      throw noSuchPartition(topic, partition, partitions.length);
-    }
-    this.metadata.requestRefresh();
-    const reason = "none of its brokers is in the cluster at the moment";
-    throw new TrilogError("unavailable", `Cannot use ${topic}/${partition}: ${reason}`);
+  route(topic: string, partition: number): Promise<Route> {
+    return findRoute(this, topic, partition);
   }
 
   /** @internal */
-  async askLeader<Request extends PartitionRequest, Result>(
+  askLeader<Request extends PartitionRequest, Result>(
     route: Route,
     method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
   ): Promise<Result> {
-    const { pinned } = this;
-    const { raftGroupId, epoch } = route;
-    const fullRequest = { ...request, raftGroupId, epoch } as unknown as Request;
-    const timeoutMs = Math.max(1, Math.ceil(deadlineMs));
-    try {
-      const call = callEncoded(this.rpc, route.address, method, fullRequest, timeoutMs);
-      const response = await this.leaders.watch(route, longPollMs(request), call);
-      this.routing.succeeded(route);
-      this.partitionErrors.succeeded(raftGroupId);
-      return method.answer.decode(response, method.name);
-    } catch (thrown) {
-      const { address } = route;
-      const broker = { address, name: this.routing.brokerAt(address) };
-      const loss = pinned.lossAfter(toTrilogError(thrown));
-      if (loss !== null) throw this.lossError(await pinned.succession?.errorFor(loss) ?? loss);
-      const error = retryableIfWrongCluster(address, toTrilogError(thrown));
-      throw this.partitionErrors.record(
-        raftGroupId,
-        this.routing.labelOf(raftGroupId),
-        broker,
-        error,
-      );
-    }
-  }
-
-  /**
-   * Returns `wrong_cluster` after a failed call to a broker if another cluster now runs at the
-   * addresses of this client's cluster, and otherwise null.
-   */
-  private lossAfter(failure: TrilogError): TrilogError | null {
-    if (failure instanceof ClusterRestoredError) return failure;
-    // A client inside a server keeps retrying, because that server is itself part of the cluster.
-    const loss = this.connections === null ? null : this.managers.loss.errorAfter(failure);
-    // Keep polling the managers, because the original cluster may return.
-    if (loss !== null) this.metadata.requestRefresh();
-    return loss;
-  }
-
-  /**
-   * Producers and the store may repeat their requests in a restored cluster, because it reuses neither
-   * producer ids nor revisions. {@link partitionRequest} ends all other requests itself.
-   */
-  private lossError(error: TrilogError): TrilogError {
-    if (this.pinned === this || !(error instanceof ClusterRestoredError)) return error;
-    return new TrilogError("unavailable", error.message, { cause: error });
+    return askLeader(this, route, method, request, deadlineMs);
   }
 
   /**
@@ -904,31 +627,6 @@ export class Client {
 
   /** @internal */
   noteFailure(route: Route, error: TrilogError): number | null {
-    const decision = this.routing.failed(route, error);
-    if (decision.kind === "give_up") return null;
-    // Refresh in the background, because the managers may be unavailable too.
-    if (decision.refresh) this.metadata.requestRefresh();
-    return decision.delayMs;
+    return noteFailure(this, route, error);
   }
-}
-
-/**
- * Makes an unsupported-version error of a coordinator partition retryable. Coordinator partitions
- * exist only after the cluster has reached the feature level that introduces them. A broker that
- * does not support that level must therefore be in the middle of an upgrade.
- */
-function coordinatorError(error: TrilogError): TrilogError {
-  if (!isUnsupportedVersion(error)) return error;
-  const { message } = error;
-  return new TrilogError("unavailable", message, { retryable: true, answered: true, cause: error });
-}
-
-/** Returns whether a route leads to the pinned partition. Without a pin, every route matches. */
-function matchesPin({ raftGroupId }: Route, pin: PartitionPin | undefined): boolean {
-  return (pin?.raftGroupId ?? raftGroupId) === raftGroupId;
-}
-
-function credentialOf({ user, password = "", token = "", credential }: ClientOptions): Credential {
-  if (user !== undefined) return userCredential(user, password);
-  return credential ?? tokenCredential(token);
 }

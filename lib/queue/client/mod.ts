@@ -137,7 +137,8 @@ export type { Random } from "../../base/prng.ts";
 export type { BatchRecord } from "../batch/batch_reader.ts";
 export type { RecordHeader } from "../batch/batch_writer.ts";
 export { type Compression, compressionCodes } from "../batch/compression.ts";
-export { Client, type ClientOptions } from "./client.ts";
+export { Client } from "./client.ts";
+export type { ClientOptions } from "./client_options.ts";
 export { Consumer } from "./consumer/consumer.ts";
 export type {
   ConsumerOptions,

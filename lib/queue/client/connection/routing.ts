@@ -1,7 +1,7 @@
 /**
  * PURE. This module holds the client's routing table. It determines which broker to ask for a
  * partition, and what to do if that was the wrong one. `metadata_cache.ts` fetches the metadata,
- * and `client.ts` sends the requests.
+ * and `leader_requests.ts` sends the requests.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
