@@ -15,7 +15,7 @@ export const dashboardMutants: readonly Mutant[] = [
   },
   {
     name: "queue-without-worker-unnoticed",
-    file: "lib/monitor/dashboard/page/queue_health.js",
+    file: "lib/monitor/dashboard/page/queues/queue_health.js",
     find: "Map.groupBy(reported,",
     put: "Map.groupBy([],",
     breaks: "A queue whose jobs wait without a worker needs no attention.",
@@ -31,7 +31,7 @@ export const dashboardMutants: readonly Mutant[] = [
   },
   {
     name: "chart-draws-half-jobs",
-    file: "lib/monitor/dashboard/page/job_chart.js",
+    file: "lib/monitor/dashboard/page/queues/job_chart.js",
     find: "Math.round(count * (atMs - fromMs)",
     put: "(count * (atMs - fromMs)",
     breaks: "One completed job is drawn as two bars of a half.",
@@ -39,7 +39,7 @@ export const dashboardMutants: readonly Mutant[] = [
   },
   {
     name: "dashboard-reruns-later-jobs",
-    file: "lib/monitor/dashboard/page/search_pages.js",
+    file: "lib/monitor/dashboard/page/search/search_pages.js",
     find: "until: new Date(newestMs).toISOString(),",
     put: "",
     breaks: "Running all found jobs again includes those that have finished after the search.",

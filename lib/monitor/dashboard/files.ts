@@ -1,90 +1,133 @@
 /** This module serves the dashboard's static files, which are embedded in the program. */
 
-import app from "./page/app.js" with { type: "text" };
-import findings from "./page/findings.js" with { type: "text" };
-import frame from "./page/frame.js" with { type: "text" };
-import group_app from "./page/group_app.js" with { type: "text" };
-import style from "./page/dashboard.css" with { type: "text" };
-import feed_worker from "./page/feed_worker.js" with { type: "text" };
-import groups from "./page/groups.js" with { type: "text" };
-import icon from "./page/icon.svg" with { type: "text" };
 import page from "./page/index.html" with { type: "text" };
-import messages from "./page/messages.js" with { type: "text" };
-import server from "./page/server.js" with { type: "text" };
-import table from "./page/table.js" with { type: "text" };
-import topic_bars from "./page/topic_bars.js" with { type: "text" };
-import history from "./page/history.js" with { type: "text" };
-import past from "./page/past.js" with { type: "text" };
-import timeline from "./page/timeline.js" with { type: "text" };
-import operations from "./page/operations.js" with { type: "text" };
-import overview from "./page/overview.js" with { type: "text" };
-import parts from "./page/parts.js" with { type: "text" };
+import app from "./page/app.js" with { type: "text" };
+import dashboardStyle from "./page/dashboard.css" with { type: "text" };
+import feedWorker from "./page/feed_worker.js" with { type: "text" };
+import groupApp from "./page/group_app.js" with { type: "text" };
+import icon from "./page/icon.svg" with { type: "text" };
 import preact from "./page/preact.js" with { type: "text" };
-import raft from "./page/raft.js" with { type: "text" };
 import store from "./page/store.js" with { type: "text" };
-import topics from "./page/topics.js" with { type: "text" };
-import work from "./page/work.js" with { type: "text" };
-import jobs from "./page/jobs.js" with { type: "text" };
-import queues from "./page/queues.js" with { type: "text" };
-import queue_health from "./page/queue_health.js" with { type: "text" };
-import queue_list from "./page/queue_list.js" with { type: "text" };
-import queue_settings from "./page/queue_settings.js" with { type: "text" };
-import job_list from "./page/job_list.js" with { type: "text" };
-import job_lookup from "./page/job_lookup.js" with { type: "text" };
-import job_pages from "./page/job_pages.js" with { type: "text" };
-import result_list from "./page/result_list.js" with { type: "text" };
-import result_card from "./page/result_card.js" with { type: "text" };
-import queue_statistics from "./page/queue_statistics.js" with { type: "text" };
-import job_card from "./page/job_card.js" with { type: "text" };
-import job_chart from "./page/job_chart.js" with { type: "text" };
-import job_forms from "./page/job_forms.js" with { type: "text" };
-import job_text from "./page/job_text.js" with { type: "text" };
-import job_timeline from "./page/job_timeline.js" with { type: "text" };
-import timeline_entries from "./page/timeline_entries.js" with { type: "text" };
-import signal_form from "./page/signal_form.js" with { type: "text" };
-import schedules from "./page/schedules.js" with { type: "text" };
-import keys from "./page/keys.js" with { type: "text" };
-import key_text from "./page/key_text.js" with { type: "text" };
-import keysStyle from "./page/keys.css" with { type: "text" };
-import queue_actions from "./page/queue_actions.js" with { type: "text" };
-import queue_forms from "./page/queue_forms.js" with { type: "text" };
-import queue_keys from "./page/queue_keys.js" with { type: "text" };
-import job_log from "./page/job_log.js" with { type: "text" };
-import rerun_forms from "./page/rerun_forms.js" with { type: "text" };
-import search from "./page/search.js" with { type: "text" };
-import search_form from "./page/search_form.js" with { type: "text" };
-import search_pages from "./page/search_pages.js" with { type: "text" };
-import searchStyle from "./page/search.css" with { type: "text" };
-import job_repair from "./page/job_repair.js" with { type: "text" };
-import wait_reasons from "./page/wait_reasons.js" with { type: "text" };
-import finding_links from "./page/finding_links.js" with { type: "text" };
-import history_topics from "./page/history_topics.js" with { type: "text" };
-import dialog from "./page/dialog.js" with { type: "text" };
-import jobsStyle from "./page/jobs.css" with { type: "text" };
+import findingLinks from "./page/cluster/finding_links.js" with { type: "text" };
+import findings from "./page/cluster/findings.js" with { type: "text" };
+import historyTopics from "./page/cluster/history_topics.js" with { type: "text" };
+import operations from "./page/cluster/operations.js" with { type: "text" };
+import overview from "./page/cluster/overview.js" with { type: "text" };
+import raft from "./page/cluster/raft.js" with { type: "text" };
+import server from "./page/cluster/server.js" with { type: "text" };
+import topicBars from "./page/cluster/topic_bars.js" with { type: "text" };
+import history from "./page/history/history.js" with { type: "text" };
+import past from "./page/history/past.js" with { type: "text" };
+import timeline from "./page/history/timeline.js" with { type: "text" };
+import jobCard from "./page/jobs/job_card.js" with { type: "text" };
+import jobForms from "./page/jobs/job_forms.js" with { type: "text" };
+import jobList from "./page/jobs/job_list.js" with { type: "text" };
+import jobLog from "./page/jobs/job_log.js" with { type: "text" };
+import jobLookup from "./page/jobs/job_lookup.js" with { type: "text" };
+import jobPages from "./page/jobs/job_pages.js" with { type: "text" };
+import jobRepair from "./page/jobs/job_repair.js" with { type: "text" };
+import jobText from "./page/jobs/job_text.js" with { type: "text" };
+import jobTimeline from "./page/jobs/job_timeline.js" with { type: "text" };
+import jobsStyle from "./page/jobs/jobs.css" with { type: "text" };
+import jobs from "./page/jobs/jobs.js" with { type: "text" };
+import rerunForms from "./page/jobs/rerun_forms.js" with { type: "text" };
+import resultCard from "./page/jobs/result_card.js" with { type: "text" };
+import resultList from "./page/jobs/result_list.js" with { type: "text" };
+import signalForm from "./page/jobs/signal_form.js" with { type: "text" };
+import timelineEntries from "./page/jobs/timeline_entries.js" with { type: "text" };
+import waitReasons from "./page/jobs/wait_reasons.js" with { type: "text" };
+import keyText from "./page/keys/key_text.js" with { type: "text" };
+import keysStyle from "./page/keys/keys.css" with { type: "text" };
+import keys from "./page/keys/keys.js" with { type: "text" };
+import jobChart from "./page/queues/job_chart.js" with { type: "text" };
+import queueActions from "./page/queues/queue_actions.js" with { type: "text" };
+import queueForms from "./page/queues/queue_forms.js" with { type: "text" };
+import queueHealth from "./page/queues/queue_health.js" with { type: "text" };
+import queueKeys from "./page/queues/queue_keys.js" with { type: "text" };
+import queueList from "./page/queues/queue_list.js" with { type: "text" };
+import queueSettings from "./page/queues/queue_settings.js" with { type: "text" };
+import queueStatistics from "./page/queues/queue_statistics.js" with { type: "text" };
+import queues from "./page/queues/queues.js" with { type: "text" };
+import schedules from "./page/queues/schedules.js" with { type: "text" };
+import searchStyle from "./page/search/search.css" with { type: "text" };
+import search from "./page/search/search.js" with { type: "text" };
+import searchForm from "./page/search/search_form.js" with { type: "text" };
+import searchPages from "./page/search/search_pages.js" with { type: "text" };
+import dialog from "./page/shared/dialog.js" with { type: "text" };
+import frame from "./page/shared/frame.js" with { type: "text" };
+import parts from "./page/shared/parts.js" with { type: "text" };
+import table from "./page/shared/table.js" with { type: "text" };
+import groups from "./page/topics/groups.js" with { type: "text" };
+import messages from "./page/topics/messages.js" with { type: "text" };
+import topics from "./page/topics/topics.js" with { type: "text" };
+import work from "./page/topics/work.js" with { type: "text" };
 import type { Route } from "../../queue/http/exchange.ts";
 import { SHARED_FILES } from "../web/files.ts";
 
-/** The browser modules by file name: the application shell, the views, and shared components. */
-const SHELL = { app, group_app, frame, feed_worker, store };
-const VIEWS = { overview, server, topics, groups, work, messages, raft, history, operations };
-const PARTS = {
-  parts,
-  table,
-  findings,
-  past,
-  timeline,
-  topic_bars,
-  dialog,
-  finding_links,
-  history_topics,
+/** The contents of the files by their path, which is the same in `page/` and under `/dashboard/`. */
+const FILES: Readonly<Record<string, string>> = {
+  "app.js": app,
+  "dashboard.css": dashboardStyle,
+  "feed_worker.js": feedWorker,
+  "group_app.js": groupApp,
+  "icon.svg": icon,
+  // The folder `page` is not part of the URL, and one `..` too many would leave a proxy's path.
+  "preact.js": preact.replace("../../web/", "../web/"),
+  "store.js": store,
+  "cluster/finding_links.js": findingLinks,
+  "cluster/findings.js": findings,
+  "cluster/history_topics.js": historyTopics,
+  "cluster/operations.js": operations,
+  "cluster/overview.js": overview,
+  "cluster/raft.js": raft,
+  "cluster/server.js": server,
+  "cluster/topic_bars.js": topicBars,
+  "history/history.js": history,
+  "history/past.js": past,
+  "history/timeline.js": timeline,
+  "jobs/job_card.js": jobCard,
+  "jobs/job_forms.js": jobForms,
+  "jobs/job_list.js": jobList,
+  "jobs/job_log.js": jobLog,
+  "jobs/job_lookup.js": jobLookup,
+  "jobs/job_pages.js": jobPages,
+  "jobs/job_repair.js": jobRepair,
+  "jobs/job_text.js": jobText,
+  "jobs/job_timeline.js": jobTimeline,
+  "jobs/jobs.css": jobsStyle,
+  "jobs/jobs.js": jobs,
+  "jobs/rerun_forms.js": rerunForms,
+  "jobs/result_card.js": resultCard,
+  "jobs/result_list.js": resultList,
+  "jobs/signal_form.js": signalForm,
+  "jobs/timeline_entries.js": timelineEntries,
+  "jobs/wait_reasons.js": waitReasons,
+  "keys/key_text.js": keyText,
+  "keys/keys.css": keysStyle,
+  "keys/keys.js": keys,
+  "queues/job_chart.js": jobChart,
+  "queues/queue_actions.js": queueActions,
+  "queues/queue_forms.js": queueForms,
+  "queues/queue_health.js": queueHealth,
+  "queues/queue_keys.js": queueKeys,
+  "queues/queue_list.js": queueList,
+  "queues/queue_settings.js": queueSettings,
+  "queues/queue_statistics.js": queueStatistics,
+  "queues/queues.js": queues,
+  "queues/schedules.js": schedules,
+  "search/search.css": searchStyle,
+  "search/search.js": search,
+  "search/search_form.js": searchForm,
+  "search/search_pages.js": searchPages,
+  "shared/dialog.js": dialog,
+  "shared/frame.js": frame,
+  "shared/parts.js": parts,
+  "shared/table.js": table,
+  "topics/groups.js": groups,
+  "topics/messages.js": messages,
+  "topics/topics.js": topics,
+  "topics/work.js": work,
 };
-const QUEUES = { queues, queue_health, queue_list, queue_settings, queue_statistics, schedules };
-const JOBS = { jobs, job_list, job_pages, job_lookup, job_card, job_chart, job_forms, job_text };
-const QUEUE_PARTS = { queue_actions, queue_forms, queue_keys, job_repair, wait_reasons };
-const RESULTS = { result_list, result_card, job_log, rerun_forms };
-const SEARCH = { search, search_form, search_pages };
-const STEPS = { job_timeline, timeline_entries, signal_form };
-const STORE = { keys, key_text };
 
 const TYPES: Readonly<Record<string, string>> = {
   css: "text/css; charset=utf-8",
@@ -110,29 +153,10 @@ export type PageModule = "app.js" | "group_app.js";
  * answers a browser's `GET /`.
  */
 export function fileRoutes(module: PageModule = "app.js"): Route[] {
-  const modules = Object.entries({
-    ...SHELL,
-    ...VIEWS,
-    ...PARTS,
-    ...QUEUES,
-    ...QUEUE_PARTS,
-    ...JOBS,
-    ...SEARCH,
-    ...RESULTS,
-    ...STEPS,
-    ...STORE,
-  });
   return [
     fileRoute("/dashboard", page.replace("app.js", module), "html"),
-    fileRoute("/dashboard/dashboard.css", style),
-    fileRoute("/dashboard/jobs.css", jobsStyle),
-    fileRoute("/dashboard/search.css", searchStyle),
-    fileRoute("/dashboard/keys.css", keysStyle),
-    fileRoute("/dashboard/icon.svg", icon),
-    // The folder `page` is not part of the URL, and one `..` too many would leave a proxy's path.
-    fileRoute("/dashboard/preact.js", preact.replace("../../web/", "../web/")),
     ...Object.entries(SHARED_FILES).map(([path, text]) => fileRoute(path, text)),
-    ...modules.map(([name, text]) => fileRoute(`/dashboard/${name}.js`, text)),
+    ...Object.entries(FILES).map(([path, text]) => fileRoute(`/dashboard/${path}`, text)),
   ];
 }
 

@@ -4,7 +4,7 @@
  * and reports what arrives.
  */
 
-import { parseExactly } from "../../../lib/monitor/dashboard/page/job_text.js";
+import { parseExactly } from "../../../lib/monitor/dashboard/page/jobs/job_text.js";
 import type { Client } from "../../../lib/queue/client/mod.ts";
 
 export const PARTIES = ["typescript", "python", "http"] as const;

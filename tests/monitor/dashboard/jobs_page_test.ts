@@ -6,7 +6,7 @@ import {
   barsOf,
   recentCompletions,
   recordedIntervals,
-} from "../../../lib/monitor/dashboard/page/job_chart.js";
+} from "../../../lib/monitor/dashboard/page/queues/job_chart.js";
 import {
   formatElapsed,
   formatSeconds,
@@ -15,21 +15,21 @@ import {
   parseSeconds,
   printable,
   progressParts,
-} from "../../../lib/monitor/dashboard/page/job_text.js";
-import { healthOf, summaryOf } from "../../../lib/monitor/dashboard/page/queue_health.js";
-import { totalsOf } from "../../../lib/monitor/dashboard/page/queue_list.js";
-import { schedulePage } from "../../../lib/monitor/dashboard/page/schedules.js";
+} from "../../../lib/monitor/dashboard/page/jobs/job_text.js";
+import { healthOf, summaryOf } from "../../../lib/monitor/dashboard/page/queues/queue_health.js";
+import { totalsOf } from "../../../lib/monitor/dashboard/page/queues/queue_list.js";
+import { schedulePage } from "../../../lib/monitor/dashboard/page/queues/schedules.js";
 import {
   bulkRerunOf,
   conditionsOf,
   continueSearch,
   keysOfResults,
   NOTHING_FOUND,
-} from "../../../lib/monitor/dashboard/page/search_pages.js";
-import { linkOfFinding } from "../../../lib/monitor/dashboard/page/finding_links.js";
-import { foldHistories } from "../../../lib/monitor/dashboard/page/history_topics.js";
-import { retryEach } from "../../../lib/monitor/dashboard/page/job_repair.js";
-import { waitReason } from "../../../lib/monitor/dashboard/page/wait_reasons.js";
+} from "../../../lib/monitor/dashboard/page/search/search_pages.js";
+import { linkOfFinding } from "../../../lib/monitor/dashboard/page/cluster/finding_links.js";
+import { foldHistories } from "../../../lib/monitor/dashboard/page/cluster/history_topics.js";
+import { retryEach } from "../../../lib/monitor/dashboard/page/jobs/job_repair.js";
+import { waitReason } from "../../../lib/monitor/dashboard/page/jobs/wait_reasons.js";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { dashboardStateOf } from "../../../lib/monitor/dashboard/state.ts";
 import { allJobReports, jobReportsIn } from "../../../lib/monitor/explain/job_reports.ts";

@@ -69,7 +69,10 @@ Deno.test("browsers get the page and all its files without a token, and only fro
     }
   };
   await follow(page.body, pageUrl);
-  assert(seen.has("/dashboard/overview.js") && seen.has("/web/vendor/preact.js"), [...seen].join());
+  assert(
+    seen.has("/dashboard/cluster/overview.js") && seen.has("/web/vendor/preact.js"),
+    [...seen].join(),
+  );
   assertEquals((await ask(api, "GET /")).status, 401, "the API itself needs the token");
 });
 

@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { resultOf } from "../../../lib/cli/work/command_result.ts";
 import { readJob } from "../../../lib/cli/produce/job_lines.ts";
-import { parseExactly, progressParts } from "../../../lib/monitor/dashboard/page/job_text.js";
+import { parseExactly, progressParts } from "../../../lib/monitor/dashboard/page/jobs/job_text.js";
 import { RestWorld, SEND, WORK } from "./rest_world.ts";
 
 const GROUP = "/groups/senders";

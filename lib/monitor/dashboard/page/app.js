@@ -3,18 +3,18 @@
 
 import { html, render, useEffect, useState } from "./preact.js";
 import { connect, entriesOf, store, useStore } from "./store.js";
-import { ago, Note, time } from "./parts.js";
-import { SignIn, SignOut, ThemeButton } from "./frame.js";
-import { Overview } from "./overview.js";
-import { Jobs } from "./jobs.js";
-import { Search } from "./search.js";
-import { Topics } from "./topics.js";
-import { Groups } from "./groups.js";
-import { Keys } from "./keys.js";
-import { Raft } from "./raft.js";
-import { History } from "./history.js";
-import { Operations } from "./operations.js";
-import { Server } from "./server.js";
+import { ago, Note, time } from "./shared/parts.js";
+import { SignIn, SignOut, ThemeButton } from "./shared/frame.js";
+import { Overview } from "./cluster/overview.js";
+import { Jobs } from "./jobs/jobs.js";
+import { Search } from "./search/search.js";
+import { Topics } from "./topics/topics.js";
+import { Groups } from "./topics/groups.js";
+import { Keys } from "./keys/keys.js";
+import { Raft } from "./cluster/raft.js";
+import { History } from "./history/history.js";
+import { Operations } from "./cluster/operations.js";
+import { Server } from "./cluster/server.js";
 
 /**
  * The views by the first segment of the URL's hash. A view with `within` has no tab, and highlights

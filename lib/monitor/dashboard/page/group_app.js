@@ -3,11 +3,11 @@
 
 import { html, render, useEffect } from "./preact.js";
 import { checkToken, store, useStore } from "./store.js";
-import { useResponse, Waiting } from "./parts.js";
-import { SignIn, SignOut, ThemeButton } from "./frame.js";
-import { Findings } from "./findings.js";
-import { Keys } from "./keys.js";
-import { Raft } from "./raft.js";
+import { useResponse, Waiting } from "./shared/parts.js";
+import { SignIn, SignOut, ThemeButton } from "./shared/frame.js";
+import { Findings } from "./cluster/findings.js";
+import { Keys } from "./keys/keys.js";
+import { Raft } from "./cluster/raft.js";
 
 const POLL_INTERVAL_MS = 1_000;
 

@@ -2,7 +2,7 @@
 // HTTP requests. All URLs are relative to the page, because a proxy may serve it under a path.
 
 import { useEffect, useState } from "./preact.js";
-import { parseExactly } from "./job_text.js";
+import { parseExactly } from "./jobs/job_text.js";
 
 /** The connection counts as lost after this long without an update. */
 const CONNECTION_TIMEOUT_MS = 4_000;

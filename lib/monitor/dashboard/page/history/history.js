@@ -1,0 +1,150 @@
+// This module shows the cluster's history, which is a series of recorded samples of its state. The
+// view has a timeline of the last day, and shows the state at any selected time.
+
+import { html, useState } from "../preact.js";
+import { store } from "../store.js";
+import {
+  Badge,
+  duration,
+  Failure,
+  formatCompact,
+  formatInteger,
+  formatTimestamp,
+  linkTo,
+  Note,
+  options,
+  Waiting,
+} from "../shared/parts.js";
+import { metricsAt, stateAt, useHistory } from "./past.js";
+import { Timeline } from "./timeline.js";
+import { Bars } from "../cluster/topic_bars.js";
+import { SEVERITY_LABELS } from "../cluster/findings.js";
+
+const RANGES = {
+  "24 hours": 86_400_000,
+  "6 hours": 21_600_000,
+  "1 hour": 3_600_000,
+  "10 minutes": 600_000,
+};
+
+export function History() {
+  const { states, acts: actions, isRead, failure } = useHistory();
+  const [range, setRange] = useState(null);
+  const [chosenMs, choose] = useState(null);
+  const nowMs = Date.now() + store.offsetMs;
+  if (states.length === 0) {
+    return isRead && failure === null
+      ? html`<${Note} kind="empty">No history has been recorded yet. Recording starts within a minute.<//>`
+      : html`<${Waiting} failure=${failure} text="Loading the cluster's history …" />`;
+  }
+  // The default range is the shortest that covers the whole history.
+  const ageMs = nowMs - states[0].timeMs;
+  const defaultRange = Object.keys(RANGES).findLast((name) => RANGES[name] >= ageMs) ?? "24 hours";
+  const lengthMs = RANGES[range ?? defaultRange];
+  const displayedMs = chosenMs ?? nowMs;
+  const nearbyActions = (actions ?? []).filter(({ timeMs }) =>
+    Math.abs(timeMs - displayedMs) < lengthMs / 100
+  );
+  const isSelectionInRange = chosenMs === null || chosenMs > nowMs - lengthMs;
+  const untilMs = isSelectionInRange ? nowMs : Math.min(nowMs, chosenMs + lengthMs / 2);
+  return html`
+    <section class="card">
+      <div class="row"><h2>The cluster's last day</h2>
+        <label>Show <select value=${range ?? defaultRange} onChange=${(event) =>
+          setRange(event.target.value)}>${options(Object.keys(RANGES))}</select></label>
+        <button type="button" disabled=${chosenMs === null} onClick=${() =>
+          choose(null)}>Now</button>
+        <span class="small soft">Click the timeline, or use the arrow keys.</span></div>
+      <${Timeline} states=${states} acts=${actions} fromMs=${untilMs - lengthMs} untilMs=${untilMs}
+        chosenMs=${chosenMs} choose=${choose} />
+      <${Legend} />
+      <${Failure} text=${failure} />
+    </section>
+    <${ClusterAtTime} state=${stateAt(states, displayedMs)} figures=${metricsAt(
+      states,
+      displayedMs,
+    )}
+      atMs=${chosenMs} acts=${nearbyActions} />
+  `;
+}
+
+/** Shows the timeline's legend. The keys are the CSS classes of the marks. */
+function Legend() {
+  const kinds = {
+    leads: "leader",
+    down: "down",
+    cut: "slow, disk full or unreachable",
+    repairs: "repairing replicas",
+    act: "operation",
+    blank: "no leading manager",
+  };
+  return html`<p class="legend small soft">${
+    Object.entries(kinds).map(([kind, label]) =>
+      html`<span key=${kind}><i class=${`sample ${kind}`}></i> ${label}</span>`
+    )
+  }</p>`;
+}
+
+/**
+ * Shows the state of the cluster at the selected time. The state's `said` holds the severity and
+ * the text of the most severe finding, and `acts` holds the audited operations near that time.
+ */
+function ClusterAtTime({ state, figures, atMs, acts: actions }) {
+  const when = atMs === null
+    ? "Now"
+    : formatTimestamp(Math.round(atMs / 1_000) * 1_000).slice(0, 19);
+  if (state === undefined || state.isUnknown) {
+    return html`
+      <section class="card" aria-live="polite">
+        <h2>${when}</h2>
+        <${Note} kind="empty">${state === undefined
+          ? "No history was recorded for this time."
+          : "No manager was the leader, or none was running."}<//></section>
+    `;
+  }
+  const { said: [level, text], servers, topics } = state;
+  const bars = Object.entries(topics).map(([id, [partitions, weak, stopped]]) => {
+    return { id, partitions, weak, stopped };
+  });
+  return html`
+    <section class="card headline ${level}" aria-live="polite">
+      <h2>${when}: <${Badge} state=${level}>${SEVERITY_LABELS[level]}<//> ${text}.</h2>
+        ${bars.length === 0
+          ? html`<p class="small soft">All topics accept writes.</p>`
+          : html`<${Bars} topics=${bars} />`}
+        <p class="row">${Object.entries(servers).map(([id, moment]) =>
+          html`<${ServerAtTime} key=${id} id=${id} moment=${moment} />`
+        )}</p>
+        <${Figures} ...${figures} />
+        ${actions.length > 0 &&
+          html`<ul class="small">${
+            actions.map((action) =>
+              html`<li>${
+                formatTimestamp(action.timeMs).slice(11, 19)
+              } ${action.who}: ${action.act}${
+                action.outcome === "done" ? "" : `, refused: ${action.outcome}`
+              }</li>`
+            )
+          }</ul>`}
+      </section>
+  `;
+}
+
+function ServerAtTime({ id, moment: [state, leaderCount, repairCount] }) {
+  const activities = [
+    leaderCount > 0 && `leads ${formatInteger(leaderCount)}`,
+    repairCount > 0 && `repairs ${formatInteger(repairCount)}`,
+  ];
+  return html`<span><a href=${linkTo("servers", id)}>${id}</a> <${Badge} state=${state} />
+    <span class="small soft"> ${activities.filter((part) => part).join(", ")}</span></span>`;
+}
+
+function Figures({ rate, groups }) {
+  return html`<p class="small soft">${rate !== null && `${formatCompact(rate)} messages/s.`}${
+    groups.map(({ group, topic, forMs }) =>
+      html`<span key=${`${group} ${topic}`}>${" "}<a href=${
+        linkTo("groups", group)
+      }>${group}</a>${` was ${duration(forMs)} behind in ${topic}.`}</span>`
+    )
+  }</p>`;
+}

@@ -1,0 +1,180 @@
+// This module shows a finished job: its outcome, its durations, and its value or last error. An open
+// card adds what the queue's history has: the input, the timeline, all errors and the log.
+
+import { html, useMemo } from "../preact.js";
+import {
+  Body,
+  bodyOf,
+  Failure,
+  formatInteger,
+  formatTimestamp,
+  previewOf,
+  useResponse,
+} from "../shared/parts.js";
+import { Attempts, countAttempts, Facts, Identity, KeyAndHeaders, moment } from "./job_card.js";
+import { JobLog } from "./job_log.js";
+import { asFinished, optionalHistory } from "./job_lookup.js";
+import { formatElapsed, textOf } from "./job_text.js";
+import { JobLink, TimelineView } from "./job_timeline.js";
+import { RerunDialog } from "./rerun_forms.js";
+
+/** The outcomes of stored results. `meaning` is shown where a result has no value. */
+export const OUTCOMES = {
+  done: { title: "Done", meaning: "The worker returned no value." },
+  cancelled: { title: "Cancelled", meaning: "The job was cancelled." },
+  expired: { title: "Expired", meaning: "The job expired before it was done." },
+  lost: { title: "Lost", meaning: "The message was deleted before the job finished." },
+  dead: { title: "Dead", meaning: "The job died, and has left the list of dead jobs." },
+};
+
+const FORGOTTEN = {
+  title: "Finished",
+  meaning: "Its outcome is unknown, because the queue keeps no results or no longer has this one.",
+};
+
+const SUPERSEDED = { title: "Superseded", meaning: "The job never ran." };
+
+export const outcomeOf = (job) => job.superseded ? SUPERSEDED : OUTCOMES[job.state] ?? FORGOTTEN;
+
+const ABSENT_INPUTS = {
+  omitted: "(the history of this queue keeps no inputs)",
+  never_ran: "(the history has no input, because the job never ran)",
+  missing: "(the input is no longer stored)",
+};
+
+/** Like `bodyOf`, for a job from a search or a history. */
+export const inputOf = (job) =>
+  job.input in ABSENT_INPUTS ? { absence: ABSENT_INPUTS[job.input] } : bodyOf(job);
+
+const INCOMPLETE_DETAILS = {
+  shortened: "Some errors or steps were too large or too many to keep.",
+  missing: "The steps and the earlier errors of this job were not kept.",
+};
+
+export function Successor({ job: { successor }, group }) {
+  if (!successor) return null;
+  const link = html`<${JobLink} group=${group} address=${successor} />`;
+  return html`<p class="small successor">The newer job ${link} has replaced it.</p>`;
+}
+
+/** Reads the history of a job once, if `isNeeded`. A finished job does not change. */
+function useJobHistory(group, { address, history = null }, isNeeded) {
+  const read = () => isNeeded && history === null ? optionalHistory(group, { address }) : null;
+  const { answer, failure } = useResponse(`${address} ${isNeeded}`, null, read);
+  return { history: isNeeded ? history ?? answer : null, failure };
+}
+
+/** Shows a finished job. `toggle` expands or collapses it, and is omitted if it is always expanded. */
+export function ResultCard({ job, group, actions, isOpen, toggle }) {
+  const { address, state, result, error, count = 1 } = job;
+  const { title, meaning } = outcomeOf(job);
+  const text = useMemo(() => result === null ? null : textOf(result), [result]);
+  const hasDetails = state in OUTCOMES;
+  const { history, failure } = useJobHistory(
+    group,
+    job,
+    isOpen && hasDetails && actions.mayConsume,
+  );
+  const mayRerun = history?.job.input === "kept" &&
+    actions.sendableTopics.includes(address.split("/")[0]);
+  const facts = [
+    count > 1 && `${formatInteger(count)} adjacent jobs`,
+    moment("finished", job.ended_at),
+    job.run_seconds !== null && `ran ${formatElapsed(job.run_seconds)}`,
+    job.attempts > 1 && countAttempts(job.attempts),
+  ];
+  const rerun = () =>
+    actions.open(RerunDialog, { group, address, ...state === "dead" && { state } });
+  return html`
+    <li class="job finished outcome-${state}">
+      <div class="row">
+        <${Identity} job=${{
+          address,
+          id: job.id ?? history?.job.id ?? null,
+          key: job.key ?? history?.job.key,
+        }} group=${group}
+          stateTitle=${title} />
+        <${Facts} facts=${facts} />
+        <span class="row push job-actions">
+          ${mayRerun && html`<button type="button" onClick=${rerun}>Run again</button>`}
+          ${toggle && hasDetails &&
+            html`<button type="button" aria-expanded=${isOpen} onClick=${toggle}>Details</button>`}
+        </span>
+      </div>
+      <${Successor} job=${job} group=${group} />
+      <${Failure} text=${failure} />
+      ${isOpen && hasDetails
+        ? html`<${Details} job=${job} history=${history} text=${text} hasLogs=${actions.hasLogs} />`
+        : text !== null
+        ? html`<p class="preview mono">${previewOf({ text })}</p>`
+        : error !== null
+        ? html`<p class="preview error">${previewOf({ text: error.message })}</p>`
+        : !job.superseded && html`<p class="small soft">${meaning}</p>`}
+    </li>
+  `;
+}
+
+function Details({ job, history, text, hasLogs }) {
+  const title = typeof job.result === "string" ? "Result (text)" : "Result";
+  const errors = history?.job.errors ?? (job.error === null ? [] : [job.error]);
+  // The last attempt of a job that was cancelled, for example, has not failed.
+  const failures = job.attempts - Number(job.state !== "dead");
+  const hasTimeline = history !== null && history.job.ended_at !== null &&
+    history.details !== "missing";
+  return html`
+    ${hasTimeline && html`<${TimelineView} timeline=${history} job=${asFinished(history.job)} />`}
+    <div class="job-details">
+      <div>
+        ${history !== null && html`<${Input} job=${history.job} />`}
+        <div class="result">${text === null
+          ? html`
+            <h3>Result</h3>
+            <p class="small soft">${outcomeOf(job).meaning}</p>
+          `
+          : html`<${Body} title=${title} text=${text} />`}</div>
+      </div>
+      <div>
+        <${Times} job=${job} />
+        ${(failures > 0 || errors.length > 0) &&
+          html`<${Attempts} errors=${errors} failures=${failures} />`}
+      </div>
+    </div>
+    ${hasLogs && history?.details in INCOMPLETE_DETAILS &&
+      html`<p class="small soft">${INCOMPLETE_DETAILS[history.details]}</p>`}
+    ${history !== null && (hasLogs || history.lines.length > 0) &&
+      html`<${JobLog} history=${history} />`}
+  `;
+}
+
+function Input({ job }) {
+  const title = job.input === "shortened" ? "Input (its first 256 KiB)" : "Input";
+  return html`
+    <div class="input">
+      <${Body} title=${title} ...${inputOf(job)} />
+      <${KeyAndHeaders} job=${job} />
+    </div>
+  `;
+}
+
+function Times({ job }) {
+  const [sentMs, endedMs] = [job.enqueued_at, job.ended_at].map(Date.parse);
+  const rows = [
+    ["Sent", job.enqueued_at !== null && formatTimestamp(sentMs)],
+    ["Finished", job.ended_at !== null && formatTimestamp(endedMs)],
+    // The producer's clock may be ahead of the cluster's.
+    ["Total time", endedMs >= sentMs && formatElapsed((endedMs - sentMs) / 1_000)],
+    ["Running time", job.run_seconds !== null && formatElapsed(job.run_seconds)],
+    ["Attempts", formatInteger(job.attempts)],
+  ];
+  return html`
+    <div>
+      <h3>Times</h3>
+      <dl class="headers small">${rows.filter(([, value]) => value).map(([name, value]) =>
+        html`
+          <dt>${name}</dt>
+          <dd>${value}</dd>
+        `
+      )}</dl>
+    </div>
+  `;
+}

@@ -1,0 +1,100 @@
+// This module shows a queue's settings, the command that changes them, and the button that deletes it.
+
+import { html } from "../preact.js";
+import { bytes, Failure, formatInteger, linkTo, useResponse, Waiting } from "../shared/parts.js";
+import { ClientCommand } from "../cluster/findings.js";
+import { formatSeconds } from "../jobs/job_text.js";
+import { DeleteQueueDialog } from "./queue_forms.js";
+import { groupPath } from "./queues.js";
+
+const POLL_INTERVAL_MS = 5_000;
+
+const topicLink = (topic) => topic ? html`<a href=${linkTo("topics", topic)}>${topic}</a>` : "none";
+
+const formatRate = (rate) =>
+  rate ? `${formatInteger(rate.limit)} per ${formatSeconds(rate.period_seconds)}` : "unlimited";
+
+function keyRows({ per_key: perKey, debounce }) {
+  const debouncing = debounce &&
+    `${formatSeconds(debounce.quiet_seconds)} quiet, at most ${
+      formatSeconds(debounce.longest_seconds)
+    }`;
+  return [
+    ["Keys take turns", perKey ? "yes" : "no"],
+    ["Concurrency of a key", perKey?.concurrency ? formatInteger(perKey.concurrency) : "unlimited"],
+    ["Rate of a key", formatRate(perKey?.rate)],
+    ["Debouncing", debouncing ?? "no"],
+  ];
+}
+
+function historyRows({ history }) {
+  if (!history) return [["Job history", "none"]];
+  const { keep_seconds: seconds, keep_bytes: size } = history;
+  const limits = [seconds && formatSeconds(seconds), size && bytes(size)].filter(Boolean);
+  return [
+    ["Job history", topicLink(history.topic)],
+    ["Topic of log lines", topicLink(history.log_topic)],
+    ["History keeps inputs", history.inputs ? "yes" : "no"],
+    ["History is limited to", limits.join(" or ") || "its topic's retention"],
+  ];
+}
+
+function rowsOf(settings, isPaused) {
+  const { retries, rate, concurrency, dead_letters: deadLetters } = settings;
+  const time = (name) => formatSeconds(settings[`${name}_seconds`]);
+  return [
+    ["Retries", formatInteger(retries)],
+    ["Backoff", `${time("backoff")} to ${time("longest_backoff")}`],
+    ["Lease", time("lease")],
+    ["Timeout", settings.timeout_seconds ? time("timeout") : "none"],
+    [
+      "Concurrency",
+      isPaused ? "paused" : concurrency === null ? "unlimited" : formatInteger(concurrency),
+    ],
+    ["Rate", formatRate(rate)],
+    ["Ordered by key", settings.ordered ? "yes" : "no"],
+    ...keyRows(settings),
+    ["Dead-letter topic", topicLink(deadLetters)],
+    [
+      "Dead jobs stay listed",
+      deadLetters ? `for ${time("keep_dead")}` : "until retried or cancelled",
+    ],
+    ["Results are kept", settings.keep_results_seconds ? `for ${time("keep_results")}` : "no"],
+    ...historyRows(settings),
+    ["Steps", settings.steps ? "yes" : "no"],
+    ["Topic of outcomes", topicLink(settings.outcomes)],
+    ["Early delivery", settings.early_delivery ? "yes" : "no"],
+  ];
+}
+
+export function QueueSettings({ queue, queues, actions }) {
+  const { group, paused } = queue;
+  const path = groupPath(group);
+  const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, undefined, actions.revision);
+  if (answer === null) return html`<${Waiting} failure=${failure} text="Loading the settings …" />`;
+  return html`
+    <${Failure} text=${failure} />
+    <dl class="queue-settings">${rowsOf(answer.settings, paused).map(([name, value]) =>
+      html`
+        <div key=${name}>
+          <dt class="small soft">${name}</dt>
+          <dd>${value}</dd>
+        </div>
+      `
+    )}</dl>
+    <p class="small">To change them: <${ClientCommand} words=${`group set ${group} --timeout 5m`} /></p>
+    ${actions.ownTopics !== null && html`<p class="row buttons"><button type="button"
+      onClick=${() =>
+      actions.open(
+        DeleteQueueDialog,
+        deletionOf(queue, queues, actions.ownTopics),
+      )}>Delete queue</button></p>`}
+  `;
+}
+
+/** A topic remains if another queue takes jobs from it. */
+function deletionOf({ group, topics }, queues, ownTopics) {
+  const shared = queues.flatMap((other) => other.group === group ? [] : other.topics);
+  const deletedTopics = ownTopics.filter((topic) => !shared.includes(topic));
+  return { group, deletedTopics, keptTopics: topics.filter((one) => !deletedTopics.includes(one)) };
+}

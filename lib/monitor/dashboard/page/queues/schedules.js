@@ -1,0 +1,190 @@
+// This module lists the cron schedules of a queue's topics, and adds, changes and deletes them.
+
+import { html, useState } from "../preact.js";
+import { callApi } from "../store.js";
+import {
+  bodyOf,
+  Failure,
+  formatInteger,
+  Note,
+  options,
+  previewOf,
+  RelativeTime,
+  useResponse,
+  Waiting,
+} from "../shared/parts.js";
+import { Dialog, Field } from "../shared/dialog.js";
+import { MessageFields, messageOf, PriorityField, TopicField } from "../jobs/job_forms.js";
+import { Pages } from "../jobs/job_pages.js";
+
+const POLL_INTERVAL_MS = 5_000;
+const PAGE_SIZE = 20;
+
+const schedulesPath = (topic) => `/topics/${encodeURIComponent(topic)}/schedules`;
+const schedulePath = ({ topic, name }) => `${schedulesPath(topic)}/${encodeURIComponent(name)}`;
+
+/** Reads the schedules of all topics. The user may lack the permission for some of the topics. */
+async function readSchedules(topics) {
+  const results = await Promise.all(topics.map((topic) =>
+    callApi(schedulesPath(topic)).then(
+      ({ schedules }) => ({ schedules }),
+      (error) => ({ schedules: [], failure: error.message }),
+    )
+  ));
+  return {
+    schedules: results.flatMap(({ schedules }) => schedules),
+    failure: results.find(({ failure }) => failure)?.failure ?? null,
+  };
+}
+
+/**
+ * Returns one page of the schedules whose name, topic, expression or body contains `text`. Those
+ * that cannot send come first. If the page at `start` no longer exists, the last one is returned.
+ */
+export function schedulePage(schedules, text, start) {
+  const term = text.trim().toLowerCase();
+  const matches = schedules.filter(({ name, topic, cron, message }) =>
+    [name, topic, cron, message].some((field) => field?.toLowerCase().includes(term))
+  ).sort((left, right) => Number(!left.problem) - Number(!right.problem));
+  const pageCount = Math.max(1, Math.ceil(Math.min(matches.length, start + 1) / PAGE_SIZE));
+  const starts = Array.from({ length: pageCount }, (_, page) => page * PAGE_SIZE);
+  const end = starts.at(-1) + PAGE_SIZE;
+  const next = end < matches.length ? end : null;
+  return { shown: matches.slice(starts.at(-1), end), count: matches.length, starts, next };
+}
+
+export function Schedules({ queue: { group, topics }, actions }) {
+  const [{ text, start }, setView] = useState({ text: "", start: 0 });
+  const read = () => readSchedules(topics);
+  const { answer } = useResponse(topics.join(), POLL_INTERVAL_MS, read, actions.revision);
+  if (answer === null) return html`<${Waiting} failure=${null} text="Loading the schedules …" />`;
+  const { schedules, failure } = answer;
+  const { shown, count, starts, next } = schedulePage(schedules, text, start);
+  const edit = (schedule) => actions.open(ScheduleDialog, { topics, schedule });
+  const run = (schedule) =>
+    actions.attempt(async () => {
+      const { address } = await callApi(`${schedulePath(schedule)}/run`, {});
+      return `Schedule ${schedule.name} added job ${address}.`;
+    });
+  const sharing =
+    "A schedule belongs to its topic, so all subscriptions of that topic run its jobs.";
+  return html`
+    ${topics.some((topic) => group.startsWith(`${topic}.`)) &&
+      html`<p class="small soft">${sharing}</p>`}
+    <div class="row toolbar">
+      <input type="search" class="long" aria-label="Search schedules" placeholder="Search schedules"
+        value=${text} onInput=${(event) => setView({ text: event.target.value, start: 0 })} />
+      <span class="small soft" role="status">${schedules.length === 0
+        ? "A schedule adds a job to the queue at each tick."
+        : `${formatInteger(count)} of ${formatInteger(schedules.length)}`}</span>
+      <button type="button" class="push" onClick=${() => edit(null)}>Add a schedule</button></div>
+    <${Failure} text=${failure} />
+    ${schedules.length === 0
+      ? failure === null &&
+        html`<${Note} kind="empty">This queue has no schedules.<//>`
+      : html`<ol class="job-list">${
+        shown.map((schedule) =>
+          html`
+            <${Schedule} key=${schedulePath(schedule)} schedule=${schedule} edit=${() =>
+              edit(schedule)}
+              run=${() => run(schedule)}
+              remove=${() => actions.open(DeleteDialog, { schedule })} />
+          `
+        )
+      }</ol>`}
+    <${Pages} starts=${starts} next=${next}
+      setStarts=${(visited) => setView({ text, start: visited.at(-1) })} />
+  `;
+}
+
+function Schedule({ schedule, edit, run, remove }) {
+  const { name, topic, cron, zone, next_at: next, last_at: last, problem, warning } = schedule;
+  const moment = (label, time) =>
+    time !== null && [` · ${label} `, html`<${RelativeTime} time=${time} />`];
+  return html`
+    <li class="job">
+      <div class="row">
+        <strong>${name}</strong><span class="tag mono">${cron}</span>
+        <span class="small soft facts">${zone} · to ${topic}${moment("next", next)}${moment(
+          "last",
+          last,
+        )}</span>
+        <span class="row push job-actions">
+          <button type="button" onClick=${run}>Run now</button>
+          ${isEditable(schedule) && html`<button type="button" onClick=${edit}>Edit</button>`}
+          <button type="button" onClick=${remove}>Delete</button></span>
+      </div>
+      <p class="preview mono">${previewOf(bodyOf(schedule))}</p>
+      <${Failure} text=${problem} />
+      ${warning && html`<${Note} kind="warning">${warning}.<//>`}
+    </li>
+  `;
+}
+
+/**
+ * Returns whether the form can hold a schedule's message. The form holds only text, so saving it
+ * would corrupt a binary message.
+ */
+function isEditable(schedule) {
+  return typeof bodyOf(schedule).base64 !== "string";
+}
+
+/** Adds a schedule, or changes `schedule` if that is not null. */
+function ScheduleDialog({ topics, schedule, perform, close }) {
+  const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const { name = "", cron = "", zone = localZone, missed = "latest" } = schedule ?? {};
+  const message = schedule === null ? {} : {
+    text: bodyOf(schedule).text ?? "",
+    messageKey: schedule.key ?? "",
+    headers: Object.entries(schedule.headers ?? {}).filter(([name]) => name !== "trilog-priority")
+      .map((header) => header.join(": ")).join("\n"),
+  };
+  const save = async ({ topic, name, cron, zone, missed, ...values }) => {
+    const body = { cron, zone, missed, ...messageOf(values) };
+    if (schedule === null) await refuseExisting(topic, name);
+    const { schedule: { warning } } = await callApi(schedulePath({ topic, name }), body, "PUT");
+    return `Schedule ${name} was saved.${warning ? ` ${warning}.` : ""}`;
+  };
+  return html`
+    <${Dialog} title=${schedule === null ? "Add a schedule" : `Edit schedule ${name}`} action="Save"
+      close=${close} submit=${(values) => perform(() => save(values))}>
+      <div class="controls-grid">
+        <${Field}
+          label="Name"><input name="name" required autocomplete="off" defaultValue=${name}
+          readonly=${schedule !== null} /><//>
+        <${TopicField} topics=${topics} value=${schedule?.topic} />
+        <${Field} label="Cron" hint="(minute hour day month weekday)">
+          <input name="cron" class="mono" required placeholder="0 3 * * *" defaultValue=${cron} /><//>
+        <${Field} label="Time zone"><input name="zone" required list="zones" defaultValue=${zone} />
+          <datalist id="zones">${options(Intl.supportedValuesOf("timeZone"))}</datalist><//>
+        <${MessageFields} ...${message} />
+        <${PriorityField} value=${schedule?.priority ?? "normal"} />
+        <${Field} label="After downtime, send"><select name="missed">
+          <option value="latest" defaultSelected=${missed ===
+            "latest"}>the latest missed tick</option>
+          <option value="all" defaultSelected=${missed ===
+            "all"}>all missed ticks</option></select><//>
+      </div>
+    <//>
+  `;
+}
+
+/** Throws if a schedule with this name exists, because the API would silently replace it. */
+async function refuseExisting(topic, name) {
+  const { schedules } = await callApi(schedulesPath(topic));
+  if (!schedules.some((schedule) => schedule.name === name)) return;
+  throw new Error(`Cannot add schedule ${name}: it exists. Edit it, or choose another name`);
+}
+
+function DeleteDialog({ schedule, perform, close }) {
+  const remove = async () => {
+    await callApi(schedulePath(schedule), {}, "DELETE");
+    return `Schedule ${schedule.name} was deleted.`;
+  };
+  return html`
+    <${Dialog} title=${`Delete schedule ${schedule.name}?`} action="Delete" isDestructive
+      submit=${() => perform(remove)} close=${close}>
+      <p>It sends no further jobs. The jobs that it has sent stay in the queue.</p>
+      <//>
+  `;
+}

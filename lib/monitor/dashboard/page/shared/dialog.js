@@ -1,0 +1,47 @@
+// This module shows a modal form, which stays open until its action has succeeded.
+
+import { html, useLayoutEffect, useRef, useState } from "../preact.js";
+import { Failure } from "./parts.js";
+
+/**
+ * Shows a form in a dialog. `submit` gets the values of the form's fields by name. If it throws, the
+ * dialog shows the error and keeps the user's input.
+ */
+export function Dialog({ title, action, isDestructive = false, submit, close, children }) {
+  const dialog = useRef(null);
+  const [failure, setFailure] = useState(null);
+  const [isBusy, setBusy] = useState(false);
+  useLayoutEffect(() => dialog.current.showModal(), []);
+  const run = async (event) => {
+    event.preventDefault();
+    if (isBusy) return;
+    setBusy(true);
+    try {
+      await submit(Object.fromEntries(new FormData(event.target)));
+      dialog.current?.close();
+    } catch (error) {
+      setFailure(error.message);
+      setBusy(false);
+    }
+  };
+  return html`
+    <dialog ref=${dialog} class="card" aria-label=${title} onClose=${close}>
+      <form onSubmit=${run}>
+        <h2>${title}</h2>
+        ${children}
+        <${Failure} text=${failure} />
+        <div class="row buttons">
+          <button type="button" onClick=${() => dialog.current.close()}>Close</button>
+          <button class=${isDestructive ? "danger" : "main"} disabled=${isBusy}>${action}</button>
+        </div>
+      </form>
+    </dialog>
+  `;
+}
+
+/** Shows a labelled control of a dialog's form. */
+export function Field({ label, hint, isWide = false, children }) {
+  return html`<label class=${isWide ? "control whole" : "control"}><span class="small">${label}${
+    hint && html`<span class="soft"> ${hint}</span>`
+  }</span>${children}</label>`;
+}
