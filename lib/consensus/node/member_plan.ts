@@ -57,6 +57,8 @@ export interface Growth {
    * one.
    */
   readonly mayBootstrap: boolean;
+  /** Returns the rack of a server, which is empty if it has none, and undefined if it is unknown. */
+  readonly rackOf?: (name: string) => string | undefined;
 }
 
 export interface MemberRules {
@@ -248,8 +250,8 @@ export function votersAmong(servers: number): number {
 
 /**
  * Chooses the voters among interchangeable servers: either one, or three so that any one may fail.
- * The other servers are learners, and one of them replaces a voter that is permanently lost.
- * Returns null if no change is needed.
+ * The other servers are learners, and one of them replaces a voter that is permanently lost or that
+ * shares its rack with another. Returns null if no change is needed.
  */
 export function planVoters(view: MemberView): Change | null {
   const { status, growth } = view;
@@ -264,16 +266,58 @@ export function planVoters(view: MemberView): Change | null {
     hasCaughtUp(id, view) && isAlive(id, view) &&
     identitiesOf({ nodes }, nodes[id].name).length === 1
   );
+  const rackOf = (id: ReplicaId) => growth.rackOf?.(plainName(nodes[id].name));
   const vacancies = MAX_VOTERS - voters.length;
   if (vacancies > 0 && ready.length >= vacancies) {
-    return changeVoters(ready.slice(0, vacancies), []);
+    return changeVoters(additionalVoters(voters, ready, rackOf), []);
   }
   const others = voters.filter((id) => id !== status.id);
   // One of three voters was removed, and no learner can replace it.
   if (voters.length === 2) return changeVoters([], others);
   const lostVoter = others.find((id) => msSinceLastContact(id, view) >= growth.replaceAfterMs);
-  if (vacancies > 0 || lostVoter === undefined || ready.length === 0) return null;
-  return changeVoters(ready.slice(0, 1), [lostVoter]);
+  if (vacancies > 0 || ready.length === 0) return null;
+  if (lostVoter !== undefined) {
+    const remaining = voters.filter((id) => id !== lostVoter);
+    return changeVoters([inLeastUsedRack(remaining, ready, rackOf)], [lostVoter]);
+  }
+  // A swap is optional, so it must not make the joint majority depend on a member that may be down.
+  const isFit = (id: ReplicaId) => hasCaughtUp(id, view) && hasJustResponded(id, view);
+  const leaving = others.find((id) => countInRackOf(id, voters, rackOf) > 1);
+  if (vacancies < 0 || leaving === undefined || !others.every(isFit)) return null;
+  const joining = ready.find((id) =>
+    isFit(id) && rackOf(id) !== undefined && countInRackOf(id, voters, rackOf) === 0
+  );
+  return joining === undefined ? null : changeVoters([joining], [leaving]);
+}
+
+type RackOf = (id: ReplicaId) => string | undefined;
+
+/** Returns the learners that fill all vacancies, from as many racks as possible. */
+function additionalVoters(
+  voters: readonly ReplicaId[],
+  learners: readonly ReplicaId[],
+  rackOf: RackOf,
+): ReplicaId[] {
+  const next = [...voters];
+  while (next.length < MAX_VOTERS) {
+    next.push(inLeastUsedRack(next, learners.filter((id) => !next.includes(id)), rackOf));
+  }
+  return next.slice(voters.length);
+}
+
+function inLeastUsedRack(
+  voters: readonly ReplicaId[],
+  learners: readonly ReplicaId[],
+  rackOf: RackOf,
+): ReplicaId {
+  const costOf = (id: ReplicaId) => countInRackOf(id, voters, rackOf);
+  return learners.reduce((best, id) => costOf(id) < costOf(best) ? id : best);
+}
+
+/** A server without a rack shares none, as in the placement of partitions. */
+function countInRackOf(id: ReplicaId, members: readonly ReplicaId[], rackOf: RackOf): number {
+  const rack = rackOf(id);
+  return rack ? members.filter((member) => rackOf(member) === rack).length : 0;
 }
 
 /**
@@ -460,6 +504,11 @@ function msSinceLastContact(id: ReplicaId, view: MemberView): number {
 function isAlive(id: ReplicaId, view: MemberView): boolean {
   return id === view.status.id ||
     msSinceLastContact(id, view) < ALIVE_TIMEOUTS * view.electionTimeoutMs;
+}
+
+/** Unlike {@link isAlive}, it gives no grace period after an election or a pause. */
+function hasJustResponded(id: ReplicaId, view: MemberView): boolean {
+  return view.nowMs - (progressOf(id, view)?.lastHeardMs ?? -Infinity) < view.electionTimeoutMs;
 }
 
 function hasCaughtUp(id: ReplicaId, view: MemberView): boolean {

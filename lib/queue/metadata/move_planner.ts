@@ -93,7 +93,11 @@ export function planMoves(state: MetadataView, options: MovePlanOptions): Planne
   };
   const planners = KINDS.map((kind) => new Planner(state, options, kind, budget));
   for (const planner of planners) planner.restoreReplication();
-  if (mayRebalance(state, options)) { for (const planner of planners) planner.balance(); }
+  if (mayRebalance(state, options)) {
+    // Every queue needs a coordinator partition, so their racks must not wait for any balancing.
+    for (const planner of planners) planner.spreadOverRacks();
+    for (const planner of planners) planner.balance();
+  }
   return planners.flatMap((planner) => planner.moves());
 }
 
@@ -152,7 +156,6 @@ class Planner {
   }
 
   balance(): void {
-    this.spreadOverRacks();
     while (this.budget.remainingMoves > 0 && this.balanceOneReplica()) {
       this.budget.remainingMoves -= 1;
     }
@@ -281,7 +284,7 @@ class Planner {
   }
 
   /** Moves replicas that share a rack to less used racks, at most one replica per partition. */
-  private spreadOverRacks(): void {
+  spreadOverRacks(): void {
     for (const partition of this.partitions) {
       if (this.budget.remainingMoves === 0) return;
       if (this.moved.has(partition.raftGroupId) || !this.isFullyReplicated(partition)) continue;

@@ -192,7 +192,7 @@ Deno.test("an interchangeable server that takes over a non-voter's name does not
 });
 
 function votes(members: string, setting: Setting = {}): string | null {
-  const step = plan.planVoters(viewOf(members, { ...setting, growth }));
+  const step = plan.planVoters(viewOf(members, { growth, ...setting }));
   return step && textOf(step);
 }
 
@@ -215,6 +215,32 @@ Deno.test("a learner replaces a permanently lost voter, but never the leader", (
   assertEquals(votes("a b c + d", { silent: { b: 999 } }), null);
   assertEquals(votes("a b c + d", { silent: { b: 1_000 } }), "a c d + b");
   assertEquals(votes("a b c + d", { silent: { b: 1_000 }, behind: "d" }), null);
+});
+
+/** `racks` has one character for each of the servers a, b, c and so on. */
+function inRacks(racks: string, setting: Setting = {}): Setting {
+  return { ...setting, growth: { ...growth, rackOf: (name) => racks["abcde".indexOf(name)] } };
+}
+
+Deno.test("a follower gives its vote to a learner only if that adds a rack", () => {
+  assertEquals(votes("a b c + d e", inRacks("11223")), "a c e + d b");
+  assertEquals(votes("a b c + d e", inRacks("11123")), "a c d + e b");
+  for (const racks of ["12345", "11221", "1122", ""]) {
+    assertEquals(votes("a b c + d e", inRacks(racks)), null, racks);
+  }
+  assertEquals(votes("a b c d + e", inRacks("11223")), null, "an operator is replacing a voter");
+});
+
+Deno.test("votes move between racks only while all concerned respond and have caught up", () => {
+  for (const id of "bce") {
+    assertEquals(votes("a b c + d e", inRacks("11223", { silent: { [id]: 300 } })), null);
+    assertEquals(votes("a b c + d e", inRacks("11223", { behind: id })), null);
+  }
+});
+
+Deno.test("a vacant or lost vote goes to the least used rack", () => {
+  assertEquals(votes("a + b c d e", inRacks("11223")), "a c e + b d");
+  assertEquals(votes("a b c + d e", inRacks("12312", { silent: { b: 1_000 } })), "a c e + d b");
 });
 
 /** Plans `replace c d=d`, before or after the command was recorded. */
