@@ -27,7 +27,7 @@ const dashboardOperations = {
 
 export const rackFlag = {
   type: "string",
-  help: "rack or zone of this server; a partition's replicas are spread across racks",
+  help: "rack or zone of this server; replicas and voters are spread across racks",
 } as const;
 
 /**

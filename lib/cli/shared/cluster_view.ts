@@ -17,6 +17,7 @@ import { type Evidence, evidenceOf, type StoreUsage } from "../../monitor/explai
 import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
 import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/fitness_findings.ts";
 import { growthOf } from "../../monitor/explain/growth.ts";
+import { rackToleranceOf } from "../../monitor/explain/rack_tolerance.ts";
 import { storeUsageOf, usageText } from "../../monitor/explain/store_findings.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
@@ -46,6 +47,7 @@ export function statusLines(
       ? [`${HEADLINES[clusterState(status, stale, impairments)]}: ${parts}`]
       : [`${HEADLINES.trouble}: ${outage}.`, parts]),
     `cluster ${clusterId}, metadata version ${version}, managers' term ${term}`,
+    ...stale ? [] : rackLines(status),
     "",
     ...tableLines(
       ["MANAGER", "ADDRESS", "ROLE", right("BEHIND"), right("LAST CONTACT")],
@@ -75,6 +77,13 @@ export function statusLines(
     ...topicLines(status, stale, width),
     ...storeLines(status, stale, contacts),
   ];
+}
+
+function rackLines(status: ClusterStatus): string[] {
+  const tolerance = rackToleranceOf(status);
+  if (tolerance === null) return [];
+  if (tolerance.anyRackMayFail) return ["racks: any one may fail"];
+  return [`racks: ${tolerance.reason}. ${tolerance.advice}`];
 }
 
 /** Describes the key-value store, if the cluster has one. */
@@ -128,6 +137,7 @@ export function statusObject(
     outage,
     brokenLinks: brokenLinksOf({ contacts }).map(({ ends }) => ends),
     faultTolerance: faultToleranceOf(evidenceOf(status, { stale, contacts })),
+    rackTolerance: stale ? null : rackToleranceOf(status),
     ...otherFields,
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
     partitions: rows.filter(isUserPartition),

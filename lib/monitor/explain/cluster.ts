@@ -37,6 +37,7 @@ import { hasFullDisk } from "./disk_findings.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
 import { brokenLinksOf } from "./fitness_findings.ts";
 import { growthOf, isPartOfServer } from "./growth.ts";
+import { rackToleranceOf } from "./rack_tolerance.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
 import { OVERLOAD_ADVICE, overloadOf } from "./overload_findings.ts";
 import { mergeServerFindings, remainingManagers } from "./server_findings.ts";
@@ -84,6 +85,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...explainServerMetrics(evidence),
     ...tooFewBrokers(evidence),
     ...explainGrowth(evidence),
+    ...explainRacks(evidence),
     ...explainClosedCluster(evidence),
     ...explainRestore(evidence),
     ...explainPartitions(evidence, evidence.status.partitions, new Set(alreadyReported)),
@@ -119,6 +121,20 @@ export function explainGrowth({ status, ageMs }: Evidence): Finding[] {
     ageMs,
     advice,
     command,
+  }];
+}
+
+function explainRacks({ status, ageMs }: Evidence): Finding[] {
+  const tolerance = rackToleranceOf(status);
+  if (tolerance === null || tolerance.anyRackMayFail) return [];
+  return [{
+    ...codeAndLevel("rack_must_not_fail"),
+    subject: "cluster",
+    text: tolerance.reason.replace(/^the /, "The "),
+    fact: `${leaderName(status)}'s metadata shows the voters and the --rack of each server`,
+    ageMs,
+    advice: `${tolerance.advice}. To see the racks`,
+    command: clientCommand(status, "cluster status"),
   }];
 }
 

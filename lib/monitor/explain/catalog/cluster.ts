@@ -81,6 +81,10 @@ export const CLUSTER_FINDINGS = {
     level: "busy",
     meaning: "The cluster is growing to three servers, and its first server must not fail yet.",
   },
+  rack_must_not_fail: {
+    level: "warning",
+    meaning: "The loss of one rack would leave the managers or a partition without a majority.",
+  },
   restore_unfinished: {
     level: "busy",
     meaning: "Topics are closed until a restore from a backup has finished.",
