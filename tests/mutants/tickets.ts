@@ -132,7 +132,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "pipelined-offsets-rejected",
-    file: "lib/queue/kafka/groups/transactional_offsets.ts",
+    file: "lib/queue/kafka/groups/offset_forwarding.ts",
     find: "operation, forward, true)",
     put: "operation, forward)",
     breaks: "Every pipelined TxnOffsetCommit but the first is rejected.",
@@ -140,7 +140,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "retried-offsets-reordered",
-    file: "lib/queue/kafka/groups/transactional_offsets.ts",
+    file: "lib/queue/kafka/groups/offset_forwarding.ts",
     find: "order?.withLatest(attempt) ?? offsets",
     put: "offsets",
     breaks: "The retry of an earlier TxnOffsetCommit replaces a later offset.",

@@ -4,33 +4,17 @@
  * distinguishes the group from a deleted group of the same name.
  */
 
-import { utf8 } from "../../../base/encoding/bytes.ts";
-import { crc32c } from "../../../base/encoding/crc32c.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
-import { RecentMap } from "../../../base/collections/lru.ts";
-import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
-import {
-  type RequestOf,
-  type ResponseOf,
-  type TransactionalOffset,
-  transactionOffsetsMethod,
-} from "../../protocol/mod.ts";
-import { TicketRejected, usesTickets, withTicket } from "../transactions/coordinator_tickets.ts";
+import type { TransactionalOffset } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
+import { usesTickets } from "../transactions/coordinator_tickets.ts";
 import { whyNoTransaction } from "../transactions/producer_errors.ts";
+import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import { currentGrants } from "./consumer_commits.ts";
-import {
-  type GroupsHost,
-  isServerAssigned,
-  mayConsume,
-  readGroupView,
-  requestOnBehalfOf,
-  transactionErrorOf,
-} from "./host.ts";
-import { OffsetOrder } from "./offset_order.ts";
+import { type GroupsHost, isServerAssigned, mayConsume, readGroupView } from "./host.ts";
+import { forwardInOrder } from "./offset_forwarding.ts";
 import {
   type CommitGenerations,
   commitGenerationsOf,
@@ -41,16 +25,10 @@ import {
   partitionError,
   reserveGeneration,
 } from "./offsets.ts";
+import { errorCodeForProducers, errorCodeOf } from "./transactional_offset_errors.ts";
 
 type Request = KafkaRequest<"TxnOffsetCommit">;
 type Topic = Request["topics"][number];
-type OffsetsRequest = Omit<
-  RequestOf<typeof transactionOffsetsMethod>,
-  "raftGroupId" | "epoch" | "asker"
->;
-
-/** The number of producers per connection whose rejected requests are kept in order. */
-const MAX_OFFSET_ORDERS = 16;
 
 /**
  * A partition of the request, with either an error code or the offset that the group's coordinator
@@ -61,12 +39,6 @@ interface PartitionCommit {
   readonly offset: TransactionalOffset | null;
   errorCode: KafkaErrorCode;
 }
-
-/**
- * The first version of TxnOffsetCommit that identifies the member (KIP-447). Clients that send this
- * version also understand PRODUCER_FENCED.
- */
-const MEMBER_ID_MIN_VERSION = 3;
 
 export function transactionalOffsetsHandler(host: CommitsHost): Handler<"TxnOffsetCommit"> {
   return async (request, context) => {
@@ -133,14 +105,6 @@ async function prepareCommits(
 }
 
 /**
- * Replaces STALE_MEMBER_EPOCH, which producers do not understand, with ILLEGAL_GENERATION, as Kafka
- * does.
- */
-function errorCodeForProducers(errorCode: KafkaErrorCode): KafkaErrorCode {
-  return errorCode === kafkaError.staleMemberEpoch ? kafkaError.illegalGeneration : errorCode;
-}
-
-/**
  * Returns the generation for a commit from an older client, which does not identify the group
  * member.
  */
@@ -185,62 +149,4 @@ async function storeOffsets(
       : errorCodeOf(thrown, context.version);
     for (const commit of toStore) commit.errorCode = errorCode;
   }
-}
-
-/** Forwards offsets with their ticket, in the order in which the client first sent them. */
-async function forwardInOrder(
-  host: GroupsHost,
-  context: RequestContext,
-  request: OffsetsRequest,
-): Promise<ResponseOf<typeof transactionOffsetsMethod>> {
-  const { peer, tickets: { requestNumber = 0, responseCount = 0 } = {} } = context;
-  const { group, offsets, producerId, producerEpoch } = request;
-  const coordinatorPartition = coordinatorPartitionOf(group);
-  // The first offsets of an epoch are never rejected, so nothing else would end an earlier order.
-  const subject = `offsets ${coordinatorPartition} ${producerId} ${producerEpoch}`;
-  const operation = operationOf(request);
-  let order = peer.offsetOrders?.get(subject);
-  const rank = order?.takeRank(operation, responseCount) ?? requestNumber;
-  const attempt = { group, offsets, operation, rank };
-  const forward = (ticket: string | null) =>
-    requestOnBehalfOf(host, peer, coordinatorPartition, transactionOffsetsMethod, {
-      ...request,
-      offsets: order?.withLatest(attempt) ?? offsets,
-      ticket,
-    });
-  try {
-    const response = await withTicket(host, context, subject, operation, forward, true);
-    for (const [index, error] of response.errors.entries()) {
-      if (error === null) order?.recordStored(attempt, offsets[index]);
-    }
-    if (order?.isSettled) peer.offsetOrders!.delete(subject);
-    return response;
-  } catch (thrown) {
-    if (!(thrown instanceof TicketRejected)) throw thrown;
-    // Another ticket means that an abort or another connection has overtaken the earlier rejections.
-    if (order?.ticket !== thrown.nextTicket) order = new OffsetOrder(thrown.nextTicket);
-    order.recordRejection(attempt, requestNumber);
-    (peer.offsetOrders ??= new RecentMap(MAX_OFFSET_ORDERS)).set(subject, order);
-    throw thrown;
-  }
-}
-
-/** Identifies a request by a sum of hashes, because a retry may list the offsets in another order. */
-function operationOf({ group, offsets }: OffsetsRequest): string {
-  let sum = 0;
-  for (const { partitionRef, offset } of offsets) {
-    sum += crc32c(utf8(`${partitionRef.raftGroupId} ${offset}`));
-  }
-  return `${sum} ${group}`;
-}
-
-function errorCodeOf(thrown: unknown, version: number): KafkaErrorCode {
-  // kafkajs sends the older versions of this request, and retries it only if the error code is
-  // UNKNOWN_TOPIC_OR_PARTITION.
-  if (thrown instanceof TicketRejected && version < MEMBER_ID_MIN_VERSION) {
-    return kafkaError.unknownTopicOrPartition;
-  }
-  if (toTrilogError(thrown).code === "fenced") return kafkaError.illegalGeneration;
-  const code = transactionErrorOf(thrown, version >= MEMBER_ID_MIN_VERSION);
-  return code === kafkaError.concurrentTransactions ? kafkaError.coordinatorLoadInProgress : code;
 }
