@@ -4,14 +4,30 @@
  * they must load without an import map.
  */
 
+/** Raft's safety rules, by which the lab and the grader explain a failed run. */
+export type SafetyRule =
+  | "oneVote"
+  | "oneLeader"
+  | "monotonicTerms"
+  | "logMatching"
+  | "leaderCompleteness"
+  | "committedStays"
+  | "sameCommands"
+  | "inOrder"
+  | "durable";
+
 /** Always indicates a bug in trilog, never a mistake of the user or a fault of the disk. */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
+
+  constructor(message: string, readonly rule?: SafetyRule) {
+    super(message);
+  }
 }
 
 /** Throws an `AssertionError` unless `condition` holds. Every invariant must have a message. */
-export function assert(condition: unknown, message: string): asserts condition {
-  if (!condition) throw new AssertionError(message);
+export function assert(condition: unknown, message: string, rule?: SafetyRule): asserts condition {
+  if (!condition) throw new AssertionError(message, rule);
 }
 
 /** Marks a branch that the types make unreachable. */

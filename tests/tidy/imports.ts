@@ -182,6 +182,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "monitor/explain",
     "apps",
     "server",
+    "verify/failure/violation.ts",
     // The simulated operator runs the real backup, restore and unclean recovery.
     "cli/backup",
     "cli/cluster/partition_recovery.ts",

@@ -58,14 +58,13 @@ Deno.test("a run that times out names the servers that stalled", async () => {
     "n4 applied command 1, and n1, n2, n3 and n5 never did, section 5.3",
   );
   assertEquals(stuck.reported, "no agreement on 100 by 5 servers");
-  const failure = "no leader within 5 s";
-  const silent = failureOf({ ...NOTHING, failure });
+  const silent = failureOf({ ...TIMED_OUT });
   assertEquals(silent.sentence, "no server asks for votes, section 5.2");
   const votes = [0, 1].map((voter) => ({ atMs: voter, voter, candidate: voter, term: 3 }));
-  const split = failureOf({ ...NOTHING, failure, votes });
+  const split = failureOf({ ...TIMED_OUT, votes });
   assertEquals(split.sentence, "a term had candidates, and none got a majority, section 5.2");
   assertEquals(faultyActorsIn(split)[2], ["n1 votes: itself", "n2 votes: itself"]);
-  const won = failureOf({ ...NOTHING, failure, votes: [...votes, { ...votes[1], voter: 2 }] });
+  const won = failureOf({ ...TIMED_OUT, votes: [...votes, { ...votes[1], voter: 2 }] });
   assertEquals(won.sentence, "n2 got 2 of 3 votes in term 3, and does not lead, section 5.2");
 });
 
@@ -79,6 +78,7 @@ const NOTHING: Recording = {
   applied: [],
   calls: [],
 };
+const TIMED_OUT = { ...NOTHING, failure: "no leader within 5 s", isTimeout: true };
 
 Deno.test("votes are found in the messages of other implementations, and none in pre-votes", () => {
   const call = (from: number, request: object, answer: object): RecordedCall => ({
@@ -91,12 +91,11 @@ Deno.test("votes are found in the messages of other implementations, and none in
   });
   const asked = (CandidateId: number) => ({ Term: 4, CandidateId, LastLogIndex: 0 });
   const granted = { Term: 4, VoteGranted: true };
-  const failure = "no leader within 5 s";
   const calls = [call(0, asked(0), granted), call(1, asked(1), granted)];
-  const { sentence } = failureOf({ ...NOTHING, failure, calls });
+  const { sentence } = failureOf({ ...TIMED_OUT, calls });
   assertEquals(sentence, "n3 voted for n1 and for n2 in term 4, figure 2");
   const questions = [0, 1].map((from) => call(from, { ...asked(from), preVote: true }, granted));
-  const { sentence: said } = failureOf({ ...NOTHING, failure, calls: questions });
+  const { sentence: said } = failureOf({ ...TIMED_OUT, calls: questions });
   assertEquals(said, "no server asks for votes, section 5.2");
 });
 
@@ -113,7 +112,8 @@ Deno.test("if no rule is seen to break, the view shows the reported error and it
 
 Deno.test("a failure that only the simulator can observe is also shown in three frames", () => {
   const failure = "group g6: durability: n2 acknowledged entry 7, but synced only up to entry 5";
-  const found = failureOf({ ...NOTHING, failure });
+  const incident = { kind: "early_acknowledgement", server: "n2", entry: 7, durable: 5 };
+  const found = failureOf({ ...NOTHING, violation: { rule: "durable", incident }, failure });
   assertEquals(found.sentence, "n2 acknowledged entry 7 before it was on its disk, figure 2");
   assertEquals(faultyActorsIn(found), [["n2 disk: 5"], ["n2 says: 7"], ["n2 disk: 5"]]);
 });

@@ -369,7 +369,11 @@ export class RaftServer {
     for (const { index, term, kind, data } of entries) {
       if (kind !== EntryKind.command || this.killed) continue;
       this.applied += 1;
-      assert(this.applied === this.log.commandsAt(index), "commands are applied in order");
+      assert(
+        this.applied === this.log.commandsAt(index),
+        "commands are applied in order",
+        "inOrder",
+      );
       const command = new Uint8Array(data);
       this.deliver({ kind: "command", index: this.applied, term, command });
     }

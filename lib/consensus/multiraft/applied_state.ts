@@ -35,7 +35,7 @@ export class AppliedState {
    */
   apply(entry: Entry, currentTerm: Term): Packable {
     const { index, term, timeMs, kind, data } = entry;
-    assert(index === this.index + 1, "entries are applied in order, each once");
+    assert(index === this.index + 1, "entries are applied in order, each once", "inOrder");
     let { membership } = this.meta;
     let response: Packable = null;
     const isOfFirstRelease = isFirstReleaseTerm(term, currentTerm);

@@ -77,12 +77,13 @@ export class ClusterInvariants {
     assert(
       existing === undefined || existing === status.id,
       "election safety: one leader in a term",
+      "oneLeader",
     );
     if (existing !== undefined) return;
     this.leaders.set(status.term, status.id);
     const granted = (id: ReplicaId) => this.votes.get(`${id}@${status.term}`) === status.id;
     const won = isQuorum(status.membership, granted);
-    assert(won, "a leader has durable votes of a majority of both halves");
+    assert(won, "a leader has durable votes of a majority of both halves", "oneLeader");
     const { index, term } = this.lastCommitted;
     if (term > status.term) return;
     const termInLeaderLog = termIn(this.logs.get(status.id)!, index);
@@ -90,6 +91,7 @@ export class ClusterInvariants {
     assert(
       compacted || termInLeaderLog === term,
       "leader completeness: a leader's log contains every committed entry",
+      "leaderCompleteness",
     );
   }
 
@@ -98,7 +100,11 @@ export class ClusterInvariants {
     const hasEntry = (id: ReplicaId) =>
       commit <= (id === leader ? synced : this.acknowledged.get(`${id}@${term}`) ?? 0);
     const counted = isQuorum(before.membership, hasEntry);
-    assert(counted, "a committed entry was acknowledged by a majority of both voter lists");
+    assert(
+      counted,
+      "a committed entry was acknowledged by a majority of both voter lists",
+      "durable",
+    );
   }
 
   /** Records that a node's Ready was taken. */
@@ -152,7 +158,7 @@ export class ClusterInvariants {
   private voted(id: ReplicaId, term: Term, vote: ReplicaId): void {
     const key = `${id}@${term}`;
     const existing = this.votes.get(key) ?? vote;
-    assert(existing === vote, "one vote per term and node");
+    assert(existing === vote, "one vote per term and node", "oneVote");
     this.votes.set(key, vote);
   }
 
@@ -179,18 +185,22 @@ export class ClusterInvariants {
     if (existing === undefined) this.entries.set(key, { entry, before });
     else {
       const same = existing.before === before && sameEntry(existing.entry, entry);
-      assert(same, "log matching: a log id names one entry and one prefix");
+      assert(same, "log matching: a log id names one entry and one prefix", "logMatching");
     }
   }
 
   private checkApplied(log: ObservedLog, entry: Entry): void {
-    assert(entry.index === log.applied + 1, "entries are applied once each, in order");
+    assert(entry.index === log.applied + 1, "entries are applied once each, in order", "inOrder");
     log.applied = entry.index;
     const existing = this.applied.get(entry.index);
     if (existing === undefined) this.applied.set(entry.index, entry);
     else {
       const same = existing.term === entry.term && sameEntry(existing, entry);
-      assert(same, "state-machine safety: an index is applied with one entry everywhere");
+      assert(
+        same,
+        "state-machine safety: an index is applied with one entry everywhere",
+        "sameCommands",
+      );
     }
     this.committed(entry);
   }

@@ -81,11 +81,15 @@ function checkMembership(membership: Membership): void {
 
 /** Checks the invariants of a step. */
 export function checkTransition(before: RaftStatus, after: RaftStatus, input: Input): void {
-  assert(after.term >= before.term, "the term never goes back");
+  assert(after.term >= before.term, "the term never goes back", "monotonicTerms");
   assert(after.commit >= before.commit, "the commit index never goes back");
   assert(after.applied >= before.applied, "the applied index never decreases");
   assert(after.firstIndex >= before.firstIndex, "the log's start never goes back");
-  assert(after.last.index >= before.commit, "committed entries are never removed");
+  assert(
+    after.last.index >= before.commit,
+    "committed entries are never removed",
+    "committedStays",
+  );
   // All entries of a term come from one leader, which only appends. So a log that still ends in
   // that term has lost none of them (log matching, paper 5.3).
   assert(
@@ -171,7 +175,11 @@ export function checkReady(ready: Ready, status: RaftStatus): void {
     assert(entries[at].timeMs >= entries[at - 1].timeMs, "time never goes back along a log");
   }
   for (let at = 1; at < committed.length; at += 1) {
-    assert(committed[at].index === committed[at - 1].index + 1, "entries are applied in order");
+    assert(
+      committed[at].index === committed[at - 1].index + 1,
+      "entries are applied in order",
+      "inOrder",
+    );
   }
   if (committed.length > 0) {
     const last = committed[committed.length - 1].index;

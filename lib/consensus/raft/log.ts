@@ -143,7 +143,7 @@ export class Log {
 
   /** Drops the entries from `from` on, which conflict with the leader's (Raft paper §5.3). */
   truncate(from: Index): void {
-    assert(from > this.commit, "committed entries are never removed");
+    assert(from > this.commit, "committed entries are never removed", "committedStays");
     assert(
       from > this.base.index && from <= this.last.index,
       "the truncation point must be within the log",

@@ -11,7 +11,7 @@ import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { printable, printableJson } from "../../base/text/visible.ts";
 import { attempt } from "../../terminal/system_errors.ts";
-import { failureOf } from "../../verify/failure/failure.ts";
+import { type Failure, failureOf } from "../../verify/failure/failure.ts";
 import { pageParts } from "../lab/deno_page.ts";
 import { pageHtml, type PageParts } from "../lab/page_html.ts";
 import { type Course, course } from "./deno_course.ts";
@@ -200,15 +200,15 @@ async function gradeScenario(
   if (recording === null) return { ...result, assignment, passed, page: null, calledFrom: [] };
   const page = `runs/${submission.name}-${result.name.replace(/\W+/g, "-")}.html`;
   write(out, page, await pageHtml({ ...parts, recording }));
-  const { rule, sentence } = failureOf(recording);
-  const message = rule === null ? result.message : withHint(sentence);
+  const failure = failureOf(recording);
+  const message = failure.rule === null ? result.message : withHint(failure);
   const calledFrom = (recording.excerpts ?? []).slice(1).map(({ file, line }) => `${file}:${line}`);
   return { ...result, message, assignment, passed, page, calledFrom };
 }
 
 /** Adds the usual remedy to the description of a run in which no election started. */
-function withHint(sentence: string): string {
-  if (!sentence.startsWith("no server asks for votes")) return sentence;
+function withHint({ sentence, hasNoCandidate }: Failure): string {
+  if (!hasNoCandidate) return sentence;
   return `${sentence}; start the election timer with options.clock.after, not with setTimeout`;
 }
 

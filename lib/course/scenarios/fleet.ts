@@ -9,6 +9,7 @@ import { type ApplyMessage, MemoryPersister, Network } from "../../consensus/emb
 import type { Server } from "./implementation.ts";
 import { checkedResponse } from "./responses.ts";
 import type { World } from "./world.ts";
+import { NoProgressError } from "./no_progress.ts";
 
 /**
  * The basic time unit of the scenarios. Any event that a scenario expects, such as an election,
@@ -165,7 +166,7 @@ export class Fleet {
       const leader = this.leader();
       if (leader !== null) return leader;
     }
-    return fail("no leader was elected within 5 s");
+    throw new NoProgressError("no leader was elected within 5 s");
   }
 
   /** The size of the largest persistent Raft state of any server. */

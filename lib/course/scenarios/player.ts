@@ -29,6 +29,7 @@ import { lockDown } from "./lockdown.ts";
 import type { Recorder } from "./recorder.ts";
 import { InvalidResponse } from "./responses.ts";
 import { errorOf, play, record, type Scenario } from "./world.ts";
+import { NoProgressError } from "./no_progress.ts";
 
 const write = Deno.stdout.writeSync.bind(Deno.stdout);
 const encode = TextEncoder.prototype.encode.bind(new TextEncoder());
@@ -141,7 +142,8 @@ async function playSeeds(
     submission,
     (activeRecorder) => recorder = activeRecorder,
   ).catch(() => null);
-  const run = recorded && { ...recorded, failure: message };
+  const isTimeout = cause instanceof NoProgressError;
+  const run = recorded && { ...recorded, failure: message, isTimeout };
   const violationExcerpts = run === null ? [] : linesOfBrokenRule(run);
   const excerpts = violationExcerpts.length > 0 ? violationExcerpts : linesOfError(cause);
   const where = excerpts.length === 0 ? null : `${excerpts[0].file}:${excerpts[0].line}`;

@@ -2,8 +2,6 @@
  * This module provides a Raft cluster whose service is simply the list of applied commands. It
  * continuously checks that all servers apply the same command at each index, and that none skips an
  * index.
- *
- * `lib/verify/failure/stall.ts` recognises the timeout messages by their first words.
  */
 
 import { assert, fail } from "@std/assert";
@@ -11,6 +9,7 @@ import { textOf, utf8 } from "../../base/encoding/bytes.ts";
 import type { ApplyMessage } from "../../consensus/embedded/mod.ts";
 import { Fleet, TIME_UNIT_MS } from "./fleet.ts";
 import type { World } from "./world.ts";
+import { NoProgressError } from "./no_progress.ts";
 
 /** The timeout of `commitCommand`. */
 const AGREEMENT_TIMEOUT_MS = 10_000;
@@ -203,7 +202,7 @@ export class RaftCluster extends Fleet {
       }
       if (!retry) break;
     }
-    return fail(`no agreement on ${command} by ${servers} servers`);
+    throw new NoProgressError(`no agreement on ${command} by ${servers} servers`);
   }
 
   /** Returns a new random command. */
@@ -231,7 +230,7 @@ export class RaftCluster extends Fleet {
       );
       if (hasTermChanged) return null;
     }
-    return fail(`index ${index} was not applied by ${servers} servers`);
+    throw new NoProgressError(`index ${index} was not applied by ${servers} servers`);
   }
 
   get installedSnapshots(): number {

@@ -14,6 +14,9 @@ import { Scheduler } from "../../verify/sim/scheduler.ts";
 import { type Implementation, referenceImplementation } from "./implementation.ts";
 import { Recorder } from "./recorder.ts";
 import { Rejections } from "../../verify/sim/rejections.ts";
+import { violationOf } from "../../verify/failure/violation.ts";
+import { NoProgressError } from "./no_progress.ts";
+import { AssertionError } from "../../base/assert.ts";
 
 /** The maximum duration of a scenario on its own clock. */
 export const LIMIT_MS = 120_000;
@@ -222,5 +225,9 @@ export async function record(
   const thrown = await world.run(run).then(() => null, errorOf);
   const rejected = await rejections.end();
   if (thrown === null && rejected === undefined) return null;
-  return world.recorder!.recording(`${name}, seed ${seed}`, errorOf(thrown ?? rejected).message);
+  const error = errorOf(thrown ?? rejected);
+  const recording = world.recorder!.recording(`${name}, seed ${seed}`, error.message);
+  // Any other error may come from a student's program, whose fields mean nothing here.
+  const violation = error instanceof AssertionError ? violationOf(error) : undefined;
+  return { ...recording, violation, isTimeout: error instanceof NoProgressError };
 }

@@ -19,7 +19,7 @@ import {
   type Recording,
   serverName,
 } from "./recording.ts";
-import { type Rule, ruleNamedIn, RULES } from "./rules.ts";
+import { type Rule, ruleInPaper, RULES } from "./rules.ts";
 import { type Stall, stallIn } from "./stall.ts";
 import { CONSEQUENCES, type Explanation, explanationOf } from "./explanations.ts";
 import { votesIn } from "./votes.ts";
@@ -36,6 +36,8 @@ export interface Failure {
   readonly frames: readonly [before: Frame, step: Frame, after: Frame];
   /** The error message that ended the run. */
   readonly reported: string;
+  /** Whether the run has stalled without any server asking for votes. */
+  readonly hasNoCandidate?: boolean;
 }
 
 export interface Step {
@@ -79,7 +81,8 @@ export function framesOf(
 export function failureOf(recording: Recording): Failure {
   const run = { ...recording, votes: votesIn(recording) };
   const reported = run.failure.replace(/^group \w+: /, "");
-  const reportedRule = ruleNamedIn(reported);
+  const { violation } = run;
+  const reportedRule = violation ? ruleInPaper(violation.rule) : null;
   const findings = findingsIn(run);
   // The simulator observes more than the recording contains, so the rule that the simulator names
   // takes precedence.
@@ -88,9 +91,9 @@ export function failureOf(recording: Recording): Failure {
     : findings.findLast(({ rule }) => rule === reportedRule);
   if (finding !== undefined) return failureFromFinding(run, finding, findings, reported);
   const message = readable(reported);
-  const stall = stallIn(run, message);
+  const stall = stallIn(run);
   if (stall !== null) return stallFailure(run, stall, message);
-  const explanation = explanationOf(reported, newestLeader(run));
+  const explanation = violation ? explanationOf(violation, newestLeader(run)) : null;
   const text = explanation?.text ?? message;
   const rule = reportedRule === null ? null : RULES[reportedRule];
   return {
@@ -107,14 +110,15 @@ function stepAt({ where = null, excerpts = [] }: Run, atMs: number): Step {
 }
 
 function stallFailure(run: Run, stall: Stall, reported: string): Failure {
-  const { text, captions, atMs, faultyServers } = stall;
+  const { text, captions, atMs, faultyServers, hasNoCandidate = false } = stall;
   const rule = RULES[stall.rule];
   const cuts = [pointAt(run, atMs, false), pointAt(run, atMs, true), pointAt(run, run.endMs, true)];
   const frames = framesOf((at) => ({
     caption: captions[at],
     actors: actorsAt(run, cuts[at], at === 0 ? [] : faultyServers, stall),
   }));
-  return { sentence: `${text}, ${rule.source}`, rule, step: stepAt(run, atMs), frames, reported };
+  const sentence = `${text}, ${rule.source}`;
+  return { sentence, rule, step: stepAt(run, atMs), frames, reported, hasNoCandidate };
 }
 
 function newestLeader({ states }: Run): string {

@@ -3,12 +3,17 @@
  * servers of a Raft group during one run.
  */
 
+import type { Violation } from "./violation.ts";
+
 /**
  * A recorded run. Servers are numbered from 0, and times are virtual milliseconds since the start.
  */
 export interface Recording {
   readonly title: string;
   readonly failure: string;
+  readonly violation?: Violation | undefined;
+  /** Whether the run has failed because it waited in vain for a leader or an agreement. */
+  readonly isTimeout?: boolean;
   readonly endMs: number;
   readonly servers: number;
   /**

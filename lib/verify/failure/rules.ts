@@ -1,5 +1,7 @@
 /** PURE. This module lists the rules that a run can break, with their sources in the Raft paper. */
 
+import type { SafetyRule } from "../../base/assert.ts";
+
 export interface Rule {
   /** The statement of the rule. */
   readonly title: string;
@@ -36,28 +38,7 @@ export const RULES = {
 
 export type RuleName = keyof typeof RULES;
 
-/**
- * Patterns that match the simulator's messages about broken invariants, each with the corresponding
- * rule.
- */
-const INVARIANTS: readonly (readonly [pattern: RegExp, rule: RuleName])[] = [
-  [/^one vote/, "oneVote"],
-  [/^election safety|durable votes of a majority/, "oneLeader"],
-  [/^state.machine safety/, "sameCommands"],
-  [/^log matching/, "logMatching"],
-  [
-    /^leader completeness|committed entries are never removed|commit index went back/,
-    "leaderCompleteness",
-  ],
-  [/^durability|was acknowledged by a majority|what is applied is durable/, "durable"],
-  [/term (never goes|went) back/, "monotonicTerms"],
-  [/applied once each|applied index went back|applied in order/, "inOrder"],
-];
-
-/**
- * Returns the rule that a message of the simulator refers to, or null if it refers to no rule of
- * the paper.
- */
-export function ruleNamedIn(text: string): RuleName | null {
-  return INVARIANTS.find(([pattern]) => pattern.test(text))?.[1] ?? null;
+/** The paper has no rule of its own against the removal of a committed entry. */
+export function ruleInPaper(rule: SafetyRule): RuleName {
+  return rule === "committedStays" ? "leaderCompleteness" : rule;
 }

@@ -11,14 +11,12 @@ import type { Explanation } from "./explanations.ts";
 export interface Stall extends Explanation, Evidence {
   readonly atMs: number;
   readonly faultyServers: readonly number[];
+  readonly hasNoCandidate?: boolean;
 }
 
-/** The messages of scenarios that timed out. */
-const TIMEOUT_MESSAGE = /^no leader|^no agreement|^index \d+ was not applied/;
-
 /** Explains the stall. Returns null if the run did not time out or its recording is too short. */
-export function stallIn(run: Run, reported: string): Stall | null {
-  if (!TIMEOUT_MESSAGE.test(reported)) return null;
+export function stallIn(run: Run): Stall | null {
+  if (!run.isTimeout) return null;
   const states = new Map(run.states.map((state) => [state.server, state]));
   const up = [...states.values()].filter((state) => state.up);
   const [leader] = up.filter(({ isLeader }) => isLeader)
@@ -39,7 +37,8 @@ function withoutLeader({ votes, calls, endMs, servers }: Run): Stall | null {
       "No election timer expires.",
       "No server will ever become leader.",
     ] as const;
-    return { rule, text: "no server asks for votes", captions, atMs: endMs, faultyServers: [] };
+    const text = "no server asks for votes";
+    return { rule, text, captions, atMs: endMs, faultyServers: [], hasNoCandidate: true };
   }
   const { term, atMs } = last;
   const votesByCandidate = Map.groupBy(

@@ -415,8 +415,8 @@ export class SimNode extends SimMachine {
     // never synced. An old copy of the disk that was restored is also undetectable if no peer
     // remembers a later state. On a damaged node, the simulator therefore reports the loss as
     // corruption instead of as a violation.
-    if (this.damaged) throw new TrilogError("corrupt", lostState);
-    group.oracle.recordViolation(lostState);
+    if (this.damaged) throw new TrilogError("corrupt", lostState.message);
+    group.oracle.recordViolation(lostState.message, lostState);
     return store;
   }
 

@@ -6,9 +6,6 @@
  *
  * A promise, in this module, is a vote or an acknowledgement of entries that a replica has sent.
  * The replica must still honour it after a restart.
- *
- * `../failure/rules.ts` and `../failure/explanations.ts` recognise the messages of violations by
- * their wording.
  */
 
 import { AssertionError } from "../../base/assert.ts";
@@ -28,10 +25,21 @@ import type {
   ReplicaId,
   Term,
 } from "../../consensus/raft/types.ts";
+import { type Violation, violationOf } from "../failure/violation.ts";
 
 /** The error for a violated invariant. */
 export class BrokenInvariant extends Error {
   override readonly name = "BrokenInvariant";
+  readonly violation: Violation | undefined;
+
+  constructor(message: string, options: ErrorOptions & { violation?: Violation | undefined } = {}) {
+    super(message, options);
+    this.violation = options.violation;
+  }
+}
+
+interface LostState extends Violation {
+  readonly message: string;
 }
 
 /** A command and its context, as recorded from the first replica that applied the command. */
@@ -66,7 +74,7 @@ export class GroupOracle {
    * term of the leader to which the acknowledgement was sent.
    */
   private readonly acknowledgements = new Map<ReplicaId, LogId[]>();
-  private firstViolation: string | null = null;
+  private firstViolation: BrokenInvariant | null = null;
 
   /** `changedReplicas` holds those that have changed since their last check. Groups may share it. */
   constructor(group: string, private readonly changedReplicas = new WeakSet<Replica>()) {
@@ -84,12 +92,12 @@ export class GroupOracle {
    * of that process.
    */
   throwIfBroken(): void {
-    if (this.firstViolation !== null) throw new BrokenInvariant(this.firstViolation);
+    if (this.firstViolation !== null) throw this.firstViolation;
   }
 
   /** Records a violation. The next call of `throwIfBroken` throws it. */
-  recordViolation(message: string): void {
-    this.firstViolation ??= `group ${this.group}: ${message}`;
+  recordViolation(message: string, violation?: Violation): void {
+    this.firstViolation ??= new BrokenInvariant(`group ${this.group}: ${message}`, { violation });
   }
 
   /**
@@ -186,6 +194,7 @@ export class GroupOracle {
     this.assertInvariant(
       previous === candidate,
       `one vote: ${voter} voted for ${previous} and for ${candidate} in term ${term}`,
+      { rule: "oneVote" },
     );
   }
 
@@ -218,14 +227,17 @@ export class GroupOracle {
       this.assertInvariant(
         commit >= previous.commit,
         `${id}: the commit index went back from ${previous.commit}`,
+        { rule: "committedStays" },
       );
       this.assertInvariant(
         replica.appliedIndex >= previous.applied,
         `${id}: the applied index went back`,
+        { rule: "inOrder" },
       );
       this.assertInvariant(
         term >= previous.term,
         `${id}: the term went back from ${previous.term} to ${term}`,
+        { rule: "monotonicTerms" },
       );
     }
     // The entries that a stored snapshot covers count as durable, even if they were never synced to
@@ -245,7 +257,7 @@ export class GroupOracle {
    * Records that a replica was reopened, which resets its commit index and its applied index.
    * Returns the result of {@link lostStateOf}.
    */
-  recordReopened(id: ReplicaId, hardState: HardState, last: LogId): string | null {
+  recordReopened(id: ReplicaId, hardState: HardState, last: LogId): LostState | null {
     const lostState = this.lostStateOf(id, hardState, last);
     this.acknowledgements.delete(id);
     // All entries of a newly opened log are durable. The oracle records this now, because `check`
@@ -258,19 +270,27 @@ export class GroupOracle {
    * Returns a description of the loss if a replica's log lacks a vote or entries that the replica
    * had reported as durable. Returns null otherwise.
    */
-  lostStateOf(id: ReplicaId, hardState: HardState, last: LogId): string | null {
+  lostStateOf(id: ReplicaId, hardState: HardState, last: LogId): LostState | null {
     const previous = this.observedStates.get(id);
     if (previous === undefined) return null;
     const { synced } = previous;
     if (last.term < synced.term || (last.term === synced.term && last.index < synced.index)) {
-      return `durability: ${id} had synced entry ${synced.index} and now ends at ${last.index}`;
+      return {
+        message: `durability: ${id} had synced entry ${synced.index} and now ends at ${last.index}`,
+        rule: "durable",
+        incident: { kind: "lost_entries", server: id, entry: synced.index, end: last.index },
+      };
     }
     for (const [key, candidate] of this.votes) {
       const [voter, termText] = key.split("/");
       const term = Number(termText);
       if (voter !== id || term < hardState.term) continue;
       if (term > hardState.term || hardState.vote !== candidate) {
-        return `durability: ${id} forgot its vote for ${candidate} in term ${term}`;
+        return {
+          message: `durability: ${id} forgot its vote for ${candidate} in term ${term}`,
+          rule: "durable",
+          incident: { kind: "lost_vote", server: id, candidate, term },
+        };
       }
     }
     return null;
@@ -304,6 +324,7 @@ export class GroupOracle {
       this.assertInvariant(
         left.store.termAt(index) === right.store.termAt(index),
         `log matching: two logs are equal at index ${lastMatchingIndex}, but differ at index ${index}`,
+        { rule: "logMatching" },
       );
     }
     this.throwIfBroken();
@@ -327,6 +348,10 @@ export class GroupOracle {
         first.context.level === context.level &&
         equalBytes(first.command, command),
       `state machine safety: ${replica} applied another command at index ${context.index}`,
+      {
+        rule: "sameCommands",
+        incident: { kind: "other_command", server: replica, index: context.index },
+      },
     );
   }
 
@@ -342,6 +367,15 @@ export class GroupOracle {
         acknowledged.term < term || acknowledged.index <= durable,
         `durability: ${id} acknowledged entry ${acknowledged.index}, ` +
           `but synced only up to entry ${durable}`,
+        {
+          rule: "durable",
+          incident: {
+            kind: "early_acknowledgement",
+            server: id,
+            entry: acknowledged.index,
+            durable,
+          },
+        },
       );
     }
     this.acknowledgements.delete(id);
@@ -356,12 +390,12 @@ export class GroupOracle {
       check();
     } catch (error) {
       if (!(error instanceof AssertionError)) throw error;
-      this.recordViolation(error.message);
+      this.recordViolation(error.message, violationOf(error));
     }
   }
 
-  private assertInvariant(holds: boolean, message: string): void {
-    if (!holds) this.recordViolation(message);
+  private assertInvariant(holds: boolean, message: string, violation?: Violation): void {
+    if (!holds) this.recordViolation(message, violation);
   }
 }
 

@@ -21,6 +21,7 @@ import {
 } from "./workload.ts";
 import type { Index } from "../../consensus/raft/types.ts";
 import { BrokenInvariant } from "./oracle.ts";
+import type { Violation } from "../failure/violation.ts";
 
 /** The deadline for serving one request, in election timeouts. */
 const SERVICE_DEADLINE_IN_ELECTION_TIMEOUTS = 8;
@@ -74,8 +75,8 @@ export class SessionSystem<Command, Query, Answer, Machine extends StateMachine>
    */
   audit(group: number): void {
     const { recorder, mutations, reads } = this.records[group];
-    const assertInvariant = (holds: boolean, message: string) => {
-      if (!holds) throw new BrokenInvariant(`group g${group + 1}: ${message}`);
+    const assertInvariant = (holds: boolean, message: string, violation?: Violation) => {
+      if (!holds) throw new BrokenInvariant(`group g${group + 1}: ${message}`, { violation });
     };
     const reference = this.spec.newReference();
     for (const applied of recorder.inOrder()) {
@@ -91,6 +92,7 @@ export class SessionSystem<Command, Query, Answer, Machine extends StateMachine>
       assertInvariant(
         index !== null,
         `durability: ${requestId} was acknowledged, but is not in the log`,
+        { rule: "durable" },
       );
       const location = `${requestId} is at index ${index}`;
       assertInvariant(

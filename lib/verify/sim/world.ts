@@ -15,7 +15,8 @@ class NodeCrash extends Error {
   override readonly name = "NodeCrash";
 
   constructor(machine: string, error: unknown) {
-    super(`${machine} ended: ${error instanceof Error ? error.stack ?? error.message : error}`);
+    const description = error instanceof Error ? error.stack ?? error.message : error;
+    super(`${machine} ended: ${description}`, { cause: error });
   }
 }
 

@@ -15,6 +15,7 @@ import { Observer } from "./observer.ts";
 import type { RunPlan, TimedAction } from "./run_plan.ts";
 import { FLIGHT_MS, newSimulation } from "./simulation.ts";
 import { SteppedScheduler } from "./stepped_scheduler.ts";
+import { violationOf, withServerNames } from "../../../verify/failure/violation.ts";
 
 /** The result of a run that has ended. */
 export interface RunResult {
@@ -60,7 +61,7 @@ export class Session {
     const scene = new Scene(cluster, observer);
     this.director = plan.lesson === null ? null : new Director(LESSONS[plan.lesson], scene);
     simulation.run().then(() => this.end({ failure: null, group: null }), (thrown) => {
-      this.end(this.resultOfFailure(thrown instanceof Error ? thrown.message : String(thrown)));
+      this.end(this.resultOfFailure(thrown));
     });
   }
 
@@ -148,11 +149,9 @@ export class Session {
     for (let round = 0; round < SETTLE_MICROTASKS; round += 1) await undefined;
   }
 
-  /**
-   * Converts an error message to a {@link RunResult}, and replaces the replica ids in the message
-   * with node names.
-   */
-  private resultOfFailure(errorMessage: string): RunResult {
+  /** Converts an error to a {@link RunResult}, and replaces its replica ids with node names. */
+  private resultOfFailure(thrown: unknown): RunResult {
+    const errorMessage = thrown instanceof Error ? thrown.message : String(thrown);
     const { observer, target: { cluster } } = this;
     const [, group = null, text] = /^(?:group (\w+): )?([^]*)$/.exec(errorMessage)!;
     const withNodeNames = text.replace(/\b[0-9a-f]{16}\b/g, observer.nameOf);
@@ -164,7 +163,9 @@ export class Session {
       cluster.nodes.length,
       down,
     );
-    return { failure: failureOf(recording), group };
+    const observed = violationOf(thrown);
+    const violation = observed && withServerNames(observed, observer.nameOf);
+    return { failure: failureOf({ ...recording, violation }), group };
   }
 
   private end(ending: RunResult): void {

@@ -85,8 +85,10 @@ export class WatchedHost extends Host {
     if (lostState !== null) {
       // Corruption of the last record before a shutdown is indistinguishable from a write that was
       // never synced. The loss of the whole log, however, can be recognised.
-      if (!isEmpty && this.watch.mayBeCorrupt(group)) throw new TrilogError("corrupt", lostState);
-      oracle.recordViolation(lostState);
+      if (!isEmpty && this.watch.mayBeCorrupt(group)) {
+        throw new TrilogError("corrupt", lostState.message);
+      }
+      oracle.recordViolation(lostState.message, lostState);
     }
     // A refused log is not recorded, because a sole voter opens it again at its next start.
     oracle.recordReopened(this.self, hardState, last);
