@@ -5,6 +5,9 @@
  * `error_descriptions.ts`.
  */
 
+import { releasedSubcode } from "./compat/released_subcodes.ts";
+import { type ErrorSubcode, knownSubcode } from "./error_subcodes.ts";
+
 /**
  * The error codes. If the outcome is `certain`, the request had no effect and never will. If it is
  * `unknown`, the request may have taken effect. A caller may resend a request after a `retryable`
@@ -159,6 +162,12 @@ export interface ErrorDetails {
   readonly answered?: boolean;
   /** The error that caused it. */
   readonly cause?: unknown;
+  /**
+   * The default is the subcode of `cause`.
+   *
+   * @internal
+   */
+  readonly subcode?: ErrorSubcode | undefined;
 }
 
 /** The class of all errors that are not bugs. */
@@ -173,6 +182,13 @@ export class TrilogError extends Error {
   readonly leader: string | undefined;
   /** True if a server returned this error, and false if the server could not be reached. */
   readonly answered: boolean;
+  /**
+   * Tells apart the causes that share a code. It outlasts a change of the code, such as the one to
+   * `outcome_unknown`, so only the code says whether the request has had an effect.
+   *
+   * @internal
+   */
+  declare readonly subcode?: ErrorSubcode;
 
   /** `message` has the form `Cannot <action> <thing>: <reason>`. */
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
@@ -181,6 +197,8 @@ export class TrilogError extends Error {
     this.retryable = details.retryable ?? errorCodes[code].retryable;
     this.leader = details.leader;
     this.answered = details.answered ?? false;
+    const { cause, subcode = cause instanceof TrilogError ? cause.subcode : undefined } = details;
+    if (subcode !== undefined) this.subcode = subcode;
   }
 
   /** Whether the request may have taken effect although it failed. */
@@ -239,11 +257,12 @@ export function errorToWire(error: TrilogError): WireError {
 }
 
 /** Converts the wire form to an error. An unknown code from a newer peer becomes `internal`. */
-export function errorFromWire(wire: WireError): TrilogError {
+export function errorFromWire(wire: WireError, subcode: unknown = null): TrilogError {
   const [code, message, retryable, leader] = wire;
   return new TrilogError(isErrorCode(code) ? code : "internal", message, {
     retryable,
     leader: leader ?? undefined,
     answered: true,
+    subcode: subcode === null ? releasedSubcode(code, message) : knownSubcode(subcode),
   });
 }

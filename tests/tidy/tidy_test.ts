@@ -23,6 +23,7 @@ import {
   type SourceFile,
   withoutProse,
 } from "./imports.ts";
+import { decisionsByText } from "./message_texts.ts";
 
 type Rule = (files: readonly SourceFile[]) => string[];
 
@@ -342,6 +343,21 @@ const RULES: readonly {
     rule: commandsOnlyDeclare,
     bad: { "cmd/x.ts": "for (const line of lines) print(line);" },
     good: { "cmd/x.ts": `const help = "waits for (at most) a minute";` },
+  },
+  {
+    description: "no decision depends on the text of an error",
+    rule: decisionsByText,
+    bad: {
+      "lib/a.ts": `if (error.message.includes("gone")) retry();`,
+      "lib/b.ts": "if (GONE.test(String(thrown))) retry();",
+      "lib/c.js": `if (error.message === "Cannot do it") retry();`,
+      "python/src/a.py": `if "gone" not in str(error):`,
+      "python/src/b.py": `if re.search(r"gone", str(error)):`,
+    },
+    good: {
+      "lib/a.ts": `if (error.subcode === "isolated" && typeof message === "string") retry();`,
+      "lib/base/compat/a.ts": `message.includes("gone")`,
+    },
   },
   {
     description: "every task that is mentioned exists",

@@ -54,9 +54,17 @@ export class ServerFailures {
    * or null if no server responded.
    */
   get lastResponse(): string | null {
-    const responses = [...this.byAddress.values()].filter(({ error }) => error.answered);
-    const newest = responses.at(-1);
-    return newest === undefined ? null : errorReason(newest.error);
+    const error = this.lastRefusal;
+    return error === undefined ? null : errorReason(error);
+  }
+
+  /** Whether {@link lastResponse} already names the servers that a quorum lacks. */
+  get namesMissingVoters(): boolean {
+    return this.lastRefusal?.subcode === "missing_quorum";
+  }
+
+  private get lastRefusal(): TrilogError | undefined {
+    return [...this.byAddress.values()].findLast(({ error }) => error.answered)?.error;
   }
 
   /**
@@ -72,6 +80,3 @@ export class ServerFailures {
 export function errorReason(error: TrilogError): string {
   return error.message.slice(error.message.indexOf(": ") + 2);
 }
-
-/** The reason with which a call fails if `isolate` has cut this node off from the other. */
-export const ISOLATED_REASON = "this node is isolated from it";

@@ -64,7 +64,7 @@ export async function readWorkGroups(
       ({ topic, partition }) => unlessDeleted(readPages(context, { group, topic, partition })),
     ).catch((thrown) => {
       // The group has gained steps since it was described.
-      if (toTrilogError(thrown).code !== "invalid_argument") throw thrown;
+      if (toTrilogError(thrown).subcode !== "group_has_steps") throw thrown;
       return null;
     });
     const read = sharePartitions?.filter((sharePartition) => sharePartition !== null);

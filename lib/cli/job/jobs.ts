@@ -218,11 +218,12 @@ function changeJobs(
   const reference = address ?? (id === undefined ? null : { id });
   return withGroupClient(flags, group, async (client) => {
     const received: string[] = [];
+    let missingErrorsIndex = -1;
     const { count: jobs, freedIds } = await client.jobs(group).change(action, reference ?? filter, {
       ...idOptions,
       includeMissingErrors: flags.includeMissingErrors,
       onWarning: (warning) => received.push(warning),
-    });
+    }, (warning) => missingErrorsIndex = received.push(warning) - 1);
     const warnings = await warningsInQueueTerms(client, group, received);
     if (jobs + freedIds === 0 && reference !== null) {
       throw await unchangedError(client, action, group, reference);
@@ -239,8 +240,8 @@ function changeJobs(
     const isPlain = !idOptions.freeId && !idOptions.freeFinishedId;
     await printResult(output, object, `${verb} ${counted(jobs, "job")}${isPlain ? "" : freed}`);
     await output.terminal.flush();
-    for (const warning of warnings) {
-      const isAboutErrors = error !== undefined && warning.endsWith("not stored");
+    for (const [index, warning] of warnings.entries()) {
+      const isAboutErrors = index === missingErrorsIndex;
       const advice = isAboutErrors ? `. Add --include-missing-errors to ${action} such jobs` : "";
       printError(output.terminal, `warning: ${warning}${advice}`);
     }

@@ -135,9 +135,9 @@ export async function requestTopicCreation(
  * `unsupported_version`.
  */
 export function rethrowAsUnsupported(thrown: unknown): never {
-  const { code, message } = toTrilogError(thrown);
+  const { code, subcode } = toTrilogError(thrown);
   const isUnknown = code === "unknown_method" || code === "invalid_argument";
-  if (!isUnknown || message.includes("it is a broker")) throw thrown;
+  if (!isUnknown || subcode === "server_is_broker") throw thrown;
   const reason = "the leader supports only feature level 1: upgrade it to a newer trilog first";
   throw new TrilogError("unsupported_version", `Cannot read the feature level: ${reason}`);
 }

@@ -429,7 +429,7 @@ export class DivergenceDetector<HostedReplica extends ComparedReplica> {
     }
     if (verdict.kind === "split" && raft.role === "leader") {
       const state = `${messagePrefix} ${this.namesOf(differing)}, and no majority agrees on one`;
-      throw new TrilogError("diverged", state);
+      throw new TrilogError("diverged", state, { subcode: "no_majority_state" });
     }
     if (verdict.kind !== "right") return;
     this.resolveDispute(index, differing);

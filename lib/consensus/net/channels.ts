@@ -10,6 +10,9 @@
  *     [5, reading, disk, fitness]          a ping from the peer that dialled
  *     [6, reading, isOneWay]               its pong; the flag is absent unless the reverse dial fails
  *
+ * A failed response has the error's subcode or null as its result. Releases up to 0.6.0 ignore that
+ * result, but refuse a longer error or frame.
+ *
  * Only managers and brokers send the two reports. Releases up to feature level 3 send neither those
  * nor a clock reading, release 0.5.0 sends only a broker's disk, and all ignore further fields.
  */

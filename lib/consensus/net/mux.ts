@@ -41,6 +41,7 @@ import type { TcpPeers } from "./peers.ts";
 import { type RpcServer, RpcSession } from "./rpc.ts";
 import type { Listener, Socket, Sockets } from "./socket.ts";
 import { isReset, tcpSockets } from "./tcp.ts";
+import { isNotTls } from "../../base/tls_rejection.ts";
 
 /** A server identity on the port. Peers name the identity that they want when they dial. */
 export interface PortIdentity {
@@ -73,8 +74,6 @@ const ACCEPT_RETRY_MS = 50;
 const ACCEPTS_PER_TURN = 32;
 /** A peer's connection is closed after this long without a ping. Peers ping once per second. */
 const PING_TIMEOUT_MS = 10_000;
-/** The runtime's error text when a client connects to a TLS port without TLS. */
-const NO_TLS = /corrupt message/;
 /** A connection's requests are no longer read while more response bytes than this are queued. */
 const PAUSE_READING_BYTES = limits.connectionQueueBytes / 4;
 /**
@@ -428,7 +427,7 @@ export class Mux {
     this.linger(connection);
     counters.refused += 1;
     logger.debug("connection refused", { code: reason.code, reason: reason.message });
-    if (NO_TLS.test(reason.message)) {
+    if (isNotTls(reason)) {
       this.rateLimitedLog.write(
         "refused a client without TLS, which --tls-cert requires",
         () => ({}),

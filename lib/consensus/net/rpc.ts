@@ -15,6 +15,7 @@ import { closeError } from "./clients.ts";
 import type { Connection } from "./connection.ts";
 import type { AuthenticatedLogin, Principal } from "./credentials.ts";
 import type { RemoteIdentity } from "./handshake.ts";
+import type { ErrorSubcode } from "../../base/error_subcodes.ts";
 
 /** The context that a handler receives with the parameters of a call. */
 export interface Call {
@@ -100,11 +101,12 @@ export class RpcServer {
     return this.largeMethods.size + (this.neighbour?.largeMethods.size ?? 0) > 0;
   }
 
-  /** The explanation for a caller of an unknown method, such as `it is a broker`. */
-  get kind(): string {
+  private unknownMethodError(method: string): TrilogError {
     const kinds = [...this.methods.keys()].map((method) => method.split(".")[0]);
     const serverKind = SERVER_KINDS.find((kind) => kinds.includes(kind));
-    return serverKind === undefined ? "there is no such method" : `it is a ${serverKind}`;
+    const reason = serverKind === undefined ? "there is no such method" : `it is a ${serverKind}`;
+    const subcode = serverKind === "broker" ? "server_is_broker" : undefined;
+    return refusal("unknown_method", method, reason, subcode);
   }
 
   /**
@@ -113,7 +115,7 @@ export class RpcServer {
    */
   handler(method: string, principal: Principal): Handler {
     const registration = this.methods.get(method) ?? this.neighbour?.methods.get(method);
-    if (registration === undefined) throw refusal("unknown_method", method, this.kind);
+    if (registration === undefined) throw this.unknownMethodError(method);
     if (registration.reach === "peers" && principal.kind !== "peer") {
       throw refusal("unauthorized", method, "it is for servers of the cluster only");
     }
@@ -234,14 +236,14 @@ export class RpcSession {
     // non-retryable `unavailable`. That error is made retryable here, so that the caller can try
     // another server.
     const isTemporary = error.code === "unavailable" && (isStopping || neighbour?.isStopping);
-    const { code, message, leader } = error;
-    this.respond(id, isTemporary ? new TrilogError(code, message, { leader }) : error);
+    const { code, message, leader, subcode } = error;
+    this.respond(id, isTemporary ? new TrilogError(code, message, { leader, subcode }) : error);
   }
 
   private respond(id: number, error: TrilogError | null, result: Packable = null): void {
     const wire = error === null ? null : errorToWire(error);
     try {
-      if (this.connection.send([Channel.response, id, wire, result])) return;
+      if (this.connection.send([Channel.response, id, wire, error?.subcode ?? result])) return;
     } catch (thrown) {
       if (error !== null) throw thrown;
       return this.respond(id, toTrilogError(thrown));
@@ -313,6 +315,12 @@ class RunningCall implements Call {
   }
 }
 
-function refusal(code: ErrorCode, method: string, reason: string): TrilogError {
-  return new TrilogError(code, `Cannot call ${JSON.stringify(method.slice(0, 100))}: ${reason}`);
+function refusal(
+  code: ErrorCode,
+  method: string,
+  reason: string,
+  subcode?: ErrorSubcode,
+): TrilogError {
+  const message = `Cannot call ${JSON.stringify(method.slice(0, 100))}: ${reason}`;
+  return new TrilogError(code, message, { subcode });
 }

@@ -13,7 +13,7 @@
 import type { Timer } from "../../base/time/clock.ts";
 import { deferred } from "../../base/async/deferred.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { errorReason, ISOLATED_REASON } from "../../base/async/failures.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
@@ -255,7 +255,7 @@ class RpcLink extends Link {
     const call = this.removeCall(asCount(frame[1]));
     if (call === null) return;
     if (frame[2] === null) call.resolve(frame[3]);
-    else call.reject(errorFromWire(readWireError(frame[2])));
+    else call.reject(errorFromWire(readWireError(frame[2]), frame[3]));
   }
 
   protected onDisconnected(reason: TrilogError, connection: Connection): void {
@@ -286,7 +286,9 @@ class RpcLink extends Link {
 
   private transmit(connection: Connection, call: PendingCall): void {
     if (this.isCutOff) {
-      return this.rejectCall(call, unavailable(this.address, ISOLATED_REASON));
+      const message = `Cannot reach ${this.address}: this node is isolated from it`;
+      const error = new TrilogError("unavailable", message, { subcode: "isolated" });
+      return this.rejectCall(call, error);
     }
     const remainingMs = Math.max(1, Math.ceil(call.deadlineAt - this.options.clock.monotonicMs()));
     const position = connection.sentPosition;

@@ -361,6 +361,7 @@ export class GroupService {
     const unreachableVoters = this.options.replica()?.missingQuorum() ?? null;
     if (unreachableVoters === null && cause.code === "unavailable") return cause;
     const message = `Cannot reach a quorum: ${unreachableVoters ?? errorReason(cause)}`;
-    return new TrilogError("unavailable", message, { cause });
+    const subcode = unreachableVoters === null ? undefined : "missing_quorum";
+    return new TrilogError("unavailable", message, { cause, subcode });
   }
 }

@@ -443,7 +443,7 @@ function planRemoval(command: MemberChange, view: MemberView, livenessCheckMs: n
     // The invitation is revoked, because otherwise the node could be admitted again.
     return { kind: "answer", state: "removed", record: revokeContent(name) };
   }
-  if (removedIds.length === 0) return refuse(refusal(command, NO_SUCH_MEMBER));
+  if (removedIds.length === 0) return refuse(absentMemberError(command));
   const remainingVoters = voters.filter((id) => !removedIds.includes(id));
   if (remainingVoters.length === 0) return refuse(refusal(command, "it is the last voter"));
   const timeoutMs = Math.max(view.electionTimeoutMs, LIVENESS_TIMEOUT_MS);
@@ -526,11 +526,14 @@ export function refusal(
   return new TrilogError(code, `Cannot ${operation}: ${state}`);
 }
 
-const NO_SUCH_MEMBER = "no member has that name";
+function absentMemberError(command: MemberChange): TrilogError {
+  const { code, message } = refusal(command, "no member has that name");
+  return new TrilogError(code, message, { subcode: "member_absent" });
+}
 
 /** Returns whether the leader has refused a removal because the member is already gone. */
-export function isAlreadyRemoved({ code, message }: TrilogError): boolean {
-  return code === "invalid_membership" && message.endsWith(NO_SUCH_MEMBER);
+export function isAlreadyRemoved({ code, subcode }: TrilogError): boolean {
+  return code === "invalid_membership" && subcode === "member_absent";
 }
 
 function refuse(error: TrilogError): Step {

@@ -27,7 +27,12 @@ import {
 import { allJobReports } from "../explain/job_reports.ts";
 import { lagsOfActiveGroups } from "../explain/lagging.ts";
 import { readRecentHistory } from "../explain/recent_history.ts";
-import { contactFailure, readStatus, reportsIn } from "../explain/collect_evidence.ts";
+import {
+  type ContactOutcome,
+  contactOutcome,
+  readStatus,
+  reportsIn,
+} from "../explain/collect_evidence.ts";
 import { readStuck } from "../explain/stuck.ts";
 import { type Counters, countersOf, percentileMs } from "./counters.ts";
 import { GroupLags } from "./group_lags.ts";
@@ -201,7 +206,7 @@ export class Observer {
   /** Fetches one server's metrics. A process that has exited refuses the connection immediately. */
   private async pollServer(id: string, address: string): Promise<void> {
     const { client, clock } = this.options;
-    let failure: string | null = null;
+    let outcome: ContactOutcome = { failure: null };
     let reports = reportsIn(id, []);
     try {
       const request = { asker: "dashboard" };
@@ -220,10 +225,10 @@ export class Observer {
       this.lags.record(reports.lags ?? [], now.atMs);
       this.samples.set(id, [...(this.samples.get(id) ?? []).slice(1 - MAX_SAMPLES), now]);
     } catch (thrown) {
-      failure = contactFailure(thrown);
+      outcome = contactOutcome(thrown);
       this.samples.delete(id);
     }
-    this.contacts.set(id, { ...reports, failure, ageMs: 0, atMs: clock.monotonicMs() });
+    this.contacts.set(id, { ...reports, ...outcome, ageMs: 0, atMs: clock.monotonicMs() });
     this.hasUpdate = true;
   }
 

@@ -571,7 +571,7 @@ export function explainPartitions(
     const name = `${partition.topic}/${partition.partition}`;
     // The partition is skipped if another finding already covers it, unless it has lost its
     // majority.
-    if (alreadyReported.has(name) && !reason.startsWith("no majority")) continue;
+    if (alreadyReported.has(name) && !hasLostMajority(partition, evidence)) continue;
     // The key-value store has a finding of its own, because other programs than consumers use it.
     const key = isStorePartition(partition) ? STORE_NAME : reason;
     const group = groups.get(key) ?? { first: partition, reason, names: [] };
@@ -604,15 +604,13 @@ export function explainPartitions(
  */
 function partitionReason(
   partition: PartitionStatus,
-  { status: { brokers }, stuck }: Evidence,
+  evidence: Evidence,
 ): string | null {
+  const { status: { brokers }, stuck } = evidence;
   const nameOf = (id: string) => brokers.find(({ replicaId }) => replicaId === id)?.id ?? `(${id})`;
-  const { voters, replicas, quarantined, leader } = partition;
-  const isMissing = (id: string) =>
-    quarantined.includes(id) || brokers.find(({ replicaId }) => replicaId === id)?.alive !== true;
+  const { voters, replicas, leader } = partition;
   // The list is computed lazily, because there may be thousands of partitions and most are healthy.
-  const missing = () => voters.filter(isMissing).map(nameOf).sort();
-  const needed = Math.floor(voters.length / 2) + 1;
+  const missing = () => missingVoters(partition, evidence).map(nameOf).sort();
   const state = partitionState(partition, brokers);
   const stuckPartition = stuck.get(`${partition.topic}/${partition.partition}`);
   if (stuckPartition !== undefined) {
@@ -634,12 +632,25 @@ function partitionReason(
     case "degraded":
       return `a majority without ${listed(missing())}: one more failure may stop writes`;
     case "stalled":
-      return voters.length - missing().length >= needed
+      return !hasLostMajority(partition, evidence)
         ? leader === null
           ? "no leader: the replicas are electing one"
           : `no leader since ${nameOf(leader)} died: the other replicas are electing one`
         : describeLostMajority(voters.length, missing(), false);
   }
+}
+
+function missingVoters({ voters, quarantined }: PartitionStatus, { status }: Evidence): string[] {
+  return voters.filter((id) =>
+    quarantined.includes(id) ||
+    status.brokers.find(({ replicaId }) => replicaId === id)?.alive !== true
+  );
+}
+
+function hasLostMajority(partition: PartitionStatus, evidence: Evidence): boolean {
+  if (evidence.stuck.has(`${partition.topic}/${partition.partition}`)) return true;
+  return partitionState(partition, evidence.status.brokers) === "stalled" &&
+    2 * missingVoters(partition, evidence).length >= partition.voters.length;
 }
 
 /**
@@ -664,7 +675,7 @@ export function partitionFinding(partition: PartitionStatus, evidence: Evidence)
   if (reason === null) return null;
   const state = partitionState(partition, status.brokers);
   const subject = `${partition.topic}/${partition.partition}`;
-  const isMajorityLost = reason.startsWith("no majority");
+  const isMajorityLost = hasLostMajority(partition, evidence);
   const log = evidence.stuck.get(subject)?.log;
   const code = isMajorityLost || state === "stalled"
     ? "partition_unavailable"

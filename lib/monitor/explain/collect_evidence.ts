@@ -27,7 +27,7 @@ import { groupsMissingMessagesOf } from "./missed_messages.ts";
 import { loopDelaysIn } from "./overload_findings.ts";
 import { storeUsageIn } from "./store_findings.ts";
 import { timeReportsIn } from "./time_findings.ts";
-import { REJECTED_CERTIFICATE, tlsReportIn } from "./tls_findings.ts";
+import { tlsReportIn } from "./tls_findings.ts";
 import { memoryUsageIn } from "./memory_findings.ts";
 
 /** Sends a request to any manager that can answer it. The promise rejects after `deadlineMs`. */
@@ -106,12 +106,12 @@ export async function readContacts(
       ({ families }) => reportsIn(id, families),
       () => ({ freeBytes: null, lacksMetrics: true }),
     );
-    const probeFailure = await probe.then(() => null, contactFailure);
+    const probed = await probe.then(() => ({ failure: null }), contactOutcome);
     // The managers' leader has just returned the status, so it is probably only slow.
     const isOnlySlow = address === leaderAddress && !("lacksMetrics" in await metrics);
-    const failure = isOnlySlow ? null : probeFailure;
-    const reportedMetrics = failure === null ? await metrics : { freeBytes: null };
-    return [id, { failure, ageMs: 0, ...reportedMetrics }] as const;
+    const outcome = isOnlySlow ? { failure: null } : probed;
+    const reportedMetrics = outcome.failure === null ? await metrics : { freeBytes: null };
+    return [id, { ...outcome, ageMs: 0, ...reportedMetrics }] as const;
   };
   const topics = { topics: [], consistency: "stale" } as const;
   return new Map(
@@ -204,8 +204,9 @@ export async function explainMembers(
     statusAt(address, NODE_TIMEOUT_MS).then(
       (response) => ({ name, address, answer: response, failure: null }),
       (thrown) => {
-        const failure = contactFailure(thrown) ?? toTrilogError(thrown).message;
-        return { name, address, answer: null, failure };
+        const { message, subcode } = toTrilogError(thrown);
+        const failure = contactFailure(thrown) ?? message;
+        return { name, address, answer: null, failure, isIsolated: subcode === "isolated" };
       },
     )
   );
@@ -221,6 +222,14 @@ export function contactFailure(thrown: unknown): string | null {
   if (answered) return null;
   if (code === "deadline_exceeded") return "no answer within a second";
   const rejection = rejectionOf(thrown);
-  if (rejection !== null) return REJECTED_CERTIFICATE + rejection.reason;
+  if (rejection !== null) return `its certificate is rejected, because ${rejection.reason}`;
   return /[^:]*$/.exec(message)![0].trim().replace(/ \(os error \d+\)$/, "");
+}
+
+export type ContactOutcome = Pick<Contact, "failure" | "isCertificateRejected">;
+
+export function contactOutcome(thrown: unknown): ContactOutcome {
+  const failure = contactFailure(thrown);
+  const isCertificateRejected = failure !== null && rejectionOf(thrown) !== null;
+  return isCertificateRejected ? { failure, isCertificateRejected } : { failure };
 }

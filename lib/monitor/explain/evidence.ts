@@ -20,6 +20,8 @@ export interface MemoryUsage {
 export interface Contact {
   /** The reason why the server did not respond, or null if it responded. */
   readonly failure: string | null;
+  /** Whether the failure is that this process has rejected the server's certificate. */
+  readonly isCertificateRejected?: boolean;
   /** The age of this result, in milliseconds. */
   readonly ageMs: number;
   /** The free space on the server's data disk, or null if the server did not report it. */

@@ -4,7 +4,6 @@
  * which are statements about the group with their causes and remedies.
  */
 
-import { ISOLATED_REASON } from "../../base/async/failures.ts";
 import { counted } from "../../base/text/units.ts";
 import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
 import { bySeverity, type Finding } from "./evidence.ts";
@@ -35,6 +34,8 @@ export interface ContactedNode {
   readonly address: string;
   readonly answer: NodeState | null;
   readonly failure: string | null;
+  /** Whether the command `isolate` has caused the failure. */
+  readonly isIsolated?: boolean;
 }
 
 /**
@@ -90,8 +91,7 @@ function hasNoData({ answer: response }: ContactedNode): boolean {
  * may be running and may have a majority, so neither a restart nor an unclean recovery is advised.
  */
 function isolationAdvice(absent: readonly ContactedNode[]): string | null {
-  const names = absent.filter(({ failure }) => failure?.includes(ISOLATED_REASON))
-    .map(({ name }) => name);
+  const names = absent.filter(({ isIsolated }) => isIsolated).map(({ name }) => name);
   if (names.length === 0) return null;
   return `Type \`heal\` at this prompt to end the isolation from ${names.join(", ")}`;
 }

@@ -6,9 +6,6 @@ import { counted, roundedDuration } from "../../base/text/units.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import type { Evidence, Finding, TlsReport } from "./evidence.ts";
 
-/** The beginning of a contact's `failure` if this process has rejected the server's certificate. */
-export const REJECTED_CERTIFICATE = "its certificate is rejected, because ";
-
 const EXPIRIES = [
   {
     field: "certificateMs",
@@ -60,8 +57,8 @@ export function explainTls(evidence: Evidence): Finding[] {
  * another's. Returns null if there is no sign of that.
  */
 export function certificateAdvice(id: string, evidence: Evidence): string | null {
-  const failure = evidence.contacts.get(id)?.failure ?? null;
-  if (failure?.startsWith(REJECTED_CERTIFICATE)) {
+  const { failure = null, isCertificateRejected } = evidence.contacts.get(id) ?? {};
+  if (isCertificateRejected) {
     return `${id} is running, but ${failure}. Correct its certificate and send it SIGHUP, or ` +
       "correct the CA file with which it is checked";
   }

@@ -69,8 +69,10 @@ export abstract class ServedReplica implements PartitionIdentity {
     }
     if (this.replica.isLeader) return;
     const leader = this.replica.leaderAddress();
-    const message = `Cannot ${action} ${this.label}: ${this.notLeaderReason(leader)}`;
-    throw new TrilogError("not_leader", message, { leader });
+    const missing = leader === undefined ? this.replica.missingQuorum() : null;
+    const message = `Cannot ${action} ${this.label}: ${this.notLeaderReason(leader, missing)}`;
+    const subcode = missing === null ? undefined : "missing_quorum";
+    throw new TrilogError("not_leader", message, { leader, subcode });
   }
 
   /** Throws `disk_full` unless `bytes` of new messages or keys may be proposed. */
@@ -84,9 +86,8 @@ export abstract class ServedReplica implements PartitionIdentity {
     return this.replica.isLeader && this.replica.raft.term === term;
   }
 
-  private notLeaderReason(leader: string | undefined): string {
+  private notLeaderReason(leader: string | undefined, missing: string | null): string {
     if (leader !== undefined) return "another broker leads it";
-    const missing = this.replica.missingQuorum();
     return missing === null
       ? `${this.label} has no leader just now`
       : `${this.label} has no majority: ${missing}`;

@@ -6,7 +6,7 @@
 import { escape } from "@std/html/entities";
 import type { HttpResponse } from "../http/message.ts";
 import { actionNamed, bodyText, type Dialect, invalidActionError } from "./dialect.ts";
-import { missingParameterError, noSuchQueueError, SqsError } from "./errors.ts";
+import { missingParameterError, SqsError } from "./errors.ts";
 import { type Pair, pairsOf } from "./form.ts";
 import { checked } from "./input.ts";
 import { isQueuePath } from "./recognition.ts";
@@ -16,7 +16,6 @@ const NAMESPACE = 'xmlns="http://queue.amazonaws.com/doc/2012-11-05/"';
 /** The name of every known parameter has fewer parts than this. */
 const MAX_NAME_PARTS = 10;
 
-const NO_SUCH_QUEUE = noSuchQueueError().message;
 /** Amazon words this error differently in this dialect, and some programs match the text. */
 const NO_SUCH_QUEUE_IN_QUERY = "The specified queue does not exist for this wsdl version.";
 
@@ -57,8 +56,8 @@ export const queryDialect: Dialect = {
   },
 };
 
-export function messageInQuery({ message }: SqsError): string {
-  return message === NO_SUCH_QUEUE ? NO_SUCH_QUEUE_IN_QUERY : message;
+export function messageInQuery({ exception, message }: SqsError): string {
+  return exception === "QueueDoesNotExist" ? NO_SUCH_QUEUE_IN_QUERY : message;
 }
 
 /** The parameters whose names share a prefix, by the next part of their names. */

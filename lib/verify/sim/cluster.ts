@@ -203,7 +203,7 @@ export class Cluster extends World<SimNode> implements ClusterContext, ClusterAc
     } else if (error.code === "diverged" && node.hasDiverged()) {
       this.events.add("divergence caught");
       this.rebuild(node, restartDelayMs);
-    } else if (error.code === "diverged" && error.message.includes("no majority")) {
+    } else if (error.code === "diverged" && error.subcode === "no_majority_state") {
       this.events.add("divergence left to the operator");
       for (const other of this.nodes) if (other.hasDiverged()) this.rebuild(other, restartDelayMs);
       this.startLater(node, restartDelayMs);

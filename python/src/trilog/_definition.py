@@ -131,9 +131,7 @@ class Definition:
         try:
             return (yield request)
         except TrilogError as error:
-            if error.code != "no_such_topic" or f"topic create {self.topic}" not in str(error):
-                raise
-            if (yield from topic_exists(self.topic)):
+            if error.code != "no_such_topic" or (yield from topic_exists(self.topic)):
                 raise
             raise self._missing_topic_error(error) from error
 

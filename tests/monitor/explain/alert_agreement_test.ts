@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { labelledMetric, METRICS } from "../../../lib/base/metric_catalog.ts";
 import { FINDINGS } from "../../../lib/monitor/explain/catalog/mod.ts";
-import { contactFailure, reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
+import { contactOutcome, reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf, isProblem } from "../../../lib/monitor/explain/evidence.ts";
 import { findingLines } from "../../../lib/monitor/explain/format_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
@@ -116,8 +116,8 @@ Deno.test("a rejected certificate is blamed instead of the network or a hung pro
   const { address } = STATUS.brokers[1];
   const byPeer = evidenceIn({ [`trilog_tls_rejected_certificate{address="${address}"}`]: "1x1" });
   const byClient = evidenceIn({});
-  const failure = contactFailure(new Error("invalid peer certificate: UnknownIssuer"));
-  byClient.contacts.set("s2", { failure, ageMs: 0, freeBytes: null });
+  const outcome = contactOutcome(new Error("invalid peer certificate: UnknownIssuer"));
+  byClient.contacts.set("s2", { ...outcome, ageMs: 0, freeBytes: null });
   const brokers = STATUS.brokers.map((one) => one.id === "s2" ? { ...one, alive: false } : one);
   for (const evidence of [byPeer, byClient]) {
     const [{ advice }] = explainSubject("s2", { ...evidence, status: { ...STATUS, brokers } });

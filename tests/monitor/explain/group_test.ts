@@ -3,7 +3,6 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { ISOLATED_REASON } from "../../../lib/base/async/failures.ts";
 import {
   type ContactedNode,
   explainGroup,
@@ -61,7 +60,7 @@ Deno.test("without a majority the missing nodes are named, with their addresses"
 Deno.test("an isolated node advises heal, and neither a restart nor an unclean recovery", () => {
   for (const names of [["a2"], ["a1", "a2"]]) {
     const nodes = contacted(names).map((node) =>
-      node.failure === null ? node : { ...node, failure: ISOLATED_REASON }
+      node.failure === null ? node : { ...node, isIsolated: true }
     );
     assertEquals(explainGroup(state("a3"), nodes).map(({ advice, command }) => [advice, command]), [
       [`Type \`heal\` at this prompt to end the isolation from ${names.join(", ")}`, null],

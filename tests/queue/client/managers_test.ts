@@ -2,7 +2,12 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
+import {
+  type ErrorCode,
+  errorCodes,
+  errorFromWire,
+  TrilogError,
+} from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { Managers } from "../../../lib/queue/client/connection/managers.ts";
@@ -24,7 +29,7 @@ const hangs: Behaviour = () => new Promise(() => {});
 const refuses: Behaviour = () =>
   Promise.reject(new TrilogError("unavailable", "Cannot reach m: connection refused"));
 const failsWith = (code: ErrorCode, text: string): Behaviour => () =>
-  Promise.reject(new TrilogError(code, `Cannot do it: ${text}`, { answered: true }));
+  Promise.reject(errorFromWire([code, `Cannot do it: ${text}`, errorCodes[code].retryable, null]));
 
 /** Managers at the given addresses on virtual time. */
 class World {

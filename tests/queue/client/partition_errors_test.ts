@@ -1,11 +1,21 @@
 /** These tests check the messages that explain why a partition is unavailable. */
 
 import { assertEquals } from "@std/assert";
-import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
+import {
+  type ErrorCode,
+  errorCodes,
+  errorFromWire,
+  TrilogError,
+} from "../../../lib/base/errors.ts";
 import { PartitionErrors } from "../../../lib/queue/client/connection/partition_errors.ts";
 
 function response(code: ErrorCode, state: string): TrilogError {
-  return new TrilogError(code, `Cannot produce to logs/0: ${state}`, { answered: true });
+  return errorFromWire([
+    code,
+    `Cannot produce to logs/0: ${state}`,
+    errorCodes[code].retryable,
+    null,
+  ]);
 }
 const refused = new TrilogError("unavailable", "Cannot reach b2:1: connection refused");
 const b = (number: number) => ({ address: `b${number}:1`, name: `b${number}` });

@@ -58,6 +58,7 @@ export class InstantCoordinators implements CoordinatorAccess {
       throw new TrilogError(
         "no_such_topic",
         `Cannot use topic ${COORDINATOR_TOPIC}: there is none`,
+        { subcode: "no_coordinator_topic" },
       );
     }
     // These partitions have no work groups, and so no dead letters.

@@ -82,6 +82,6 @@ export async function callCoordinatorPartition<Request extends PartitionRequest,
  * Returns whether a request failed because the coordinator partitions have not been created yet.
  */
 export function isCoordinatorTopicMissing(thrown: unknown): boolean {
-  const { code, message } = toTrilogError(thrown);
-  return code === "no_such_topic" && message.includes(COORDINATOR_TOPIC);
+  const { code, subcode } = toTrilogError(thrown);
+  return code === "no_such_topic" && subcode === "no_coordinator_topic";
 }

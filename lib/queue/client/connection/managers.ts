@@ -233,17 +233,14 @@ function skipServerError(address: string, error: TrilogError, reason: string): T
   return new TrilogError(error.code, `Cannot use ${address}: ${reason}`, details);
 }
 
-/**
- * Returns an error that lists the unreachable managers. A response that contains "not heard" comes
- * from a manager that has lost contact with the other managers.
- */
+/** Returns an error that lists the unreachable managers. */
 function unreachableError(failures: ServerFailures, last: TrilogError): TrilogError {
   const { unresponsive, unresponsiveCount, lastResponse } = failures;
   if (unresponsive === null && last.answered) return last;
   const verb = unresponsiveCount === 1 ? "does" : "do";
   const state = lastResponse === null
     ? silenceOf(failures)
-    : lastResponse.includes("not heard")
+    : failures.namesMissingVoters
     ? `no manager quorum: ${lastResponse}`
     : unresponsive === null
     ? lastResponse

@@ -77,10 +77,7 @@ function describeError({ label, failures }: PartitionError): string {
   const { lastResponse, unresponsive, unresponsiveCount, reason } = failures;
   const verb = unresponsiveCount === 1 ? "does" : "do";
   if (lastResponse === null) return `no broker of ${label} answers: ${unresponsive} (${reason})`;
-  return unresponsive === null || lastResponse.includes(NO_MAJORITY)
+  return unresponsive === null || failures.namesMissingVoters
     ? lastResponse
     : `${lastResponse}; ${unresponsive} ${verb} not answer`;
 }
-
-/** The text that identifies a broker's error message that already names the missing brokers. */
-const NO_MAJORITY = "has no majority";

@@ -87,6 +87,8 @@ export class JobChange {
     private readonly access: GroupAccess,
     private readonly action: JobAction,
     private readonly options: JobCancelOptions,
+    /** Replaces `onWarning` for the warning about jobs whose errors are not stored. */
+    private readonly onMissingErrors?: JobCancelOptions["onWarning"],
   ) {}
 
   async run(jobs: JobReference | JobFilter): Promise<JobChangeResult> {
@@ -206,7 +208,8 @@ export class JobChange {
       throw new TrilogError("outcome_unknown", message, { retryable: false });
     }
     if (includeMissingErrors) return;
-    await warnAboutMissingErrors(access, { query, key }, VERBS[action], onWarning);
+    const warn = this.onMissingErrors ?? onWarning;
+    await warnAboutMissingErrors(access, { query, key }, VERBS[action], warn);
   }
 
   /** Changes jobs as the group scans them. Returns false if it has had to skip some. */

@@ -256,8 +256,9 @@ export class JobGroup {
     action: JobAction,
     jobs: JobReference | JobFilter,
     options: JobCancelOptions,
+    onMissingErrors?: JobCancelOptions["onWarning"],
   ): Promise<JobChangeResult> {
-    return new JobChange(this.access, action, options).run(jobs);
+    return new JobChange(this.access, action, options, onMissingErrors).run(jobs);
   }
 
   /**

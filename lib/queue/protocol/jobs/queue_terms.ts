@@ -47,6 +47,6 @@ export function inQueueTerms(kind: QueueKind | "event", name: string, message: s
  */
 export function withMessage(error: TrilogError, message: string): TrilogError {
   if (message === error.message || error.constructor !== TrilogError) return error;
-  const { code, leader, retryable, answered, cause } = error;
-  return new TrilogError(code, message, { leader, retryable, answered, cause });
+  const { code, leader, retryable, answered, cause, subcode } = error;
+  return new TrilogError(code, message, { leader, retryable, answered, cause, subcode });
 }

@@ -20,17 +20,17 @@ export function sqsGroupOf(queue: string): string {
   return SQS_GROUP_PREFIX + queue;
 }
 
-const FOREIGN_GROUP = "is in use for something else";
-
 export function foreignGroupError(queue: string): TrilogError {
-  const reason = `it needs the group ${sqsGroupOf(queue)}, which ${FOREIGN_GROUP}. Delete that ` +
-    "group, or choose another name";
-  return new TrilogError("invalid_argument", `Cannot use ${queue} as a queue: ${reason}`);
+  const reason = `it needs the group ${sqsGroupOf(queue)}, which is in use for something else. ` +
+    "Delete that group, or choose another name";
+  return new TrilogError("invalid_argument", `Cannot use ${queue} as a queue: ${reason}`, {
+    subcode: "foreign_group",
+  });
 }
 
 export function isForeignGroupError(thrown: unknown): boolean {
-  const { code, message } = toTrilogError(thrown);
-  return code === "invalid_argument" && message.includes(FOREIGN_GROUP);
+  const { code, subcode } = toTrilogError(thrown);
+  return code === "invalid_argument" && subcode === "foreign_group";
 }
 
 /**

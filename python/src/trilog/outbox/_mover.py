@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 
 from .._batches import MAX_BATCH, batches
+from .._compat import refuses_request_ids
 from .._definition import Definition
 from .._errors import TrilogError, invalid
 from .._event import EventDefinition
@@ -153,8 +154,8 @@ class Mover:
         try:
             self._transport.send(Request("POST", path, fields, is_obsolete=is_obsolete))
         except TrilogError as error:
-            # A server of 0.5.0 refuses this field, and then only the job's id prevents duplicates.
-            if "messages[0].request_id" not in str(error) or "request_id" not in messages[0]:
+            # Without this field, only the job's id prevents duplicates.
+            if not refuses_request_ids(error) or "request_id" not in messages[0]:
                 raise
             plain = [{name: one[name] for name in one if name != "request_id"} for one in messages]
             self._post(plain, age_of_read)

@@ -1,0 +1,8 @@
+"""Recognizes the refusals of earlier servers, which differ from others only in their text."""
+
+from ._errors import TrilogError
+
+
+def refuses_request_ids(error: TrilogError) -> bool:
+    """Whether a server of release 0.5.0 has refused the field `request_id` in a batch."""
+    return "messages[0].request_id" in str(error)
