@@ -6,7 +6,7 @@ import json
 import random
 import uuid
 from collections import deque
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
@@ -26,7 +26,7 @@ from pydantic import (
     SecretStr,
     create_model,
 )
-from typing_extensions import TypeAliasType
+from typing_extensions import NotRequired, TypeAliasType, TypedDict
 
 import trilog
 from trilog import _json
@@ -172,6 +172,55 @@ def test_a_change_is_reported_once_and_without_its_content(caplog):
     assert "999" not in message.replace(queue.name, "")
 
 
+@pytest.mark.parametrize(
+    "declare",
+    [
+        lambda name: make_dataclass(name, [("id", int)])(1),
+        lambda name: create_model(name, id=(int, ...))(id=1),
+        lambda name: NamedTuple(name, [("id", int)])(1),
+        lambda name: enum.IntEnum(name, {"ONE": 1})(1),
+    ],
+)
+def test_the_sender_is_told_if_a_union_yields_another_class(declare, caplog):
+    created, deleted = declare("Created"), declare("Deleted")
+    kind = list[type(created) | type(deleted)]
+    sent_through(kind, [created])
+    assert caplog.messages == []
+    assert {type(one) for [one] in sent_through(kind, [deleted])} == {type(created)}
+    [message] = caplog.messages
+    assert "the value[0] would arrive as Created instead of Deleted" in message
+    with fails_with("invalid_argument", "as Created instead of Deleted"):
+        queue_of(input=kind, strict_values=True).child([deleted])
+
+
+@dataclass
+class Line:
+    count: Annotated[int, Field(gt=0)]
+    cents: Cents | None = None
+    remark: Annotated[str, "note"] = ""
+
+
+class Cart(TypedDict):
+    lines: dict[str, tuple[int, Line]]
+    codes: NotRequired[list[Annotated[str, Field(max_length=2)]]]
+
+
+@pytest.mark.parametrize("is_strict", [False, True])
+@pytest.mark.parametrize(
+    ("kind", "value", "paths"),
+    [
+        (Cart, {"lines": {"a": (1, Line(1))}, "codes": ["ab"]}, []),
+        (Line, Line(0), ["value.count"]),
+        (list[Upload | Line], [Line(1), Line(1, cents=5)], ["value[1].cents"]),
+        (Cart, {"lines": {"a": (1, Line(-1))}}, ["value.lines['a'][1].count"]),
+        (Cart, {"lines": {}, "codes": ["abc"]}, ["value.codes"]),
+    ],
+)
+def test_an_ignored_constraint_causes_one_warning(kind, value, paths, is_strict, caplog):
+    assert sent_through(kind, value, strict_values=is_strict) == [value] * 3
+    assert [one.split(" does not meet")[0].split()[-1] for one in caplog.messages] == paths
+
+
 @pytest.mark.parametrize("kind", [list[Login], None])
 def test_a_secret_is_refused_as_an_input(kind):
     with fails_with("invalid_argument", r"value\[0\]\.token is a secret"):
@@ -207,7 +256,7 @@ def test_a_strict_queue_refuses_what_needs_a_declared_type(value, reason):
 def test_what_only_pydantic_writes_is_refused_if_it_would_change_or_without_pydantic(monkeypatch):
     with fails_with("invalid_argument", "as str instead of bytes"):
         queue_of(input=dict[str, Any]).child({"a": b"text"})
-    monkeypatch.setattr(_json, "_has_pydantic", lambda: False)
+    monkeypatch.setattr(_json, "has_pydantic", lambda: False)
     with fails_with("invalid_argument", "timedelta is not JSON"):
         queue_of(input=timedelta).child(timedelta(1))
     assert sent_through(Annotated[date, "note"], date(2030, 5, 17))[0] == date(2030, 5, 17)

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 from typing import Any
 
+from ._constraints import violations
 from ._errors import TrilogError, invalid
 from ._json import convert, dumps, dumps_with_pydantic, parsed_value
 
@@ -36,6 +37,7 @@ class Values:
         if kind is not None or is_strict:
             received = convert(kind, json.loads(text), action)
             _report(self.queue, kind, _change(value, received, is_strict), action, is_strict)
+            self._check_constraints(received, kind, action)
         return text
 
     def stored(self, value: object, kind: Any, action: str) -> Any:
@@ -48,13 +50,22 @@ class Values:
         change = _masked_secret(value, text)
         if change is None and (kind is not None or is_strict):
             try:
-                change = _change(value, convert(kind, plain, action), is_strict)
+                received = convert(kind, plain, action)
+                change = _change(value, received, is_strict)
+                self._check_constraints(received, kind, action)
             except TrilogError:
                 # The caller converts the value too, and decides what an invalid one means.
                 if is_strict:
                     raise
         _report(self.queue, kind, change, action, is_strict)
         return plain
+
+    def _check_constraints(self, received: object, kind: Any, action: str) -> None:
+        """Even a strict queue only warns, because the value arrives as it was sent."""
+        if (path := next(violations(kind, received), None)) is not None:
+            reason = "does not meet its Annotated constraints, which workers ignore in this type"
+            advice = "Declare a Pydantic model to enforce them"
+            _warn_once(self.queue, kind, _Change(path, reason), action, advice)
 
     def _written(self, value: object, kind: Any, action: str) -> tuple[str, bool]:
         """No released program can rely on a value that only Pydantic writes, so that is strict."""
@@ -77,13 +88,17 @@ def _report(queue: str, kind: Any, change: _Change | None, action: str, is_stric
     """The message names the field but not its content, which may be confidential."""
     if change is None:
         return
-    reason = f"the value{change.path} {change.reason}"
     if is_strict:
-        raise invalid(action, reason)
+        raise invalid(action, f"the value{change.path} {change.reason}")
+    advice = "Pass strict_values=True to client.queue to refuse such values"
+    _warn_once(queue, kind, change, action, advice)
+
+
+def _warn_once(queue: str, kind: Any, change: _Change, action: str, advice: str) -> None:
     subject = (queue, repr(kind), re.sub(r"\[.*\]", "[]", change.path))
     if subject not in _warned:
         _warned.add(subject)
-        advice = "Pass strict_values=True to client.queue to refuse such values"
+        reason = f"the value{change.path} {change.reason}"
         log.warning("Queue %s was asked to %s, but %s. %s", queue, action, reason, advice)
 
 
@@ -125,6 +140,10 @@ def _change(sent: Any, received: Any, is_strict: bool) -> _Change | None:
     """Returns the first difference. Only a strict queue minds a record that arrives as a dict."""
     if received is _MISSING:
         return _Change("", "would not arrive")
+    if _is_other_class(sent, received):
+        types = f"{type(received).__name__} instead of {type(sent).__name__}"
+        advice = "Declare that class, and give each class of a union a distinct Literal field"
+        return _Change("", f"would arrive as {types}. {advice}")
     parts = _paired_parts(sent, received, is_strict)
     if parts is None:
         return None if _is_same(sent, received, is_strict) else _leaf_change(sent, received)
@@ -132,6 +151,18 @@ def _change(sent: Any, received: Any, is_strict: bool) -> _Change | None:
         if (change := _change(sent_part, received_part, is_strict)) is not None:
             return _Change(step + change.path, change.reason)
     return None
+
+
+def _is_other_class(sent: Any, received: Any) -> bool:
+    """JSON names no class, so a union yields the first one that fits."""
+    if type(sent) is type(received):
+        return False
+    both = (sent, received)
+    if all(isinstance(one, Enum) or hasattr(type(one), "_fields") for one in both):
+        # Members of enums and named tuples can be equal across classes.
+        return True
+    # A generic model has a class for each argument, and their instances are equal.
+    return all(_fields_of(one) is not None for one in both) and not _is_same(*both, True)
 
 
 def _paired_parts(

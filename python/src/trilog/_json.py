@@ -95,13 +95,13 @@ def dumps(value: object, action: str) -> str:
 
 
 @functools.cache
-def _has_pydantic() -> bool:
+def has_pydantic() -> bool:
     return importlib.util.find_spec("pydantic_core") is not None
 
 
 def dumps_with_pydantic(value: object) -> str | None:
     """Like `dumps`, but Pydantic writes the types that this module lacks. None if it cannot."""
-    if not _has_pydantic():
+    if not has_pydantic():
         return None
     try:
         return dumps(_with_plain_keys(value, _plain_by_pydantic), "write the value")
@@ -151,21 +151,21 @@ def convert(kind: Any, value: Any, action: str) -> Any:
         raise invalid(action, str(error)) from error
 
 
-def _is_record(kind: Any) -> bool:
+def is_record(kind: Any) -> bool:
     origin = get_origin(kind) or kind
     return dataclasses.is_dataclass(origin) or is_typeddict(origin)
 
 
 @functools.cache
-def _hints_of(kind: Any) -> dict[str, Any]:
+def hints_of(kind: Any) -> dict[str, Any]:
     """Returns the types of a record's fields, with the arguments of it and its bases filled in."""
     origin = get_origin(kind) or kind
     declared = get_type_hints(origin)
     hints = dict(declared)
-    for base in filter(_is_record, reversed(vars(origin).get("__orig_bases__", origin.__bases__))):
+    for base in filter(is_record, reversed(vars(origin).get("__orig_bases__", origin.__bases__))):
         for name, hint in get_type_hints(get_origin(base) or base).items():
             if declared[name] == hint:
-                hints[name] = _hints_of(base)[name]
+                hints[name] = hints_of(base)[name]
     arguments = dict(zip(getattr(origin, "__parameters__", ()), get_args(kind), strict=False))
     return {name: _filled_in(hint, arguments) for name, hint in hints.items()}
 
@@ -183,7 +183,7 @@ def _convert(kind: Any, value: Any, path: str) -> Any:
     if kind is Any or kind is object or isinstance(kind, TypeVar):
         return value
     if origin is Annotated:
-        if _has_pydantic():
+        if has_pydantic():
             return _convert_by_pydantic(kind, value, path)
         return _convert(get_args(kind)[0], value, path)
     if type(kind).__name__ == "TypeAliasType":
@@ -199,7 +199,7 @@ def _convert(kind: Any, value: Any, path: str) -> Any:
         return _first_match(get_args(kind), value, path)
     if origin is Literal:
         return _literal(get_args(kind), value, path)
-    if _is_record(kind):
+    if is_record(kind):
         return _record(kind, _typed(dict, value, path), path)
     if origin in (dict, abc.Mapping):
         keys, values = get_args(kind) or (Any, Any)
@@ -234,13 +234,10 @@ def _key(kind: Any, key: str, path: str) -> Any:
 
 
 def _convert_by_pydantic(kind: Any, value: Any, path: str) -> Any:
-    if not _has_pydantic():
+    if not has_pydantic():
         raise ValueError(f"{path} is declared as {kind}, which needs the package pydantic")
-    try:
-        # The metadata of `Annotated` need not be hashable.
-        adapter = _adapter_of(kind) if _is_hashable(kind) else _adapter_of.__wrapped__(kind)
-    except (TypeError, RuntimeError):
-        raise ValueError(f"{path} is declared as {kind}, which JSON cannot represent") from None
+    if (adapter := adapter_of(kind)) is None:
+        raise ValueError(f"{path} is declared as {kind}, which JSON cannot represent")
     # The argument would override the configuration of a model, as in a discriminated union.
     strict = None if _has_model(kind) else True
     return adapter.validate_json(json.dumps(with_validation_names(kind, value)), strict=strict)
@@ -250,8 +247,18 @@ def _has_model(kind: Any) -> bool:
     return hasattr(kind, "model_validate_json") or any(map(_has_model, get_args(kind)))
 
 
+def adapter_of(kind: Any) -> Any:
+    """Returns Pydantic's validator for a type, or None if it has none."""
+    try:
+        # The metadata of `Annotated` need not be hashable.
+        return _cached_adapter(kind) if _is_hashable(kind) else _cached_adapter.__wrapped__(kind)
+    except Exception:
+        # Pydantic's errors about schemas have no common class.
+        return None
+
+
 @functools.cache
-def _adapter_of(kind: Any) -> Any:
+def _cached_adapter(kind: Any) -> Any:
     return importlib.import_module("pydantic").TypeAdapter(kind)
 
 
@@ -286,8 +293,8 @@ def _count_unknown_fields(kind: Any, value: Any) -> int:
     origin = get_origin(kind) or kind
     if type(value) is not dict:
         return 0
-    if _is_record(kind):
-        return len(value.keys() - _hints_of(kind).keys())
+    if is_record(kind):
+        return len(value.keys() - hints_of(kind).keys())
     if fields := getattr(origin, "model_fields", None):
         aliases = (field.alias for field in fields.values())
         return len(value.keys() - {*fields, *aliases, *written_names(origin)})
@@ -307,7 +314,7 @@ def _required_keys_of(kind: Any) -> list[str]:
 
 def _record(kind: Any, value: dict[str, Any], path: str) -> Any:
     """Ignores unknown fields, because a newer deployment may have added them."""
-    hints, kind = _hints_of(kind), get_origin(kind) or kind
+    hints, kind = hints_of(kind), get_origin(kind) or kind
     if is_typeddict(kind):
         names, required = list(hints), _required_keys_of(kind)
     else:
