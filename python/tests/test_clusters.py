@@ -6,22 +6,20 @@ import json
 import os
 import signal
 import socket
+import subprocess
+import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 import urllib3
 from processes import PATIENCE, Server, eventually, fails_with, run_trilog
+from secure_server import PASSWORD, SecureServer
 
 import trilog
 from trilog import _cluster
-
-
-def private_file(path, text):
-    path.touch(0o600)
-    path.write_text(text)
-    return path
 
 
 def free_addresses(count):
@@ -41,20 +39,28 @@ def has_three_voters_everywhere(address):
     return len(managers) == 3 and all(len(one["voters"]) == 3 for one in status["partitions"])
 
 
+#: This is the order of `gunicorn --preload -k gevent`, whose processes may also lose their files.
+PATCHED_AFTER_FORK = """
+import asyncio, os, shutil, sys, trilog
+ca = shutil.copy(os.environ["TRILOG_TLS_CA"], "copy.pem")
+forms = trilog.Client, trilog.AsyncClient
+blocking, awaited = (form(tls_ca=ca).queue("forked") for form in forms)
+blocking.add(1)
+os.remove(ca)
+if os.fork():
+    sys.exit(os.wait()[1] != 0)
+import gevent.monkey
+gevent.monkey.patch_all()
+blocking.add(2)
+asyncio.run(awaited.add(3))
+"""
+
+
 def test_tls_and_a_login_with_few_permissions(tmp_path, name, command, caplog):
-    run_trilog("tls", "init", tmp_path / "tls", "127.0.0.1")
-    ca, stem = tmp_path / "tls/ca.pem", tmp_path / "tls/127.0.0.1"
-    token = private_file(tmp_path / "token", run_trilog("token", "create"))
-    password = private_file(tmp_path / "password", "a long pässword\n")
-    flags = ["--token-file", token, "--tls-ca", ca]
-    with Server(
-        tmp_path, *flags, "--tls-cert", f"{stem}.pem", "--tls-key", f"{stem}.key"
-    ) as server:
-        address = server.address
-        flags += ["--bootstrap", address]
-        run_trilog("user", "add", "root", "--admin", "--new-password-file", password, *flags)
-        run_trilog("user", "add", "shop", "--new-password-file", password, *flags)
-        run_trilog("grant", "shop", "consume", name, *flags)
+    with SecureServer(tmp_path) as server:
+        address, ca, token = server.address, server.ca, server.token
+        root, variables = server.add_user("root", "--admin"), server.add_user("shop")
+        server.run("grant", "shop", "consume", name)
 
         def count(form, **options):
             counts = form(f"https://{address}", **options).queue(name).counts()
@@ -66,26 +72,21 @@ def test_tls_and_a_login_with_few_permissions(tmp_path, name, command, caplog):
             with fails_with("unauthorized"):
                 count(form, tls_ca=ca)
 
-        variables = {"TRILOG_USER": "shop", "TRILOG_PASSWORD_FILE": str(password)}
-        worker = command(
-            "sample_app:blocking", TRILOG_BOOTSTRAP=address, TRILOG_TLS_CA=str(ca), **variables
-        )
+        worker = command("sample_app:blocking", **variables)
         worker.await_output("waits for a topic that it may not create")
         client_token = run_trilog("token", "client", "--token-file", token)
         queue = trilog.Client(address, tls_ca=ca, token=client_token).queue(name)
         assert queue.add({}).result(PATIENCE) == 1
-        assert count(
-            trilog.AsyncClient, tls_ca=ca, user="root", password="a long pässword"
-        ).completed
+        assert count(trilog.AsyncClient, tls_ca=ca, user="root", password=PASSWORD).completed
 
         # This user may create no group, so its job has none until the administrator uses the queue.
         web = f"{name}-web"
         for permission in ("produce", "inspect"):
-            run_trilog("grant", "shop", permission, web, *flags)
-        shop = trilog.Client(address, tls_ca=ca, user="shop", password="a long pässword")
+            server.run("grant", "shop", permission, web)
+        shop = trilog.Client(address, tls_ca=ca, user="shop", password=PASSWORD)
         with fails_with("no_such_topic", f"trilog topic create {web} --until-done"):
             shop.queue(web).add(1)
-        run_trilog("topic", "create", web, "--until-done", *flags)
+        server.run("topic", "create", web, "--until-done")
         job = shop.queue(web).add(1, id="a")
         statuses = job.watch(PATIENCE)
         for status in (job.status(), next(statuses)):
@@ -95,17 +96,21 @@ def test_tls_and_a_login_with_few_permissions(tmp_path, name, command, caplog):
         trilog.Client(address, tls_ca=ca, token=client_token).queue(web).counts()
         assert next(one for one in statuses if one.state != "unscanned").state == "ready"
 
-        run_trilog("topic", "create", f"{web}-paid", "--until-done", *flags)
+        server.run("topic", "create", f"{web}-paid", "--until-done")
         for permission in ("produce", "inspect"):
-            run_trilog("grant", "shop", permission, f"{web}-paid", *flags)
+            server.run("grant", "shop", permission, f"{web}-paid")
         paid = shop.event(f"{web}-paid")
         paid.subscription("receipt")
         paid.publish(1)
         assert f"Subscription {web}-paid.receipt does not exist" in caplog.text
 
-        run_trilog("revoke", "shop", "consume", name, *flags)
+        server.run("revoke", "shop", "consume", name)
         assert worker.status() == 1
         assert "(not_authorized)" in worker.output
+
+        env = {**os.environ, **root, "PYTHONPATH": str(Path(trilog.__file__).parents[1])}
+        words = [sys.executable, "-c", PATCHED_AFTER_FORK]
+        subprocess.run(words, env=env, cwd=tmp_path, check=True, timeout=PATIENCE)
 
 
 def test_a_running_job_and_its_caller_outlast_the_loss_of_their_server(tmp_path, name, command):

@@ -17,6 +17,7 @@ from ._errors import TrilogError
 from ._options import Fields
 from ._permits import AsyncPermits
 from ._requests import CONNECT_TIMEOUT, Attempts, Operation, Pause, Request, Servers, T
+from ._tls import TlsContexts
 
 if TYPE_CHECKING:
     import aiohttp
@@ -42,7 +43,7 @@ class AsyncTransport:
         """A caller that limits its own requests, as a supervisor does, needs no permits."""
         self.connection = connection
         self._servers = Servers(connection)
-        self._tls = connection.tls_context()
+        self._tls = TlsContexts(connection)
         self._is_limited = is_limited
         self._pools: dict[asyncio.AbstractEventLoop, _Pool] = {}
 
@@ -86,7 +87,7 @@ class AsyncTransport:
         if (pool := self._pools.get(loop)) is None or pool.session.closed:
             for closed in [other for other in list(self._pools) if other.is_closed()]:
                 self._pools.pop(closed, None)
-            lifetime = _open_session(self._tls)
+            lifetime = _open_session(self._tls.current())
             requests = AsyncPermits(_permits.MAX_REQUESTS if self._is_limited else math.inf)
             long_polls = AsyncPermits(_permits.MAX_LONG_POLLS)
             pool = self._pools[loop] = _Pool(await anext(lifetime), lifetime, requests, long_polls)

@@ -4,7 +4,6 @@ import base64
 import importlib
 import os
 import re
-import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -48,15 +47,6 @@ class Connection:
     #: Whether an attempt may outlast the timeout. A loop that never gives up needs that, or it
     #: would make no progress with a slow server.
     is_patient: bool = False
-
-    def tls_context(self) -> ssl.SSLContext | None:
-        if not any(url.startswith("https:") for url in self.urls):
-            return None
-        path = None if self.tls_ca == "system" else self.tls_ca
-        try:
-            return ssl.create_default_context(cafile=path)
-        except OSError as error:
-            raise invalid("use option tls_ca", f"{path} is no certificate: {error}") from error
 
 
 def connection_of(bootstrap: str | Sequence[str] | None, options: ClientOptions) -> Connection:

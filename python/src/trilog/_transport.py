@@ -15,6 +15,7 @@ from ._errors import TrilogError
 from ._options import Fields
 from ._permits import Permits
 from ._requests import CONNECT_TIMEOUT, Attempts, Operation, Pause, Request, Servers, T
+from ._tls import TlsContexts
 
 if TYPE_CHECKING:
     import urllib3
@@ -33,7 +34,7 @@ class Transport:
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self._servers = Servers(connection)
-        self._tls = connection.tls_context()
+        self._tls = TlsContexts(connection)
         self._pools: dict[int, _Pool] = {}
 
     def run(self, operation: Operation[T]) -> T:
@@ -76,7 +77,7 @@ class Transport:
             import urllib3
 
             counts = _permits.MAX_REQUESTS, _permits.MAX_LONG_POLLS
-            manager = urllib3.PoolManager(maxsize=sum(counts), ssl_context=self._tls)
+            manager = urllib3.PoolManager(maxsize=sum(counts), ssl_context=self._tls.current())
             self._pools.setdefault(process, _Pool(manager, *map(Permits, counts)))
         return self._pools[process]
 

@@ -1,4 +1,4 @@
-"""Runs a PostgreSQL server, from the folder POSTGRES_PROGRAMS and on the port POSTGRES_PORT."""
+"""Runs trilog with TLS and a user, and PostgreSQL from POSTGRES_PROGRAMS on POSTGRES_PORT."""
 
 import os
 import signal
@@ -7,9 +7,17 @@ from pathlib import Path
 
 import pytest
 from processes import Process
+from secure_server import SecureServer
 
 #: PostgreSQL does not run as root, so root runs it as an ordinary user of a new user namespace.
 _AS_USER = ["unshare", "--map-user=65534", "--map-group=65534"] if os.getuid() == 0 else []
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory):
+    with SecureServer(tmp_path_factory.mktemp("server")) as server:
+        os.environ.update(server.add_user("shop", "--admin"))
+        yield server
 
 
 class Postgres:
