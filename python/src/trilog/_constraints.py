@@ -13,6 +13,8 @@ from typing_extensions import NotRequired, Required, get_type_hints, is_typeddic
 
 from ._json import adapter_of, has_pydantic, hints_of, is_record
 
+_QUALIFIERS: tuple[Any, ...] = (Required, NotRequired)
+
 
 def violations(kind: Any, value: Any, path: str = "") -> Iterator[str]:
     """Yields the paths of the fields that Pydantic would refuse or convert in a decoded value."""
@@ -55,7 +57,7 @@ def _field_violations(kind: Any, value: Any, path: str) -> Iterator[str]:
 def _adapters_of(record: Any) -> dict[str, Any]:
     adapters = {}
     for name, hint in get_type_hints(record, include_extras=True).items():
-        bare = get_args(hint)[0] if get_origin(hint) in (Required, NotRequired) else hint
+        bare = get_args(hint)[0] if get_origin(hint) in _QUALIFIERS else hint
         if _has_metadata(bare) and (adapter := adapter_of(bare)) is not None:
             adapters[name] = adapter
     return adapters
