@@ -68,11 +68,8 @@ export function startManager(
   // assigned twice.
   let machine!: MetadataMachine;
   const { takeoverMs } = settings.liveness;
-  // The manager and the broker of a server have the same name.
-  const rackOf = (name: string) => machine.state.brokers.get(name)?.rack;
   const node = startNode({
     ...options,
-    ...options.growth && { growth: { ...options.growth, rackOf } },
     ...sizes,
     users: access,
     group: MANAGERS_GROUP,

@@ -80,7 +80,9 @@ export function startServer(options: ServerOptions): StartedServer {
   const access = new Access(false);
   const peers = join.map((address) => ({ name: nameOfAddress(address), address }));
   const mayBootstrap = !hasLostItsManager(options);
-  const growth = { replaceAfterMs: settings.maintenance.replaceAfterMs, mayBootstrap };
+  // The manager and the broker of a server have the same name.
+  const rackOf = (id: string): string | undefined => manager.machine.state.brokers.get(id)?.rack;
+  const growth = { replaceAfterMs: settings.maintenance.replaceAfterMs, mayBootstrap, rackOf };
   const managerSide = { ...common, ...disks.manager, peers, growth };
   const manager = inDirectory(
     "manager",
