@@ -1,7 +1,7 @@
 /**
  * PURE. This module admits the appends of all protocols to a server that is short of processor time.
  * Without it, the server would begin every append and finish none in time. See "Overload" in
- * `../server/DESIGN.md`.
+ * `lib/server/DESIGN.md`.
  */
 
 import type { Clock, Timer } from "../time/clock.ts";

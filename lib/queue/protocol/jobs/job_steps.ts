@@ -1,6 +1,6 @@
 /**
  * PURE. This module declares the methods of jobs with steps, waits and children.
- * `../coordinator/work_groups/steps/DESIGN.md` defines the terms.
+ * `../../coordinator/work_groups/steps/DESIGN.md` defines the terms.
  */
 
 import { utf8Length } from "../../../base/encoding/bytes.ts";

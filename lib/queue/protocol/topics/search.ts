@@ -1,7 +1,7 @@
 /**
  * PURE. This module declares the methods that search for jobs. A search reads a group's unfinished
  * jobs and its results at the coordinator, and its history at the broker that leads the history's
- * partition. `../client/search/DESIGN.md` explains how the three are merged.
+ * partition. `../../client/search/DESIGN.md` explains how the three are merged.
  */
 
 import * as t from "../../../base/encoding/codec.ts";
