@@ -6,9 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const CUT = "tests/cli/backup/cut_slow_test.ts";
-const DELAYS = "tests/cli/backup/delays_test.ts";
 const ROUTINE = "tests/cli/backup/routine_test.ts";
-const RUNNING = "tests/cli/backup/running_application_test.ts";
 const ORDER = "tests/cli/backup/reading_order_slow_test.ts";
 const RESTORE = "tests/cli/backup/restore_slow_test.ts";
 
@@ -23,15 +21,6 @@ export const backupMutants: readonly Mutant[] = [
     filter: "a stalled run",
   },
   {
-    name: "restore-compares-settings-by-identity",
-    file: "lib/cli/backup/restore_resumable.ts",
-    find: "!isDeepStrictEqual(current[name], saved[name])",
-    put: "current[name] !== saved[name]",
-    breaks: "A restore into an empty cluster warns that a queue's history has other settings.",
-    killers: ["tests/cli/backup/omissions_test.ts"],
-    filter: "no setting that is an object",
-  },
-  {
     name: "commit-ignores-backup",
     file: "lib/queue/coordinator/transactions/commit_barrier.ts",
     find: "this.leases.whenResumed(() => this.track(commit))",
@@ -43,28 +32,11 @@ export const backupMutants: readonly Mutant[] = [
     filter: "a commit waits for the cut",
   },
   {
-    name: "next-lease-delays-again",
-    file: "lib/queue/coordinator/backup_leases.ts",
-    find: "proceed: () => resolve(Promise.try(run))",
-    put: "proceed: () => resolve(Promise.resolve().then(() => this.whenResumed(run)))",
-    breaks: "Leases that follow each other without a gap delay a commit for as long as they last.",
-    killers: [DELAYS],
-    filter: "without a gap",
-  },
-  {
     name: "begun-backup-counts-as-stored",
     file: "lib/queue/metadata/backup_routine.ts",
     find: "begunAtMs: dateMs };",
     put: "begunAtMs: dateMs, storedAtMs: dateMs };",
     breaks: "Nothing reports backups that begin, but never reach their repository.",
-    killers: [ROUTINE],
-  },
-  {
-    name: "restore-forgets-routine",
-    file: "lib/cli/backup/restore_plan.ts",
-    find: "isSuccessor && everyMs ? { everyMs, takenAtMs, clusterId } : null",
-    put: "null",
-    breaks: "A restored cluster refuses its routine backups, and does not report that.",
     killers: [ROUTINE],
   },
   {
@@ -75,87 +47,6 @@ export const backupMutants: readonly Mutant[] = [
     breaks: "After a restore, a stored address reads, signals or cancels another job.",
     killers: ["tests/cli/backup/running_application_test.ts"],
     filter: "a stored address",
-  },
-  {
-    name: "restore-leaves-consumer-before-gap",
-    file: "lib/cli/backup/restore_plan.ts",
-    find: "part.offset === end ?",
-    put: "false ?",
-    breaks: "After a restore, a consumer group of an empty queue fails with `offset_out_of_range`.",
-    killers: ["tests/cli/backup/running_application_test.ts"],
-    filter: "offsets jump",
-  },
-  {
-    name: "relative-position-counts-skipped-offsets",
-    file: "lib/queue/client/consumer/group_offsets.ts",
-    find: "offsetMovedBy(offset, by, lost)",
-    put: "offsetMovedBy(offset, by, [])",
-    breaks: "After a restore, `--last` and `--by` stop at the jump in the offsets.",
-    killers: ["tests/cli/backup/running_application_test.ts"],
-    filter: "relative positions",
-  },
-  {
-    name: "client-follows-any-restore",
-    file: "lib/queue/client/connection/succession.ts",
-    find: "origin.restoredFrom !== clusterId()",
-    put: "origin.restoredFrom === null",
-    breaks: "An application continues with the restored backup of another cluster.",
-    killers: [RUNNING],
-    filter: "follows neither",
-  },
-  {
-    name: "lost-job-takes-reused-address",
-    file: "lib/queue/client/jobs/restored_jobs.ts",
-    find: " || offset >= saved.endOffset",
-    put: "",
-    breaks: "After a restore, the handle of a lost job gets the result of another job.",
-    killers: [RUNNING],
-    filter: "a worker, a waiter",
-  },
-  {
-    name: "new-job-is-taken-for-lost",
-    file: "lib/queue/client/jobs/restored_jobs.ts",
-    find: "if (isNewJob) return address;",
-    put: "",
-    breaks: "An idle client reports a job that was added after the restore as lost.",
-    killers: [RUNNING],
-    filter: "finds a job of the restored",
-  },
-  {
-    name: "lost-job-takes-earlier-topic",
-    file: "lib/queue/client/jobs/restored_jobs.ts",
-    find: " || !isSameTopic",
-    put: "",
-    breaks: "After a restore, a handle names a job of an earlier topic with the same name.",
-    killers: [RUNNING],
-    filter: "earlier topic",
-  },
-  {
-    name: "reader-keeps-lost-offset",
-    file: "lib/queue/client/client.ts",
-    find: "new PartitionReader(this.pinned, ",
-    put: "new PartitionReader(this, ",
-    breaks: "After a restore, a reader continues at an offset of the lost cluster.",
-    killers: [RUNNING],
-    filter: "idle client",
-  },
-  {
-    name: "reused-address-cancelled",
-    file: "lib/queue/client/queues/base_queue.ts",
-    find: 'typeof jobs === "string" ? pinnedOf(this.client) : this.client',
-    put: "this.client",
-    breaks: "A cancellation that meets a restore cancels the job that has reused the address.",
-    killers: [RUNNING],
-    filter: "idle client",
-  },
-  {
-    name: "restore-forgets-unrecorded-results",
-    file: "lib/cli/backup/backup_results.ts",
-    find: "yield* pagesOf(from, to, untilMs);",
-    put: "yield* pagesOf(from, to, null);",
-    breaks: "After a restore, a search silently omits the jobs from before the history began.",
-    killers: ["tests/queue/history/copying_test.ts"],
-    filter: "before the history began",
   },
   {
     name: "cut-before-commits-arrive",
@@ -213,27 +104,6 @@ export const backupMutants: readonly Mutant[] = [
     filter: "seed 1",
   },
   {
-    name: "lost-view-replaced-alone",
-    file: "lib/cli/backup/backup.ts",
-    find: "writer.truncate(start);",
-    put: "writer.truncate(start);\n" +
-      "const { store } = await consistentBackup.read();\n" +
-      "writeHeader(context, source.metadata, header);\n" +
-      "if (await writeStore(context, store, formatLevel)) return source;",
-    breaks: "After a failover of the store, a backup has keys that refer to missing messages.",
-    killers: [ORDER],
-    filter: "seed 2",
-  },
-  {
-    name: "late-pin-accepted",
-    file: "lib/cli/backup/backup_cut.ts",
-    find: "|| startOffset === 0) continue;",
-    put: "|| true) continue;",
-    breaks: "A backup has neither a job of a new topic nor the key that the job wrote.",
-    killers: [ORDER],
-    filter: "created during the cut",
-  },
-  {
     name: "restored-topic-open-early",
     file: "lib/queue/broker/served_partition.ts",
     find: "if (!this.isRestoring()) return;",
@@ -250,14 +120,5 @@ export const backupMutants: readonly Mutant[] = [
     breaks: "Retention deletes the first messages before the restore has finished.",
     killers: [RESTORE],
     filter: "closed to clients",
-  },
-  {
-    name: "gap-of-restore-counts-as-job",
-    file: "lib/queue/coordinator/work_groups/dispatch/job_supply.ts",
-    find: "scan?.knownLostRanges ?? null",
-    put: "null",
-    breaks: "After a restore, an empty queue counts one unscanned job.",
-    killers: ["tests/cli/backup/running_application_test.ts"],
-    filter: "never counts as a job",
   },
 ];

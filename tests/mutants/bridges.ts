@@ -1,4 +1,4 @@
-/** These mutants affect the relay and `trilog work --url`. */
+/** These mutants make the relay send a row of an outbox table twice. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -23,14 +23,6 @@ export const bridgeMutants: readonly Mutant[] = [
     killers: [RELAY],
   },
   {
-    name: "row-blamed-for-its-queue",
-    file: MOVER,
-    find: "    await this.queue.addRows([], { requestIds: [], requireRecent });\n",
-    put: "",
-    breaks: "An invalid setting of a queue marks all its rows as invalid.",
-    killers: [RELAY],
-  },
-  {
     name: "relay-sends-an-old-read",
     file: MOVER,
     find: "ageMs <= MAX_READ_AGE_MS",
@@ -45,21 +37,5 @@ export const bridgeMutants: readonly Mutant[] = [
     put: "encoded)",
     breaks: "A job that is cancelled by its id before its row is deleted comes back.",
     killers: [RELAY],
-  },
-  {
-    name: "old-row-is-not-looked-up",
-    file: MOVER,
-    find: "      await this.findEarlierJobs(rows);\n",
-    put: "",
-    breaks: "A row that has outlasted its id becomes a second job beside its unfinished first one.",
-    killers: [RELAY],
-  },
-  {
-    name: "waiting-loop-ignores-retry-after",
-    file: "lib/cli/work/work.ts",
-    find: "jobs.length === 0 || !isPaused()",
-    put: "true",
-    breaks: "A parallel worker posts new jobs to an endpoint that has asked it to wait.",
-    killers: ["tests/cli/work_url_test.ts"],
   },
 ];

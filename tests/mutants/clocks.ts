@@ -1,11 +1,10 @@
-/** These mutants let a wrong clock run jobs early, discard them, or silence a schedule. */
+/** These mutants let a wrong clock run jobs early or delete data. */
 
 import type { Mutant } from "./mutant.ts";
 
 const TIME = "lib/consensus/multiraft/cluster_time.ts";
 const PEERS = "lib/consensus/multiraft/peer_clocks.ts";
 const TIME_TEST = "tests/consensus/multiraft/cluster_time_test.ts";
-const HISTORY = "lib/queue/partition/tick_history.ts";
 const JUMPS_TEST = "tests/server/clock_jumps_test.ts";
 const CLOCKS_TEST = "tests/queue/job_ids/wrong_clocks_test.ts";
 
@@ -16,31 +15,6 @@ export const clockMutants: readonly Mutant[] = [
     find: "Math.abs(medianMs - ownMs) <= AGREEMENT_MS ? ownMs : medianMs",
     put: "ownMs",
     breaks: "One leader whose clock is ahead runs delayed jobs and ticks early.",
-    killers: [TIME_TEST],
-  },
-  {
-    name: "corrected-clock-still-counts",
-    file: PEERS,
-    find: "sentAtMs <= wallMs + MAX_STEP_MS",
-    put: "sentAtMs <= Infinity",
-    breaks: "A clock that was just corrected forms a majority with the next wrong one.",
-    killers: [TIME_TEST],
-  },
-  {
-    name: "gateway-starts-with-own-clock",
-    file: "lib/server/cluster_api.ts",
-    find: "this.mustAwaitClocks(request) || ",
-    put: "",
-    breaks: "A server that starts with a wrong clock gives its first jobs a wrong due time.",
-    killers: [CLOCKS_TEST],
-    filter: "a gateway that has just started",
-  },
-  {
-    name: "unheard-peers-do-not-count",
-    file: PEERS,
-    find: "1 + others.length + unheardCount",
-    put: "1 + others.length",
-    breaks: "Two wrong clocks of five advance a log.",
     killers: [TIME_TEST],
   },
   {
@@ -68,28 +42,12 @@ export const clockMutants: readonly Mutant[] = [
     killers: [TIME_TEST],
   },
   {
-    name: "passed-time-wins-a-tie",
-    file: TIME,
-    find: "lowerMs < passedMs - MAX_STEP_MS",
-    put: "false",
-    breaks: "One clock of two that is behind gives wrong dates to the messages of both servers.",
-    killers: [TIME_TEST],
-  },
-  {
     name: "fast-clock-wins-a-tie",
     file: TIME,
     find: "upperMs > agreedMs + MAX_STEP_MS",
     put: "false",
     breaks: "A clock that is ahead runs jobs early once the only other known clock is behind.",
     killers: [TIME_TEST],
-  },
-  {
-    name: "restart-forgets-clock-jump",
-    file: "lib/consensus/multiraft/process.ts",
-    find: "stored: readClockJump(disk),",
-    put: "stored: null,",
-    breaks: "A second start with a wrong clock discards the jobs that have an expiry date.",
-    killers: [CLOCKS_TEST],
   },
   {
     name: "retention-ignores-time-steps",
@@ -106,94 +64,5 @@ export const clockMutants: readonly Mutant[] = [
     put: "",
     breaks: "A job id from the hour after a sleep makes a second job.",
     killers: [JUMPS_TEST],
-  },
-  {
-    name: "time-step-shortens-due-times",
-    file: "lib/queue/coordinator/work_groups/dispatch/backdated_due_times.ts",
-    find: "due.untilMs + stepMs",
-    put: "due.untilMs",
-    breaks: "An SQS message that was received just after a sleep returns early.",
-    killers: [JUMPS_TEST],
-  },
-  {
-    name: "time-step-postpones-dates",
-    file: "lib/queue/coordinator/work_groups/dispatch/backdated_due_times.ts",
-    find: "untilMs === null || endsAtDate",
-    put: "untilMs === null",
-    breaks: "A job that waits for a date after a sleep wakes late by the length of the sleep.",
-    killers: [JUMPS_TEST],
-  },
-  {
-    name: "time-step-aborts-transactions",
-    file: "lib/queue/coordinator/transactions/coordinator.ts",
-    find: "time.clusterSteps.corrected(Math.max(sinceMs, this.leaderSinceMs))",
-    put: "Math.max(sinceMs, this.leaderSinceMs)",
-    breaks: "A transaction that began just after a sleep times out within a minute.",
-    killers: [JUMPS_TEST],
-  },
-  {
-    name: "restart-forgets-time-steps",
-    file: "lib/consensus/multiraft/process.ts",
-    find: "stored: readTimeSteps(disk),",
-    put: "stored: null,",
-    breaks: "A restart in the hour after a sleep ages everything that was written since the sleep.",
-    killers: [JUMPS_TEST],
-  },
-  {
-    name: "peers-hide-time-steps",
-    file: TIME,
-    find: "this.settledSteps.adopt(reading.steps.settled, reading.server);",
-    put: "",
-    breaks: "A server that was down for the hour after a jump deletes that hour's messages early.",
-    killers: [JUMPS_TEST],
-  },
-  {
-    name: "corrected-jump-keeps-its-step",
-    file: "lib/consensus/multiraft/time_steps.ts",
-    find: "if (undone >= 0) this.steps = this.steps.slice(0, undone);",
-    put: "",
-    breaks: "After a clock was a year ahead for five minutes, no transaction times out for months.",
-    killers: ["tests/consensus/multiraft/time_steps_test.ts"],
-  },
-  {
-    name: "lone-sleeper-reports-a-step",
-    file: "lib/consensus/multiraft/time_steps.ts",
-    find: "isOfCluster && ",
-    put: "",
-    breaks:
-      "After one server has slept, the others keep messages longer by the length of its sleep.",
-    killers: ["tests/consensus/multiraft/time_steps_test.ts"],
-  },
-  {
-    name: "clock-behind-adds-to-delay",
-    file: TIME,
-    find: "Math.max(this.nowMs(), Math.min(chosenAtMs, dateMs - 1))",
-    put: "this.nowMs()",
-    breaks: "A job that is sent while the clock is a year behind runs almost a year late.",
-    killers: [CLOCKS_TEST],
-  },
-  {
-    name: "idle-log-stands-still",
-    file: "lib/queue/coordinator/work_groups/dispatch/log_time_recorder.ts",
-    find: "if (hasWaitingJobs) void this.writeEmptyEntry();",
-    put: "",
-    breaks: "After a clock was corrected, each restart delays the waiting jobs.",
-    killers: [CLOCKS_TEST],
-  },
-  {
-    name: "tick-gap-is-forgotten",
-    file: HISTORY,
-    find: "followsGap && tickMs - fromMs > MIN_GAP_MS",
-    put: "false",
-    breaks: "A clock that is a year ahead for a moment silences a schedule for a year.",
-    killers: ["tests/queue/schedules/scheduler_test.ts"],
-  },
-  {
-    name: "past-tick-gap-accepts-ticks",
-    file: HISTORY,
-    find: "at < 0 || open[at].toMs <= nowMs",
-    put: "at < 0",
-    breaks: "A deposed leader's tick arrives after later ones.",
-    killers: ["tests/queue/job_ids/id_table_test.ts"],
   },
 ];

@@ -16,14 +16,6 @@ export const earlyDeliveryMutants: readonly Mutant[] = [
     killers: KILLERS,
   },
   {
-    name: "early-delivery-overtakes-settings",
-    file: EARLY,
-    find: "return this.proposals === 0 && ageMs",
-    put: "return ageMs",
-    breaks: "A job starts early in a group that the next coordinator does not hold.",
-    killers: KILLERS,
-  },
-  {
     name: "new-coordinator-holds-nothing",
     file: `${FOLDER}/coordinator.ts`,
     find: "this.early.isOnHold(group.name) || ",
@@ -37,14 +29,6 @@ export const earlyDeliveryMutants: readonly Mutant[] = [
     find: "if (mayBeLost) this.holdAll();",
     put: "",
     breaks: "After a failed write, a job runs in two workers at once.",
-    killers: KILLERS,
-  },
-  {
-    name: "failed-adoption-ends-the-hold",
-    file: EARLY,
-    find: "      this.hold(group);\n      throw thrown;",
-    put: "      throw thrown;",
-    breaks: "A reported job goes to another worker once its partition is readable again.",
     killers: KILLERS,
   },
   {

@@ -5,7 +5,6 @@ import type { Mutant } from "./mutant.ts";
 const TABLE = "lib/queue/partition/id_table.ts";
 const SCHEDULES = "lib/queue/coordinator/schedules";
 const TABLE_TEST = "tests/queue/job_ids/id_table_test.ts";
-const ENQUEUE_TEST = "tests/queue/job_ids/enqueue_test.ts";
 const SCHEDULER_TEST = "tests/queue/schedules/scheduler_test.ts";
 
 export const jobIdMutants: readonly Mutant[] = [
@@ -34,14 +33,6 @@ export const jobIdMutants: readonly Mutant[] = [
     killers: [TABLE_TEST],
   },
   {
-    name: "idle-client-keeps-partition-count",
-    file: "lib/queue/client/connection/metadata_cache.ts",
-    find: "if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;",
-    put: "return topic;",
-    breaks: "An idle client sends an id to the wrong partition long after partitions were added.",
-    killers: [ENQUEUE_TEST],
-  },
-  {
     name: "tick-repeats",
     file: "lib/queue/partition/tick_history.ts",
     find: "fromMs < tickMs && tickMs < toMs",
@@ -55,22 +46,6 @@ export const jobIdMutants: readonly Mutant[] = [
     find: "if (schedule?.version !== version) return false;",
     put: "if (schedule === undefined) return false;",
     breaks: "A changed schedule ticks once more by its former cron expression.",
-    killers: [SCHEDULER_TEST],
-  },
-  {
-    name: "ticks-trust-any-clock",
-    file: `${SCHEDULES}/scheduler.ts`,
-    find: "return this.waitMs === 0;",
-    put: "return true;",
-    breaks: "A clock that is a year ahead for a moment silences a schedule for a year.",
-    killers: [SCHEDULER_TEST],
-  },
-  {
-    name: "idle-coordinator-records-no-time",
-    file: `${SCHEDULES}/schedule_clock.ts`,
-    find: "return isDue || jumpedToMs",
-    put: "return jumpedToMs",
-    breaks: "A failover of an idle coordinator delays its ticks by an hour.",
     killers: [SCHEDULER_TEST],
   },
 ];

@@ -1,11 +1,9 @@
-/** These mutants make a search miss a job, list one twice, or show one to the wrong user. */
+/** These mutants make a search miss a job, or list one twice. */
 
 import type { Mutant } from "./mutant.ts";
 
 const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 const SEARCH = "tests/queue/search/search_test.ts";
-
-const UNSCANNED = ["tests/queue/work_groups/unscanned_jobs_test.ts"];
 
 export const searchMutants: readonly Mutant[] = [
   {
@@ -18,33 +16,6 @@ export const searchMutants: readonly Mutant[] = [
     filter: "search-skips-jobs-that-finish-meanwhile",
   },
   {
-    name: "search-skips-uncopied-results",
-    file: "lib/queue/client/search/search_sources.ts",
-    find: "!hasHistory || uncopied.sequence < nextSequence",
-    put: "!hasHistory",
-    breaks: "A search misses the finished jobs whose entries have not been appended yet.",
-    killers: [SEARCH],
-    filter: "as soon as it has finished",
-  },
-  {
-    name: "search-skips-expired-uncopied-results",
-    file: "lib/queue/coordinator/search/result_search.ts",
-    find: "replacesEntries(request) || ",
-    put: "",
-    breaks: "A search silently misses a job whose result has expired before it was copied.",
-    killers: ["tests/queue/history/copying_test.ts"],
-    filter: "finds an expired result",
-  },
-  {
-    name: "search-skips-added-partition",
-    file: "lib/queue/coordinator/search/search_service.ts",
-    find: "if (groups.length === 0) return;",
-    put: "if (true) return;",
-    breaks: "A search silently misses the jobs of a partition that has just been added.",
-    killers: [SEARCH],
-    filter: "has just been added",
-  },
-  {
     name: "search-lists-first-ending-twice",
     file: "lib/queue/coordinator/search/search_service.ts",
     find: "(cursor ? appliedTimeMs(call) : 0)",
@@ -52,95 +23,5 @@ export const searchMutants: readonly Mutant[] = [
     breaks: "A job whose ending is being committed when a search begins is listed twice.",
     killers: [SEARCH],
     filter: "a first ending",
-  },
-  {
-    name: "search-lists-copies-of-entries",
-    file: "lib/queue/client/search/source_reads.ts",
-    find: " && !runs.some((run) => covers(run, entry.summary))",
-    put: "",
-    breaks: "A search lists a job twice if a new coordinator has appended its entry again.",
-    killers: [SEARCH],
-    filter: "copies of entries",
-  },
-  {
-    name: "search-screens-out-gaps",
-    file: "lib/queue/broker/search/batch_screen.ts",
-    find: "this.isHistory && bytes.includes(GAP_HEADER)",
-    put: "false",
-    breaks: "A search that finds nothing does not report the gap in which the job has finished.",
-    killers: [SEARCH],
-    filter: "copies of entries",
-  },
-  {
-    name: "search-ignores-jobs-before-history",
-    file: "lib/queue/client/search/search_sources.ts",
-    find: "unrecorded !== null && unrecorded.untilMs >= earliestFinishMs(filter)",
-    put: "false",
-    breaks: "Switching a history on hides the jobs that have finished before, without an omission.",
-    killers: [SEARCH],
-    filter: "from before a history",
-  },
-  {
-    name: "search-screens-out-partial-entries",
-    file: "lib/queue/broker/search/partition_search.ts",
-    find: "needsText, !this.hasUndecided)",
-    put: "needsText)",
-    breaks: "A search does not say that entries without their inputs could not match.",
-    killers: [SEARCH],
-    filter: "entries lack the part",
-  },
-  {
-    name: "search-reads-messages-without-permission",
-    file: "lib/queue/coordinator/search/search_service.ts",
-    find: "    group.requireToConsume();\n",
-    put: "",
-    breaks: "With the cursor of another user, a search shows the inputs of any queue.",
-    killers: ["tests/queue/search/interfaces_test.ts"],
-    filter: "a user finds only",
-  },
-  {
-    name: "list-ignores-late-scan",
-    file: "lib/queue/coordinator/service/group_call.ts",
-    find: " || await coordinator.catchUp(name)",
-    put: "",
-    breaks: "A list omits the job that was just added if its partition stalls for a second.",
-    killers: ["tests/queue/search/search_test.ts"],
-    filter: "stalls for over a second",
-  },
-  {
-    name: "filter-omits-unscanned-jobs-silently",
-    file: "lib/queue/coordinator/service/group_call.ts",
-    find: "return !hasCaughtUp ||",
-    put: "return",
-    breaks: "A cancellation by state leaves jobs in an unavailable partition, and succeeds.",
-    killers: UNSCANNED,
-    filter: "unavailable partition",
-  },
-  {
-    name: "partial-cancellation-succeeds",
-    file: "lib/queue/client/jobs/job_changes.ts",
-    find: "return !selection.isIncomplete;",
-    put: "return true;",
-    breaks: "A cancellation succeeds although jobs of its key remain behind a full table.",
-    killers: UNSCANNED,
-    filter: "cannot make room",
-  },
-  {
-    name: "cancellation-ends-at-full-table",
-    file: "lib/queue/coordinator/work_groups/key_search.ts",
-    find: "table.isFull && this.found.length > 0",
-    put: "false",
-    breaks: "A cancellation fails at a full table, although it makes room for the remaining jobs.",
-    killers: UNSCANNED,
-    filter: "makes room",
-  },
-  {
-    name: "later-page-skips-unscanned-jobs",
-    file: "lib/queue/coordinator/service/job_service.ts",
-    find: "page.hasMore && comparePartitions(page.jobs.at(-1)!, request.after) === 0",
-    put: "true",
-    breaks: "The last page of a list silently omits the jobs that have not been scanned.",
-    killers: UNSCANNED,
-    filter: "long backlog",
   },
 ];

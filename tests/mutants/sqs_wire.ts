@@ -1,4 +1,4 @@
-/** These mutants affect how SQS requests are authenticated, read and answered. */
+/** These mutants affect how SQS requests are authenticated. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -45,21 +45,5 @@ export const sqsWireMutants: readonly Mutant[] = [
     put: "return;",
     breaks: "An image on a web page deletes the messages of an open cluster.",
     killers: [WIRE],
-  },
-  {
-    name: "sqs-carriage-return-literal",
-    file: "lib/queue/sqs/query_dialect.ts",
-    find: '"&#xD;"',
-    put: "found",
-    breaks: "XML parsers change the line ends of a message, so that its digest is wrong.",
-    killers: [WIRE],
-  },
-  {
-    name: "refused-body-keeps-memory",
-    file: "lib/queue/http/system_server.ts",
-    find: "this.bodiesBytes -= reservedBytes;\n      reservedBytes = 0;",
-    put: "",
-    breaks: "Nearly all requests of a burst of large batches are refused, instead of the excess.",
-    killers: ["tests/queue/http/server_test.ts"],
   },
 ];

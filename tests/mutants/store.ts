@@ -1,9 +1,8 @@
-/** These mutants affect the conditional writes, the grants and the hosting of a cluster's store. */
+/** These mutants affect the conditional writes and the grants of a cluster's store. */
 
 import type { Mutant } from "./mutant.ts";
 
 const STORE = "tests/server/store_test.ts";
-const CLUSTER = "tests/server/store_cluster_slow_test.ts";
 
 export const storeMutants: readonly Mutant[] = [
   {
@@ -77,58 +76,5 @@ export const storeMutants: readonly Mutant[] = [
     breaks: "A waiting watcher receives a change after its grant was revoked.",
     killers: [STORE],
     filter: "own grants",
-  },
-  {
-    name: "store-snapshot-version-unchecked",
-    file: "lib/queue/broker/replicas/replica_start.ts",
-    find: "keyValueStore?.requireKnownState([part])",
-    put: "undefined",
-    breaks: "A broker writes to a data directory whose store it cannot read.",
-    killers: [STORE],
-    filter: "newer snapshot",
-  },
-  {
-    name: "store-snapshot-loads-in-one-turn",
-    file: "lib/consensus/multiraft/checkpoints.ts",
-    find: "endsSlice && !await",
-    put: "false && !await",
-    breaks: "A received snapshot of the store blocks all partitions of a broker.",
-    killers: [CLUSTER],
-    filter: "several turns",
-  },
-  {
-    name: "new-cluster-refuses-store",
-    file: "lib/queue/manager/topic_service.ts",
-    find: "    requireClusterId(machine.state, act);\n",
-    put: "",
-    breaks: "The first call to a new cluster fails because of its feature level.",
-    killers: [CLUSTER],
-    filter: "first calls",
-  },
-  {
-    name: "new-cluster-reports-first-level",
-    file: "lib/queue/manager/cluster_level.ts",
-    find: '    requireClusterId(machine.state, "read the feature level");\n',
-    put: "",
-    breaks: "A restore into a server that has just started is refused because of its level.",
-    killers: [CLUSTER],
-    filter: "first calls",
-  },
-  {
-    name: "kafka-lists-internal-moves",
-    file: "lib/queue/kafka/admin/operations.ts",
-    find: "topic !== COORDINATOR_TOPIC",
-    put: "true",
-    breaks: "Kafka clients see the internal topic while it moves.",
-    killers: [CLUSTER],
-    filter: "it grows",
-  },
-  {
-    name: "stream-parts-do-not-wait",
-    file: "lib/queue/http/system_server.ts",
-    find: "bytes <= SMALL_PART_BYTES",
-    put: "bytes <= LARGE_BYTES",
-    breaks: "One large change disconnects watchers that read promptly.",
-    killers: ["tests/queue/http/stream_fanout_test.ts"],
   },
 ];

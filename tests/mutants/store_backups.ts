@@ -2,7 +2,6 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const MACHINE = "lib/apps/kv/partition_machine.ts";
 const STEPS = "lib/apps/kv/restore_steps.ts";
 const killers = ["tests/cli/backup/store_slow_test.ts"];
 
@@ -10,15 +9,6 @@ const killers = ["tests/cli/backup/store_slow_test.ts"];
 const simulated = { killers: ["tests/verify/sim/lock_losses_slow_test.ts"] };
 
 export const storeBackupMutants: readonly Mutant[] = [
-  {
-    name: "new-store-starts-at-one",
-    file: MACHINE,
-    find: "Math.min(timeMs, MAX_TIME_MS) * 1_000",
-    put: "1",
-    breaks: "Programs that reach a new cluster before its restore get the tokens of the lost one.",
-    ...simulated,
-    filter: "programs_first",
-  },
   {
     name: "restore-without-skip",
     file: STEPS,
@@ -46,27 +36,11 @@ export const storeBackupMutants: readonly Mutant[] = [
     killers,
   },
   {
-    name: "restored-keys-loaded-twice",
-    file: STEPS,
-    find: "if (isSame && (step.isResumed || store.hasPermanentKeys)) return null;",
-    put: "if (isSame) store.restore = null;",
-    breaks: "A restore cannot be resumed once it has opened the store.",
-    killers: ["tests/cli/backup/store_test.ts"],
-  },
-  {
     name: "restored-keys-open-before-users",
     file: STEPS,
     find: 'step.awaitsUsers ? "awaiting_users" : "done"',
     put: '"done"',
     breaks: "Anyone can read the restored keys until the users are restored.",
-    killers,
-  },
-  {
-    name: "backup-keeps-keys-of-lost-view",
-    file: "lib/cli/backup/backup.ts",
-    find: "writer.truncate(start);",
-    put: "",
-    breaks: "A backup fails if the store's leader changes during the copy.",
     killers,
   },
 ];

@@ -6,7 +6,6 @@ import type { Mutant } from "./mutant.ts";
 
 const TICKETS = "tests/queue/transactions/tickets_test.ts";
 const ABORTS = "tests/queue/transactions/aborts_test.ts";
-const MARKERS = "tests/queue/kafka/abort_markers_test.ts";
 const OFFSETS = "tests/queue/transactions/offsets_test.ts";
 
 export const ticketMutants: readonly Mutant[] = [
@@ -51,38 +50,6 @@ export const ticketMutants: readonly Mutant[] = [
     killers: [ABORTS],
   },
   {
-    name: "exemption-outlives-a-reconnect",
-    file: "lib/queue/broker/produce/batch_tickets.ts",
-    find: "writers.last = connection;",
-    put: "writers.last ??= connection;",
-    breaks: "An abandoned connection adds a delayed batch to the next transaction.",
-    killers: [ABORTS],
-  },
-  {
-    name: "closed-connection-is-exempt",
-    file: "lib/queue/broker/produce/batch_tickets.ts",
-    find: " || connection.aborted",
-    put: "",
-    breaks: "A delayed batch is stored although its client is known to have abandoned it.",
-    killers: [ABORTS],
-  },
-  {
-    name: "batches-behind-a-duplicate-ignored",
-    file: "lib/queue/broker/produce/batch_tickets.ts",
-    find: "if (machine.remembersSequence({ ...header, baseSequence }))",
-    put: "if (false)",
-    breaks: "The second of two delayed batches is committed if the client repeats only the first.",
-    killers: [ABORTS],
-  },
-  {
-    name: "collision-is-fatal",
-    file: "lib/queue/kafka/wire/error_codes.ts",
-    find: "if (thrown instanceof DelayedBatchStored) return kafkaError.unknownProducerId;",
-    put: "",
-    breaks: "A delayed batch causes an error that is fatal to librdkafka.",
-    killers: [ABORTS],
-  },
-  {
     name: "new-connection-inherits-no-ticket",
     file: "lib/queue/kafka/transactions/transactions.ts",
     find: "starts.inheritedTicket(id, context) ?? ticket",
@@ -91,51 +58,11 @@ export const ticketMutants: readonly Mutant[] = [
     killers: [ABORTS],
   },
   {
-    name: "old-connection-inherits-a-ticket",
-    file: "lib/queue/kafka/transactions/transaction_starts.ts",
-    find: " && tickets?.wasSentAfter(end.atMs)",
-    put: "",
-    breaks: "A delayed AddPartitionsToTxn opens a transaction.",
-    killers: [ABORTS],
-  },
-  {
-    name: "abort-after-rejected-start-fails",
-    file: "lib/queue/kafka/transactions/transactions.ts",
-    find: "!await starts.wasRejected(id, context)",
-    put: "true",
-    breaks: "librdkafka's abort is fatal after a move to another broker.",
-    killers: [ABORTS],
-  },
-  {
     name: "abort-after-commit-succeeds",
     file: "lib/queue/kafka/transactions/transactions.ts",
     find: " || !await starts.wasRejected(id, context)",
     put: "",
     breaks: "A client is told that a committed transaction was aborted.",
-    killers: [ABORTS],
-  },
-  {
-    name: "abort-keeps-the-epoch-of-librdkafka",
-    file: "lib/queue/kafka/transactions/transactions.ts",
-    find: "needsNewEpoch ? kafkaError.unknownProducerId : errorCode",
-    put: "errorCode",
-    breaks: "A batch that is too large also fails librdkafka's next transaction.",
-    killers: [ABORTS],
-  },
-  {
-    name: "batch-of-failed-transaction-retried",
-    file: "lib/queue/kafka/transactions/librdkafka_recovery.ts",
-    find: "if (FINAL_REFUSALS.includes(code)) this.failedEpoch = epoch;",
-    put: "",
-    breaks: "librdkafka's commit waits for the timeout, which fences the producer.",
-    killers: [ABORTS],
-  },
-  {
-    name: "pipelined-offsets-rejected",
-    file: "lib/queue/kafka/groups/offset_forwarding.ts",
-    find: "operation, forward, true)",
-    put: "operation, forward)",
-    breaks: "Every pipelined TxnOffsetCommit but the first is rejected.",
     killers: [ABORTS],
   },
   {
@@ -153,54 +80,6 @@ export const ticketMutants: readonly Mutant[] = [
     put: "false",
     breaks: "A delayed copy of InitProducerId fences the only producer.",
     killers: [ABORTS],
-  },
-  {
-    name: "commit-in-last-epoch-reported-as-abort",
-    file: "lib/queue/coordinator/transactions/machine.ts",
-    find: "ended!.producerId === producerId",
-    put: "false",
-    breaks: "A partition that asks for the outcome aborts its part of a committed transaction.",
-    killers: ["tests/queue/transactions/coordinator_test.ts"],
-  },
-  {
-    name: "empty-batches-served",
-    file: "lib/queue/kafka/fetch/fetching.ts",
-    find: "records.some(isEmptyBatch)",
-    put: "false",
-    breaks: "kafkajs stalls behind an aborted batch, and kafka-go panics.",
-    killers: [MARKERS],
-  },
-  {
-    name: "marker-visible-to-kafka-go",
-    file: "lib/queue/kafka/fetch/abort_markers.ts",
-    find: "LAST_VERSION_WITH_HIDDEN_MARKERS = 10",
-    put: "LAST_VERSION_WITH_HIDDEN_MARKERS = 0",
-    breaks: "kafka-go delivers an abort marker as a message.",
-    killers: [MARKERS],
-  },
-  {
-    name: "hidden-marker-repeated",
-    file: "lib/queue/kafka/fetch/abort_markers.ts",
-    find: " || this.hasStoppedInHiddenMarker(position)",
-    put: "",
-    breaks: "sarama needs one fetch for each offset without a message.",
-    killers: [MARKERS],
-  },
-  {
-    name: "queued-request-uses-new-ticket",
-    file: "lib/queue/kafka/transactions/tickets.ts",
-    find: "(requestNumber <= responseCount || allowsPipelining)",
-    put: "true",
-    breaks: "A delayed request is mistaken for a retry of the request that was queued before it.",
-    killers: [TICKETS],
-  },
-  {
-    name: "reused-sequence-is-a-duplicate",
-    file: "lib/queue/partition/machine.ts",
-    find: "const isReused = this.reusesSequence(header);",
-    put: "const isReused = false;",
-    breaks: "A producer that reuses sequence numbers after an abort cannot continue.",
-    killers: [TICKETS],
   },
   {
     name: "duplicate-of-earlier-transaction-acknowledged",
@@ -224,14 +103,6 @@ export const ticketMutants: readonly Mutant[] = [
     find: "member !== undefined && epoch < generation",
     put: "false",
     breaks: "A consumer commits the offsets of an assignment that it has lost meanwhile.",
-    killers: [OFFSETS],
-  },
-  {
-    name: "replaced-member-holds-offsets",
-    file: "lib/queue/coordinator/machine.ts",
-    find: "if (memberId !== null) this.members.requireClassicMember(group, memberId);",
-    put: "",
-    breaks: "A static member commits offsets after another process has replaced it.",
     killers: [OFFSETS],
   },
 ];

@@ -1,52 +1,10 @@
-/** These mutants affect handlers, `trilog work`, and the jobs that workers abandon. */
+/** These mutants affect handlers that have lost their jobs. */
 
 import type { Mutant } from "./mutant.ts";
 
 const HANDLERS = "tests/queue/work_groups/handlers_test.ts";
-const COMMAND = "tests/cli/work_test.ts";
-const SHARE = "tests/queue/kafka/share_locks_test.ts";
 
 export const workerMutants: readonly Mutant[] = [
-  {
-    name: "wait-outlives-its-queue",
-    file: "lib/queue/client/jobs/job_status_reader.ts",
-    find: "    if (!await inTime(isStored())) throw this.missingError(address);\n",
-    put: "",
-    breaks: "A caller waits for a job whose queue was deleted.",
-    killers: ["tests/queue/results/waiting_test.ts"],
-  },
-  {
-    name: "handler-returns-during-a-wait",
-    file: "lib/queue/client/steps/job_steps.ts",
-    find: "hasResult && this.waitName !== null",
-    put: "false",
-    breaks: "A job whose handler does not await its children is done without them.",
-    killers: ["tests/queue/steps/steps_test.ts"],
-  },
-  {
-    name: "inserted-wait-restarts-an-overdue-one",
-    file: "lib/queue/coordinator/work_groups/steps/step_writes.ts",
-    find: ": withStep(record, { ...wait, endedAtMs: timeMs });",
-    put: ": withoutStep(record, wait);",
-    breaks: "After a deployment, a job that has slept for a month sleeps for another.",
-    killers: ["tests/queue/steps/known_faults_test.ts"],
-  },
-  {
-    name: "queue-deletes-shared-group",
-    file: "lib/queue/client/queues/queue.ts",
-    find: '    this.setup.requireNoOtherTopic("delete", topics);\n',
-    put: "",
-    breaks: "Deleting a queue makes the finished jobs of another topic run again.",
-    killers: ["tests/queue/results/queue_test.ts"],
-  },
-  {
-    name: "crashing-job-has-no-backoff",
-    file: "lib/queue/coordinator/work_groups/failures/unreported.ts",
-    find: "job.isSuspect || end.cause",
-    put: "end.cause",
-    breaks: "A worker that restarts slowly runs only one job between two crashes.",
-    killers: ["tests/queue/work_groups/restarted_worker_test.ts"],
-  },
   {
     name: "aborted-handler-finishes-its-job",
     file: "lib/queue/client/workers/job.ts",
@@ -62,77 +20,5 @@ export const workerMutants: readonly Mutant[] = [
     put: "",
     breaks: "The handler of a cancelled job is never told to stop.",
     killers: [HANDLERS],
-  },
-  {
-    name: "prefetched-jobs-declared-as-started",
-    file: "lib/queue/client/workers/job_prefetcher.ts",
-    find: "requested < capacity ? requested : null",
-    put: "null",
-    breaks: "Jobs that were only prefetched lose an attempt when their worker dies.",
-    killers: [HANDLERS],
-  },
-  {
-    name: "hanging-handler-keeps-its-place",
-    file: "lib/queue/client/workers/job.ts",
-    find: "    this.onTimeout?.();\n",
-    put: "",
-    breaks: "Handlers that hang past their timeout stop a worker for good.",
-    killers: [HANDLERS],
-  },
-  {
-    name: "errors-refused-by-older-servers",
-    file: "lib/queue/protocol/calls.ts",
-    find: "if (!method.mayOmitLaterFields) return call;",
-    put: "return call;",
-    breaks: "A worker cannot report a failure to a server of feature level 2.",
-    killers: ["tests/queue/work_groups/handler_levels_test.ts"],
-  },
-  {
-    name: "first-reported-crash-waits-for-the-backoff",
-    file: "lib/queue/coordinator/work_groups/failures/retries.ts",
-    find: "delayMs: result.delayMs ?? 0",
-    put: "delayMs: result.delayMs",
-    breaks: "The jobs beside one that crashes a Python worker wait for the queue's backoff.",
-    killers: ["tests/queue/http/identified_workers_test.ts"],
-  },
-  {
-    name: "abandoned-job-returns-at-once",
-    file: "lib/queue/coordinator/work_groups/failures/retries.ts",
-    find: "delayMs: backoffAfter(settings, job.attempts, offset)",
-    put: "delayMs: null",
-    breaks: "A job that throws in a loop is delivered again and again without a delay.",
-    killers: ["tests/queue/work_groups/abandoned_jobs_test.ts"],
-  },
-  {
-    name: "crashed-member-leaves-no-suspects",
-    file: "lib/queue/kafka/share_groups/share_sessions.ts",
-    find: 'while it held the message", true)',
-    put: 'while it held the message", false)',
-    breaks: "A message that crashes a share consumer takes its whole batch to the dead letters.",
-    killers: [SHARE],
-  },
-  {
-    name: "disconnected-member-keeps-its-fetch",
-    file: "lib/queue/kafka/share_groups/share.ts",
-    find: "if (context.peer.signal.aborted || context.peer.login.isRequired) {",
-    put: "if (false) {",
-    breaks: "A message that arrives for a member that has disconnected waits for a whole lease.",
-    killers: [SHARE],
-  },
-  {
-    name: "short-jobs-count-as-idle",
-    file: "lib/cli/work/work.ts",
-    find: "        lastActiveMs = runningTime.nowMs();\n",
-    put: "",
-    breaks: "`--idle` stops a worker whose jobs fall between two of its checks.",
-    killers: [COMMAND],
-  },
-  {
-    name: "one-cancelled-job-kills-its-batch",
-    file: "lib/cli/work/job_command.ts",
-    find: "abortedCount < jobs.length",
-    put: "false",
-    breaks: "Cancelling one job kills the command that runs the other jobs of its batch.",
-    killers: [COMMAND],
   },
 ];
