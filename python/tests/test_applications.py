@@ -1,6 +1,8 @@
 """These tests run workers beside the libraries and the habits of real applications."""
 
 import asyncio
+import contextvars
+import decimal
 import os
 import signal
 import socket
@@ -11,6 +13,7 @@ from pathlib import Path
 
 import freezegun
 import pytest
+import sentry_sdk
 from processes import PATIENCE, Process, eventually
 
 import trilog
@@ -51,6 +54,35 @@ def test_handlers_run_side_by_side_under_gevent(client, name, command, write_app
     assert {job.result(PATIENCE) for job in jobs} == {0, 1, 2}
     worker.process.terminate()
     assert worker.status() == 0
+
+
+def test_each_job_and_hook_has_a_copy_of_the_context_of_the_application(client, name, work):
+    blocking, asynchronous = (client.queue(f"{name}-{number}", retries=0) for number in range(2))
+    tenants, seen = contextvars.ContextVar("tenants"), []
+
+    def observe_and_change(*ignored):
+        tags = sentry_sdk.get_isolation_scope()._tags
+        seen.append((str(round(decimal.Decimal("2.665"), 2)), *tenants.get(), tags["set_by"]))
+        decimal.getcontext().rounding = decimal.ROUND_DOWN
+        tenants.get().append("private")
+        sentry_sdk.set_tag("set_by", "job")
+
+    @asynchronous.handler
+    async def run(job):
+        observe_and_change()
+
+    blocking.handler(lambda job: observe_and_change() or 1 / 0)
+    blocking.on_dead(observe_and_change)
+    with decimal.localcontext() as context, sentry_sdk.isolation_scope() as scope:
+        context.rounding = decimal.ROUND_HALF_UP
+        scope.set_tag("set_by", "import")
+        token = tenants.set(["public"])
+        work(blocking, asynchronous)
+        tenants.reset(token)
+    for queue in (blocking, asynchronous):
+        queue.add_many(range(2))
+    eventually(lambda: len(seen) == 6)
+    assert set(seen) == {("2.67", "public", "import")}
 
 
 def test_jobs_start_while_a_test_has_frozen_the_time(client, name, work):

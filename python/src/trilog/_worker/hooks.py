@@ -1,7 +1,6 @@
 """Calls the functions `on_error` and `on_dead` of one queue."""
 
 import asyncio
-import contextvars
 import inspect
 import logging
 import threading
@@ -15,6 +14,7 @@ from .._errors import TrilogError
 from .._job import BaseJob
 from .._logs import running_attempt
 from .._options import Fields
+from .context import ApplicationContext
 from .protocol import may_fail
 from .thread_end import start_application_thread
 
@@ -36,10 +36,15 @@ class Hooks:
     """The calls run in order in one thread, so that they delay neither jobs nor supervision."""
 
     def __init__(
-        self, queue: Definition, loop: asyncio.AbstractEventLoop | None, on_idle: Callable[[], None]
+        self,
+        queue: Definition,
+        context: ApplicationContext,
+        loop: asyncio.AbstractEventLoop | None,
+        on_idle: Callable[[], None],
     ) -> None:
         self._on_idle = on_idle
         self._functions = queue.hooks
+        self._context = context
         self._loop = loop
         self._lock = threading.Lock()
         self._calls: deque[tuple[str, BaseException, _Ending]] = deque()
@@ -92,7 +97,7 @@ class Hooks:
                 if self.is_idle:
                     return self._on_idle()
                 call = self._calls.popleft()
-            contextvars.Context().run(self._call, *call)
+            self._context.copy().run(self._call, *call)
 
     def _call(self, name: str, error: BaseException, ending: _Ending) -> None:
         running_attempt.set(ending.attempt)

@@ -15,6 +15,7 @@ from .._errors import TrilogError, invalid
 from .._logs import enable_worker_log
 from .._transport import Transport
 from .channel import Channel
+from .context import ApplicationContext
 from .dispatcher import Dispatcher
 from .hooks import Hooks
 from .lifetime import Lifetime
@@ -43,6 +44,7 @@ class Host:
             warn_about_child_queues(queue)
         self._queues = queues
         self._options = options
+        self._context = ApplicationContext()
         self._lifetime = Lifetime(options, lambda reason: self._channel.send("retire", reason))
         self._dispatchers: list[Dispatcher] = []
         self._runners: list[TaskRunner | ThreadRunner] = []
@@ -93,9 +95,9 @@ class Host:
                 transports[key] = (AsyncTransport if own_loop else Transport)(queue.connection)
             self._dispatchers.append(dispatcher)
             self._runners.append(
-                ThreadRunner(dispatcher, queue.handler, transports[key])
+                ThreadRunner(dispatcher, queue.handler, self._context, transports[key])
                 if own_loop is None
-                else TaskRunner(dispatcher, queue.handler, transports[key], own_loop)
+                else TaskRunner(dispatcher, queue.handler, self._context, transports[key], own_loop)
             )
         threading.Thread(
             target=self._listen, args=(on_disconnect,), name="trilog-listener", daemon=True
@@ -106,8 +108,12 @@ class Host:
         def tell(kind: str, *details: object) -> None:
             self._channel.send(kind, number, *details)
 
+        def on_idle_hooks() -> None:
+            if lifetime.is_over:
+                lifetime.alarm.set()
+
         lifetime, is_hard = self._lifetime, self._options.hard_timeout
-        hooks = Hooks(queue, self._loop, lambda: lifetime.alarm.set() if lifetime.is_over else None)
+        hooks = Hooks(queue, self._context, self._loop, on_idle_hooks)
         return Dispatcher(queue, plan.concurrency, tell, lifetime, hooks, has_hard_timeout=is_hard)
 
     def run_jobs(self) -> None:

@@ -18,6 +18,7 @@ from .._job import AsyncJob, Job
 from .._logs import running_attempt
 from .._middleware import Middleware, enter_async_middleware, enter_middleware
 from .._transport import Transport
+from .context import ApplicationContext
 from .dispatcher import Dispatcher
 from .outcomes import complete, fail, input_of
 from .thread_end import start_application_thread
@@ -36,9 +37,16 @@ def _middleware_of(attempt: Attempt) -> list[Middleware]:
 class ThreadRunner:
     """Its threads are daemons, so that a handler that hangs cannot keep the process alive."""
 
-    def __init__(self, dispatcher: Dispatcher, handler: Handler, transport: Transport) -> None:
+    def __init__(
+        self,
+        dispatcher: Dispatcher,
+        handler: Handler,
+        context: ApplicationContext,
+        transport: Transport,
+    ) -> None:
         self._dispatcher = dispatcher
         self._handler = handler
+        self._context = context
         self._transport = transport
         self._assigned: queue.SimpleQueue[Attempt | None] = queue.SimpleQueue()
         self._lock = threading.Lock()
@@ -67,8 +75,7 @@ class ThreadRunner:
         while attempt := self._await_attempt():
             while attempt is not None:
                 if self._dispatcher.begin(attempt):
-                    # A job must not see the context variables of the previous one.
-                    contextvars.Context().run(self._run, attempt)
+                    self._context.copy().run(self._run, attempt)
                 self._dispatcher.finish(attempt)
                 attempt = self._dispatcher.next()
             with self._lock:
@@ -112,11 +119,13 @@ class TaskRunner:
         self,
         dispatcher: Dispatcher,
         handler: Handler,
+        context: ApplicationContext,
         transport: AsyncTransport,
         loop: asyncio.AbstractEventLoop,
     ) -> None:
         self._dispatcher = dispatcher
         self._handler = awaitable_handler(handler)
+        self._context = context
         self._loop = loop
         self._transport = transport
         # The event loop keeps only weak references to its tasks.
@@ -141,7 +150,7 @@ class TaskRunner:
             self._start(attempt)
 
     def _start(self, attempt: Attempt) -> None:
-        task = self._loop.create_task(self._begin(attempt))
+        task = self._context.copy().run(self._loop.create_task, self._begin(attempt))
         self._keep(task)
         attempt.on_abort = lambda: self._call_in_loop(task.cancel)
         task.add_done_callback(lambda _: self._after_task(attempt))
