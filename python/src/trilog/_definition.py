@@ -54,6 +54,10 @@ class Definition:
     events: Mapping[str, "Definition"] = field(default_factory=dict)
     #: The names of the queues that it has declared.
     queue_names: Container[str] = ()
+    #: The topic's limit on a message in bytes, and the monotonic time until which that is trusted.
+    cached_size_limit: tuple[int, float] = (0, 0)
+    #: Gets the name and the JSON input of each schedule that the program sets.
+    check_schedule: Callable[[str, str], None] | None = None
 
     @property
     def topic(self) -> str:

@@ -11,13 +11,20 @@ from unittest import mock
 import psycopg
 import pytest
 import sqlalchemy
-from processes import eventually, fails_with
-from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, create_async_engine
+from processes import PATIENCE, eventually, fails_with
+from sqlalchemy.ext.asyncio import (
+    AsyncSession,
+    async_scoped_session,
+    async_sessionmaker,
+    create_async_engine,
+)
 from sqlalchemy.orm import sessionmaker
 
 from trilog import TrilogError, outbox
+from trilog._requests import Request
 from trilog._transport import Transport
-from trilog.outbox import _database, _mover
+from trilog.outbox import _database, _mover, _sizes
+from trilog.outbox._relay import StandbyRelay
 from trilog.outbox._table import Table
 
 
@@ -233,6 +240,45 @@ def test_old_rows_of_other_queues_are_reported(db, relay, caplog):
     db.execute("INSERT INTO trilog_outbox (queue, created_at) VALUES ('other', '2020-01-01')")
     with relay():
         eventually(lambda: "does not have: ['other']" in caplog.text)
+
+
+def test_an_asynchronous_source_of_connections_is_refused(url, queue):
+    engine = create_async_engine(url.replace("postgresql:", "postgresql+psycopg:"))
+    for connect in (engine, engine.connect, engine.sync_engine.connect, async_sessionmaker(engine)):
+        with fails_with("invalid_argument", "it is asynchronous"):
+            outbox.Relay(connect, [queue])
+    for connect in (lambda: engine.connect(), lambda: psycopg.AsyncConnection.connect(url)):
+        with (
+            mock.patch.object(_database, "_CHECK_SECONDS", PATIENCE),
+            fails_with("invalid_argument", "it is asynchronous"),
+        ):
+            outbox.Relay(connect, [queue]).start()
+
+
+def test_a_standby_relay_closes_its_connection_between_polls(url, queue):
+    with psycopg.connect(url) as connection:
+        outbox.add(connection, queue, 1)
+    opened = []
+    with StandbyRelay(lambda: opened.append(psycopg.connect(url)) or opened[-1], [queue]):
+        assert inputs_of(queue, 1) == [1]
+        eventually(lambda: opened[0].closed)
+
+
+def test_an_input_may_be_as_large_as_its_topic_allows(db, queue, relay, monkeypatch):
+    monkeypatch.setattr(_sizes, "_REQUEST_SECONDS", PATIENCE)
+    largest = "x" * (2**20 - 2)
+    outbox.add(db, queue, largest)
+    assert relay().flush() == 1
+    with fails_with("message_too_large", "it.* has 1,048,577 bytes"):
+        outbox.add(db, queue, largest + "x")
+    change = Request("PATCH", f"/topics/{queue.name}", {"max_message_bytes": 2**21})
+    queue._transport.send(change)
+    outbox.add(db, queue, largest + "x")
+    assert relay().flush() == 1
+    with mock.patch.object(Transport, "send", side_effect=TrilogError("unavailable", "down")):
+        outbox.add(db, queue, largest * 3)
+        with fails_with("message_too_large"):
+            outbox.add(db, queue, largest * 17)
 
 
 def test_mistakes_are_refused_at_once(db, client, queue):

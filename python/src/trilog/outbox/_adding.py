@@ -1,5 +1,6 @@
 """Inserts a job into the outbox table, as part of the application's transaction."""
 
+import asyncio
 import contextlib
 import typing
 import uuid
@@ -15,7 +16,10 @@ from .._queue import AddableQueue
 from .._records import Input
 from ._rows import job_id_of, options_of
 from ._schema import DEFAULT_TABLE
+from ._sizes import check_size, is_large
 from ._table import Table
+
+_ACTION = "add a job to the outbox"
 
 
 def add(
@@ -29,18 +33,13 @@ def add(
     """Inserts a job that exists only if the transaction commits, and returns the job's id.
 
     `connection` is a connection of DB-API or Django, or a session or connection of SQLAlchemy. The
-    call neither commits nor contacts the cluster. The options are those of `Queue.add` except
-    `timeout`. With an event instead of a queue, the relay publishes the data.
+    call does not commit, and contacts the cluster only to check the size of an input above 1 MiB.
+    The options are those of `Queue.add` except `timeout`. With an event instead of a queue, the
+    relay publishes the data.
     """
-    if not isinstance(queue, AddableQueue | BaseEvent):
-        raise invalid("add a job to the outbox", "pass a queue or an event of a client")
-    text = queue._definition.encode(data, "add a job with this input")
-    message, row_id = message_of(text, options, AddOptions), str(uuid.uuid4())
-    # After the commit, the relay could only mark the row.
-    if message.get("priority", "normal") not in typing.get_args(Priority):
-        raise invalid("use option priority", "it must be high, normal or low")
-    insert(Table(connection, table), row_id, queue._definition, message)
-    return options.get("id") or job_id_of(row_id)
+    message = _message_of(queue, data, options)
+    check_size(queue._definition, message["text"], _ACTION)
+    return _add_row(connection, table, queue._definition, message)
 
 
 async def add_async(
@@ -58,8 +57,28 @@ async def add_async(
     if not hasattr(session, "run_sync"):
         reason = "it is neither an AsyncSession nor an AsyncConnection of SQLAlchemy"
         raise invalid("use the connection for the outbox", reason)
-    id: str = await session.run_sync(add, queue, data, table=table, **options)
+    message = _message_of(queue, data, options)
+    if is_large(message["text"]):
+        await asyncio.to_thread(check_size, queue._definition, message["text"], _ACTION)
+    id: str = await session.run_sync(_add_row, table, queue._definition, message)
     return id
+
+
+def _message_of(queue: object, data: object, options: AddOptions) -> Fields:
+    if not isinstance(queue, AddableQueue | BaseEvent):
+        raise invalid(_ACTION, "pass a queue or an event of a client")
+    text = queue._definition.encode(data, "add a job with this input")
+    message = message_of(text, options, AddOptions)
+    # After the commit, the relay could only mark the row.
+    if message.get("priority", "normal") not in typing.get_args(Priority):
+        raise invalid("use option priority", "it must be high, normal or low")
+    return message
+
+
+def _add_row(connection: Any, table: str, queue: Definition, message: Fields) -> str:
+    row_id = str(uuid.uuid4())
+    insert(Table(connection, table), row_id, queue, message)
+    return message.get("id") or job_id_of(row_id)
 
 
 def insert(table: Table, row_id: str, queue: Definition, message: Fields) -> None:

@@ -1,6 +1,7 @@
 """The relay's own connection to the database, which it replaces after any failure."""
 
 import contextlib
+import inspect
 import queue
 import threading
 from collections.abc import Callable
@@ -12,6 +13,8 @@ from .._requests import T
 from ._table import Table
 
 _TIMEOUT_SECONDS = 30
+#: An asynchronous driver returns its object at once, without waiting for the database.
+_CHECK_SECONDS = 1
 #: While a lock blocks the table, each further attempt would occupy another connection.
 _MAX_CONNECTIONS = 3
 
@@ -33,15 +36,9 @@ class Database:
     def run(self, action: str, statement: Callable[[Table], T]) -> T:
         """Runs a statement in a transaction of its own. One thread at a time may call it."""
         prefix = f"Cannot {action} table {self.table}"
-        if self._calls is None:
-            if not self._permits.acquire(timeout=1):
-                reason = "the database has still not responded to earlier statements"
-                raise TrilogError("deadline_exceeded", f"{prefix}: {reason}")
-            self._calls = calls = _Calls()
-            name = "trilog-relay-database"
-            threading.Thread(target=self._serve, args=(calls,), name=name, daemon=True).start()
-        outcome: Future[T] = Future()
-        self._calls.put((statement, outcome))
+        if (outcome := self._submit(statement)) is None:
+            reason = "the database has still not responded to earlier statements"
+            raise TrilogError("deadline_exceeded", f"{prefix}: {reason}")
         if not wait([outcome], _TIMEOUT_SECONDS).done:
             self.close()
             reason = f"the database has not responded within {_TIMEOUT_SECONDS} seconds"
@@ -54,10 +51,30 @@ class Database:
         reason = str(error).strip().partition("\n")[0] or type(error).__name__
         raise TrilogError("unavailable", f"{prefix}: {reason}") from error
 
+    def check_driver(self) -> None:
+        """Raises if the connection is of a kind that can never work, but not during an outage."""
+        outcome = self._submit(lambda _: None)
+        if outcome and wait([outcome], _CHECK_SECONDS).done and (error := outcome.exception()):
+            self.close()
+            if isinstance(error, TrilogError) and error.code == "invalid_argument":
+                raise error
+
     def close(self) -> None:
         if self._calls is not None:
             self._calls.put(None)
         self._calls = None
+
+    def _submit(self, statement: Callable[[Table], T]) -> Future[T] | None:
+        """Returns None if no further connection may be opened."""
+        if self._calls is None:
+            if not self._permits.acquire(timeout=1):
+                return None
+            self._calls = calls = _Calls()
+            name = "trilog-relay-database"
+            threading.Thread(target=self._serve, args=(calls,), name=name, daemon=True).start()
+        outcome: Future[T] = Future()
+        self._calls.put((statement, outcome))
+        return outcome
 
     def _serve(self, calls: _Calls) -> None:
         connection = None
@@ -75,5 +92,7 @@ class Database:
                 outcome.set_result(result)
         if connection is not None:
             with contextlib.suppress(Exception):
-                connection.close()
+                # Python would warn of the coroutine of a connection that was refused.
+                if inspect.iscoroutine(closing := connection.close()):
+                    closing.close()
         self._permits.release()

@@ -11,6 +11,10 @@ from .._errors import invalid
 from ._schema import Dialect
 
 _ACTION = "use the connection for the outbox"
+_ASYNCHRONOUS = (
+    "it is asynchronous. Pass a blocking one, as from SQLAlchemy's create_engine. Only add_async "
+    "takes an AsyncSession or an AsyncConnection"
+)
 #: The names by which SQLAlchemy and Django know the databases, and the packages of the drivers.
 _DIALECTS: dict[str, Dialect] = {
     "postgresql": "postgres",
@@ -26,14 +30,22 @@ def dialect_named(name: str) -> Dialect | None:
     return _DIALECTS.get(name)
 
 
+def require_blocking(connect: Any) -> None:
+    """Refuses a source of connections that is known to be asynchronous without calling it."""
+    # It may be a method of an engine of SQLAlchemy, or a `sessionmaker`.
+    engine = getattr(connect, "__self__", None) or getattr(connect, "kw", {}).get("bind", connect)
+    dialect = getattr(engine, "dialect", None)
+    if inspect.iscoroutinefunction(connect) or getattr(dialect, "is_async", None) is True:
+        raise invalid(_ACTION, _ASYNCHRONOUS)
+
+
 class Driver:
     """It neither begins nor ends a transaction."""
 
     def __init__(self, connection: Any) -> None:
         commit = getattr(connection, "commit", None)
-        if inspect.iscoroutinefunction(commit):
-            reason = "it is asynchronous. Pass a blocking one, or use add_async with SQLAlchemy"
-            raise invalid(_ACTION, reason)
+        if inspect.iscoroutinefunction(commit) or inspect.isawaitable(connection):
+            raise invalid(_ACTION, _ASYNCHRONOUS)
         if commit is None:
             kind = type(connection).__name__
             raise invalid(_ACTION, f"an object of class {kind} is no connection and no session")

@@ -15,6 +15,7 @@ from .._logs import enable_worker_log
 from .._options import Duration, seconds_of
 from .._queue import AddableQueue
 from ._database import Database
+from ._drivers import require_blocking
 from ._mover import MAX_READ_AGE_SECONDS, Mover
 from ._schema import DEFAULT_TABLE, checked_table
 
@@ -22,6 +23,7 @@ log = logging.getLogger("trilog")
 
 _FIRST_BACKOFF_SECONDS = 0.5
 _LONGEST_BACKOFF_SECONDS = 15
+_STANDBY_POLL_SECONDS = 5
 #: A row for another queue is reported at this age, by which a deployment has probably ended.
 _STRAY_SECONDS = 60
 #: An id must outlast the oldest read that may be sent, and the request that sends it.
@@ -57,6 +59,7 @@ class Relay:
         unique_for: Duration = 3_600,
     ) -> None:
         given = list(queues)
+        require_blocking(connect)
         if not callable(connect) or hasattr(connect, "cursor"):
             raise invalid("start a relay", "pass a function that opens a connection")
         if not given or not all(isinstance(queue, AddableQueue | BaseEvent) for queue in given):
@@ -81,9 +84,14 @@ class Relay:
         self._thread: threading.Thread | None = None
 
     def start(self) -> None:
-        """Starts polling, and returns at once. In a server that forks, call it after the fork."""
+        """Starts polling. In a server that forks, call it after the fork.
+
+        It waits up to a second for the first connection, and raises if that is of the wrong kind.
+        """
         if self._thread is not None:
             raise invalid("start the relay", "it is running already")
+        with self._lock:
+            self._database.check_driver()
         enable_worker_log()
         self._is_stopping = False
         self._thread = threading.Thread(target=self._repeat, name="trilog-relay", daemon=True)
@@ -127,7 +135,7 @@ class Relay:
     def _repeat(self) -> None:
         while not self._is_stopping:
             pause = min(task.due_at for task in self._tasks) - time.monotonic()
-            if self._woken.wait(max(0, pause)):
+            if self._sleep(max(0, pause)):
                 self._woken.clear()
                 # A backoff is kept, or a busy application would flood a failing server.
                 for task in self._tasks[: len(self._movers)]:
@@ -136,6 +144,10 @@ class Relay:
                 if task.due_at <= time.monotonic() and not self._is_stopping:
                     pause = self._run(task)
                     task.due_at = time.monotonic() + pause
+
+    def _sleep(self, seconds: float) -> bool:
+        """Returns whether the relay was woken."""
+        return self._woken.wait(seconds)
 
     def _run(self, task: _Task) -> float:
         """Runs one step, and returns the pause before the next."""
@@ -156,4 +168,24 @@ class Relay:
         if names := database.run("read", lambda table: table.stray_queues(known, _STRAY_SECONDS)):
             text = "Table %s has old rows for queues that this relay does not have: %r"
             log.warning(text, database.table, names)
+        return False
+
+
+class StandbyRelay(Relay):
+    """Moves the rows that a blocked relay leaves, and holds no connection between its polls."""
+
+    def __init__(
+        self, connect: Callable[[], Any], queues: Iterable[AddableQueue[Any, Any] | BaseEvent[Any]]
+    ) -> None:
+        super().__init__(connect, queues, poll=_STANDBY_POLL_SECONDS)
+
+    def _sleep(self, seconds: float) -> bool:
+        # The queues of one poll become due moments apart, and share a connection.
+        if seconds > _STANDBY_POLL_SECONDS / 10:
+            with self._lock:
+                self._database.close()
+        return super()._sleep(seconds)
+
+    def _report_stray_rows(self) -> bool:
+        """The other relay reports them."""
         return False
