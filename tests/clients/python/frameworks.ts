@@ -8,6 +8,9 @@ import { execute, findProgram } from "../../support/programs.ts";
 import { runSelectedTest, SELECTED_TEST } from "./selection.ts";
 import { installedWheel, PACKAGE } from "./tools.ts";
 
+/** The files of one session share a server. */
+const SESSIONS = [["test_django.py"], ["test_outbox.py", "test_django_command.py"]];
+
 /** Runs the files of python/tests/frameworks side by side, and returns pytest's summaries. */
 export async function testFrameworks(harness: Harness, python: string): Promise<string> {
   const shared = {
@@ -23,10 +26,11 @@ export async function testFrameworks(harness: Harness, python: string): Promise<
     await runSelectedTest(harness, python, { ...shared, POSTGRES_PORT: String(freePort()) });
     return `${SELECTED_TEST} has passed`;
   }
-  const results = await Promise.all(["test_django.py", "test_outbox.py"].map((file) => {
+  const results = await Promise.all(SESSIONS.map((files) => {
     const flags = ["-q", "-o", "pythonpath=tests", "--basetemp", harness.temporaryPath("pytest")];
     const env = { ...shared, POSTGRES_PORT: String(freePort()) };
-    const words = [python, "-m", "pytest", ...flags, `tests/frameworks/${file}`];
+    const paths = files.map((file) => `tests/frameworks/${file}`);
+    const words = [python, "-m", "pytest", ...flags, ...paths];
     return execute(words, { cwd: PACKAGE, env });
   }));
   const printed = results.map((result) => result.printed).join("");

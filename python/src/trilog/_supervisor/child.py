@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import fcntl
 import logging
 import math
@@ -14,18 +15,18 @@ from .._errors import TrilogError
 from .._options import Fields
 from .._worker.interpreter import start_interpreter
 from .._worker.protocol import HardLimit, Message, timeout_message
+from .._worker.trilog_launcher import CODE, Setup
 from .supervisor import Supervisor
 
 #: The time between the request to exit and the kill, in which `atexit` functions can flush.
 _EXIT_SECONDS = 2
 #: A handler has this long to notice its timeout.
 _HARD_TIMEOUT_MARGIN_SECONDS = 5
-_CODE = "from trilog._worker.process import main\nmain(setup)"
 
 
 class Child:
     def __init__(
-        self, supervisor: Supervisor, setup: Fields, index: int, on_change: Callable[[], None]
+        self, supervisor: Supervisor, setup: Setup, index: int, on_change: Callable[[], None]
     ) -> None:
         """`index` counts from 0, and a replacement has that of the process that it replaces."""
         self._supervisor = supervisor
@@ -45,8 +46,8 @@ class Child:
         try:
             self._popen, connection = start_interpreter(
                 f"Handler process {index} of a trilog worker.",
-                _CODE,
-                setup,
+                CODE,
+                dataclasses.asdict(setup),
                 inherited=[lifeline],
                 env={**os.environ, "TRILOG_WORKER_PROCESS": str(index)},
                 # Ctrl-C must reach neither the process nor the programs that its handlers run.

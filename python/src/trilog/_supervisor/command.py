@@ -5,16 +5,18 @@ import asyncio
 import contextlib
 import dataclasses
 import logging
+import os
 import sys
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from .._errors import TrilogError
 from .._logs import log_to_stderr
-from .._options import Fields
 from .._requests import is_outage
+from .._worker import process
 from .._worker.options import WorkerOptions
 from .._worker.single_process import load_worker
+from .._worker.trilog_launcher import SETUP_VARIABLE, Program, Setup
 from .._worker.worker import Worker
 from .changes import require_watchfiles, watching
 from .untraced import untraced
@@ -42,17 +44,23 @@ def add_worker_flags(parser: argparse.ArgumentParser) -> None:
     add("--name", help="the name of the worker in stored errors (HOST-PID)")
 
 
-def supervise(loader: str, arguments: Sequence[str], flags: Mapping[str, Any]) -> int:
+def supervise(
+    loader: str, arguments: Sequence[str], flags: Mapping[str, Any], program: Program | None = None
+) -> int:
     """Runs a worker until SIGTERM or Ctrl-C, and returns the exit status of the command.
 
     `loader` names a function as `package.module:function`. Each handler process is a new
     interpreter, with this one's `sys.path` and environment, which calls it with the `arguments`.
-    It returns the queues to run, or raises `TrilogError` to end the command with status 2.
+    It returns the queues to run, or raises `TrilogError` to end the command with status 2. With a
+    `program`, the process runs that first, and its call of this function runs the handlers.
 
     `flags` has the parsed flags of `add_worker_flags`. Missing ones get their defaults, and other
     keys are ignored. The call needs the main thread, and reaps every child of this process.
     On Windows, this process calls the loader and runs the handlers itself.
     """
+    if (own_setup := os.environ.pop(SETUP_VARIABLE, None)) is not None:
+        process.main(own_setup)
+        return 0
     names = [field.name for field in dataclasses.fields(WorkerOptions)]
     try:
         options = WorkerOptions(**{name: flags[name] for name in names if name in flags})
@@ -64,13 +72,14 @@ def supervise(loader: str, arguments: Sequence[str], flags: Mapping[str, Any]) -
     if worker is not None:
         return _run_worker(worker)
     log_to_stderr()
-    setup = {
-        "loader": loader,
-        "arguments": list(arguments),
-        "argv": sys.argv,
-        "options": dataclasses.asdict(options),
-        "sitecustomize": getattr(sys.modules.get("sitecustomize"), "__file__", None),
-    }
+    setup = Setup(
+        loader=loader,
+        arguments=list(arguments),
+        options=dataclasses.asdict(options),
+        argv=sys.argv,
+        sitecustomize=getattr(sys.modules.get("sitecustomize"), "__file__", None),
+        program=program,
+    )
     with untraced():
         return asyncio.run(_run_pool(options, setup))
 
@@ -84,7 +93,7 @@ def _run_worker(worker: Worker) -> int:
     return 0
 
 
-async def _run_pool(options: WorkerOptions, setup: Fields) -> int:
+async def _run_pool(options: WorkerOptions, setup: Setup) -> int:
     # Windows cannot import this module.
     from .pool import LoadError, Pool
 

@@ -8,9 +8,9 @@ import signal
 import time
 
 from .._errors import TrilogError
-from .._options import Fields
 from .._worker.options import WorkerOptions, grace_seconds_of
 from .._worker.stop import Stop
+from .._worker.trilog_launcher import Setup
 from .child import Child
 from .supervisor import Supervisor
 from .wakeup import Wakeup
@@ -29,7 +29,7 @@ class LoadError(TrilogError):
 class Pool:
     """It handles the signals of this process, and reaps all its children."""
 
-    def __init__(self, options: WorkerOptions, setup: Fields) -> None:
+    def __init__(self, options: WorkerOptions, setup: Setup) -> None:
         self._options = options
         self._setup = setup
         self._supervisor = Supervisor(options, lambda _: self._stop_within(0))

@@ -3,7 +3,6 @@
 import asyncio
 import atexit
 import contextlib
-import importlib
 import os
 import pkgutil
 import signal
@@ -21,6 +20,7 @@ from .interpreter import read_setup
 from .options import WorkerOptions
 from .protocol import Plan
 from .threads import HandlerExecutor, in_thread
+from .trilog_launcher import Setup
 
 #: The supervisor kills a process two seconds after its last job or after the grace period. The
 #: application's threads get this part of that time, and the `atexit` functions get the rest.
@@ -28,13 +28,12 @@ _THREADS_SECONDS = 1.2
 
 
 def main(text: str) -> None:
-    setup, descriptor = read_setup(text)
-    sys.argv[:] = setup["argv"]
-    _customize_like_supervisor(setup["sitecustomize"])
+    fields, descriptor = read_setup(text)
+    setup = Setup.of(fields)
     try:
-        queues = pkgutil.resolve_name(setup["loader"])(*setup["arguments"])
+        queues = pkgutil.resolve_name(setup.loader)(*setup.arguments)
         log_to_stderr()
-        host = Host([queue._definition for queue in queues], WorkerOptions(**setup["options"]))
+        host = Host([queue._definition for queue in queues], WorkerOptions(**setup.options))
         plans = host.plans()
     except TrilogError as error:
         Channel(socket.socket(fileno=descriptor)).send("refused", error.code, str(error))
@@ -48,14 +47,6 @@ def main(text: str) -> None:
         asyncio.run(_serve_beside_loop(host, channel, plans))
     else:
         _serve(host, channel, plans, None)
-
-
-def _customize_like_supervisor(file: str | None) -> None:
-    """Many releases of `opentelemetry-instrument` remove their folder from PYTHONPATH."""
-    if file is not None and getattr(sys.modules.get("sitecustomize"), "__file__", None) != file:
-        sys.modules.pop("sitecustomize", None)
-        with contextlib.suppress(ImportError):
-            importlib.import_module("sitecustomize")
 
 
 def _leave_signals_to_supervisor() -> None:

@@ -3,12 +3,16 @@
 import argparse
 import atexit
 import functools
+import io
 import json
 import os
+import sys
 from collections.abc import Sequence
 from typing import Any
 
 import django
+from django.apps import apps
+from django.core.management.base import BaseCommand
 from django.db import connections
 from django.utils.module_loading import autodiscover_modules
 
@@ -16,8 +20,9 @@ from .._errors import invalid
 from .._event import BaseEvent, declared_events
 from .._queue import AddableQueue, BaseQueue
 from .._worker import targets
-from ..outbox import Relay
+from ..outbox._relay import Relay, StandbyRelay
 from ._connections import declare_clean_up
+from ._locale import inherit_locale
 from ._queues import task_queues, trilog_backends
 
 
@@ -36,19 +41,33 @@ def chosen_queues(names: Sequence[str], modules: Sequence[str]) -> list[BaseQueu
     return queues
 
 
-def load(choice: str) -> list[BaseQueue[Any, Any]]:
+def load(choice: str, *flags: str) -> list[BaseQueue[Any, Any]]:
     """Is called in each handler process, with the arguments of `chosen_queues` as JSON."""
-    django.setup()
+    if not apps.ready:
+        django.setup()
+    if "--skip-checks" not in flags:
+        _run_checks()
     # A module that cannot be imported then ends the worker, instead of failing its jobs.
     autodiscover_modules("tasks")
     queues = chosen_queues(*json.loads(choice))
     for queue in queues:
+        inherit_locale(queue._definition)
         declare_clean_up(queue._definition)
     # This thread runs no job, so nothing else would close what the imports have opened.
     connections.close_all()
-    if os.environ["TRILOG_WORKER_PROCESS"] == "0":
-        _start_relays(queues)
+    _start_relays(queues)
     return queues
+
+
+def _run_checks() -> None:
+    """The checks import the URLs and the views, and with them any receivers of signals."""
+    try:
+        # The supervisor has printed the warnings.
+        BaseCommand(stderr=io.StringIO()).check()
+    except Exception as error:
+        # A check may need a service that is down just when a process is replaced.
+        text = "A handler process continues although its system checks have failed"
+        print(f"{text}: {type(error).__name__}: {error}", file=sys.stderr)
 
 
 def _start_relays(queues: list[BaseQueue[Any, Any]]) -> None:
@@ -56,8 +75,10 @@ def _start_relays(queues: list[BaseQueue[Any, Any]]) -> None:
     # An event may have all its subscriptions in other services, so it belongs to no worker.
     relayed: list[AddableQueue[Any, Any] | BaseEvent[Any]] = [*declared_events()]
     relayed += [queue for queue in queues if isinstance(queue, AddableQueue)]
+    # A task that holds the interpreter's lock also stops the relay of its process.
+    kind = Relay if os.environ.get("TRILOG_WORKER_PROCESS", "0") == "0" else StandbyRelay
     for alias in {backend.declared.outbox for backend in trilog_backends()}:
         if alias is not None and relayed:
-            relay = Relay(functools.partial(connections.__getitem__, alias), relayed)
+            relay = kind(functools.partial(connections.__getitem__, alias), relayed)
             relay.start()
             atexit.register(relay.stop)

@@ -1,7 +1,9 @@
 """The configuration of the application `trilog.django`."""
 
 import sys
+from importlib import import_module
 
+import django
 from django.apps import AppConfig
 from django.db import connections
 from django.db.migrations.loader import MigrationLoader
@@ -18,6 +20,9 @@ class TrilogConfig(AppConfig):
     verbose_name = "trilog"
 
     def ready(self) -> None:
+        # Django 6 checks its task backends only once the Tasks API is imported.
+        if django.VERSION >= (6,):
+            import_module("trilog.django._api")
         post_migrate.connect(_create_table_without_migrations, sender=self)
         post_migrate.connect(_empty_table_between_tests, sender=self)
 
