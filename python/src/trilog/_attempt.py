@@ -46,6 +46,10 @@ class Attempt:
         self.retry_for = queue.retry_for
         #: The delay of such a retry, instead of the queue's backoff.
         self.backoff_seconds: float | None = None
+        #: If True, a timeout is retried only as a `TimeoutError` of the handler would be.
+        self.treats_timeout_as_error = False
+        #: Precedes the traceback that the cluster stores if the attempt fails.
+        self.stack_heading = ""
         #: What a call of the handler raises once the attempt has its outcome.
         self.end_reason: BaseException | None = None
         #: The exception with which the attempt has failed. A worker clears it at the report.

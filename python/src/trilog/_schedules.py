@@ -51,6 +51,8 @@ class _Schedules:
         if not isinstance(cron, str):
             raise invalid(f"set schedule {name}", 'give a cron expression, such as "*/5 * * * *"')
         text = self._queue.encode(data, f"set schedule {name} with this input")
+        if self._queue.check_schedule is not None:
+            self._queue.check_schedule(name, text)
         fields = {"cron": cron, "text": text, **fields_of(more, ScheduleOptions)}
         return _schedule_of((yield from self._send("PUT", name, fields=fields))["schedule"])
 

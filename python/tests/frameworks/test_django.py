@@ -9,7 +9,7 @@ import re
 import signal
 import socket
 import sys
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from unittest import mock
 
@@ -78,6 +78,12 @@ def statuses_of(result, output):
 
 def backend_with(**options):
     return override_settings(TASKS={"default": {"BACKEND": BACKEND, "OPTIONS": options}})
+
+
+def backend_of(queue, settings=None, **options):
+    options["queues"] = {queue: settings or {}}
+    backend = {"BACKEND": BACKEND, "QUEUES": [queue], "OPTIONS": options}
+    return override_settings(TASKS={"default": backend})
 
 
 def test_setup_creates_the_queues_with_their_settings(tasks):
@@ -200,7 +206,9 @@ def test_a_job_can_call_nothing_but_a_task(tasks, worker):
 
 def test_large_values(tasks, worker):
     added = [tasks.repeat.enqueue("x" * 70_000, 0), tasks.repeat.enqueue("x", 70_000)]
-    refused = tasks.repeat.enqueue("x" * 1_100_000, 0)
+    # If the cluster cannot tell its limit, the relay refuses the row.
+    with mock.patch("trilog.django.backend.check_size"):
+        refused = tasks.repeat.enqueue("x" * 1_100_000, 0)
     large_argument, large_value = map(finished, added)
     assert (large_argument.return_value, large_argument.args) == ("", [])
     assert (large_value.status, large_value.attempts) == ("FAILED", 1)
@@ -402,6 +410,104 @@ def test_a_test_server_runs_the_tasks_in_the_outbox(tasks):
         tasks.count_down.using(queue_name="tested").enqueue(2)
         server.idle(timeout=PATIENCE)
         assert queue.counts().completed == 3
+
+
+@pytest.mark.parametrize(
+    ("option", "expected"),
+    [
+        (None, {"fail": 1, "outlive_timeout": 4, "outlive_timeout_twice": 4}),
+        ({"times": 0}, {"fail": 1, "outlive_timeout": 1, "outlive_timeout_twice": 2}),
+        ({"times": 2}, {"fail": 3, "outlive_timeout": 3, "outlive_timeout_twice": 2}),
+        ({"times": 2, "on": "shop.tasks.OutOfStock"}, {"fail": 3, "outlive_timeout": 1}),
+    ],
+)
+def test_the_default_policy_governs_exceptions_and_timeouts(tasks, work, name, option, expected):
+    settings = {"retries": 3, "backoff": 0.01, "timeout": 0.5}
+    with backend_of(name, settings, retry=option):
+        attempts = {"fail": len(run_job(task_queue(name), {"task": "shop.tasks.fail"}).errors)}
+        work(task_queue(name), concurrency=2)
+        slow = [getattr(tasks, one).using(queue_name=name) for one in expected if one != "fail"]
+        for result in map(finished, [task.enqueue() for task in slow]):
+            attempts[result.task.name] = result.attempts
+            assert result.errors[-1].exception_class is trilog.TrilogError
+    assert attempts == expected
+
+
+def test_tasks_wait_while_their_database_is_down(tasks, work, name, postgres, caplog):
+    with backend_of(name):
+        results = [tasks.increment.using(queue_name=name).enqueue(one) for one in range(5)]
+        connection.close()
+        postgres.stop()
+        try:
+            work(task_queue(name))
+            eventually(lambda: "wait until database default accepts connections" in caplog.text)
+        finally:
+            postgres.start()
+        outcomes = sorted((result.status, result.attempts) for result in map(finished, results))
+    assert outcomes == [("FAILED", 1)] + [("SUCCESSFUL", 1)] * 4
+
+
+@pytest.mark.parametrize("has_zones", [True, False])
+def test_a_result_keeps_its_options_and_times_at_each_stage(tasks, work, name, has_zones):
+    with backend_of(name, outbox="default"), override_settings(USE_TZ=has_zones):
+        options = {"queue_name": name, "priority": 7, "run_after": timezone.now()}
+        added = [tasks.idempotency_key, tasks.fail_with_time]
+        added = [task.using(**options).enqueue() for task in added]
+        assert [one.task.get_result(one.id) for one in added] == added
+        relay = outbox.Relay(lambda: connection, [task_queue(name)])
+        relay.flush()
+        relay.stop()
+        eventually(lambda: [one.task.get_result(one.id) for one in added] == added)
+        expected = [(one.task, one.enqueued_at) for one in added]
+        work(task_queue(name))
+        done, failed = map(finished, added)
+    assert [(one.task, one.enqueued_at) for one in (done, failed)] == expected
+    assert done.enqueued_at <= done.started_at <= done.finished_at
+    raised_at = re.fullmatch(r"Traceback .*OutOfStock: (\S+)\n", failed.errors[0].traceback, re.S)[
+        1
+    ]
+    assert failed.enqueued_at <= failed.started_at <= datetime.fromisoformat(raised_at)
+
+
+@pytest.mark.parametrize("value", [None, "", "9999-12-31T23:59:59-23:00", 1_000, [], {}])
+def test_invalid_options_in_an_input_are_ignored(tasks, value):
+    options = dict.fromkeys(("priority", "run_after", "enqueued_at"), value)
+    run = run_job(task_queue(), {"task": "shop.tasks.repeat", "args": ["x", 2], **options})
+    assert run.result["value"] == "xx"
+
+
+@pytest.mark.parametrize("alias", ["default", None])
+def test_large_arguments_are_refused_before_the_commit(tasks, name, alias, monkeypatch):
+    monkeypatch.setattr("trilog.outbox._sizes._REQUEST_SECONDS", PATIENCE)
+    with backend_of(name, outbox=alias), transaction.atomic():
+        with fails_with("message_too_large", "the limit is 1,048,576"):
+            tasks.repeat.using(queue_name=name).enqueue("é" * 600_000, 0)
+        assert Table(connection).oldest(name, 1) == []
+
+
+def test_a_schedule_warns_of_a_task_that_cannot_be_imported(tasks, name, caplog):
+    inputs = {"good": {"task": "shop.tasks.fail"}, "typo": {"task": "shop.task.fail"}, "void": None}
+    with backend_of(name):
+        for schedule, data in inputs.items():
+            task_queue(name).schedules.set(schedule, "0 0 1 1 *", data)
+        call_command("trilog_setup", verbosity=0)
+    assert re.findall(r"schedule '(\w+)' will fail", caplog.text) == ["typo", "void"] * 2
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated at once")
+def test_an_annotation_may_name_a_class_that_is_not_imported(tasks):
+    source = "@task\n@keyed_by('tenant')\ndef annotated(tenant: Tenant) -> Report: pass"
+    exec(source, vars(tasks))
+    assert run_job(task_queue(), {"task": "shop.tasks.annotated", "args": [1]}).errors == []
+    assert len(run_job(task_queue(), {"task": "shop.tasks.annotated"}).errors) == 4
+
+
+@pytest.mark.parametrize(
+    "option", [3, {}, {"times": -1}, {"times": 1, "delay": 1}, {"times": 1, "on": "shop.Missing"}]
+)
+def test_an_invalid_default_policy_fails_the_checks(tasks, option):
+    with backend_with(retry=option):
+        assert [one.id for one in tasks.fail.get_backend().check()] == ["trilog.E007"]
 
 
 def test_mistakes_are_named(tasks):

@@ -17,7 +17,7 @@ from .._logs import label_of, log_fields_of
 from .._options import Fields
 from .hooks import Hooks
 from .lifetime import Lifetime
-from .outcomes import ended_error, log_failure
+from .outcomes import ended_error, time_out
 from .protocol import AT_ONCE, HardLimit, timeout_message
 
 log = logging.getLogger("trilog")
@@ -187,10 +187,7 @@ class Dispatcher:
             return
         if now < attempt.started_at + timeout:
             return self._lifetime.alarm.set(attempt.started_at + timeout)
-        message = timeout_message(timeout)
-        error = TrilogError("deadline_exceeded", message)
-        if attempt.abort("retry", {"error": message}, error, now):
-            log_failure(attempt, message)
+        time_out(attempt, timeout_message(timeout), now)
         attempt.interrupt(now)
 
     def _give_back(self, attempt: Attempt, now: float) -> None:

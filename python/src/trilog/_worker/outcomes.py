@@ -76,11 +76,25 @@ def fail(attempt: Attempt, error: BaseException) -> None:
             text = "Job %s returns to its queue, because it has failed while its worker stops"
             _log(attempt, logging.WARNING, error, text)
         return
-    fields["error"] = _reported(cause)
+    fields["error"] = _reported(cause, attempt.stack_heading)
     if attempt.end(route, fields, ended_error(), cause):
         is_routine = isinstance(error, Retry) and not attempt.is_last
         message = fields["error"]["message"]
         log_failure(attempt, message, None if is_routine else error, is_final=route == "reject")
+
+
+def time_out(attempt: Attempt, message: str, now: float) -> None:
+    fields: Fields = {"error": message}
+    if attempt.stack_heading:
+        fields["error"] = {"message": message, "stack": attempt.stack_heading + message}
+    route = "retry"
+    if attempt.treats_timeout_as_error:
+        if not issubclass(TimeoutError, attempt.retry_for):
+            route = "reject"
+        elif attempt.backoff_seconds is not None:
+            fields["pause_seconds"] = attempt.backoff_seconds
+    if attempt.abort(route, fields, TrilogError("deadline_exceeded", message), now):
+        log_failure(attempt, message, is_final=route == "reject")
 
 
 def _is_deliberate(cause: BaseException) -> bool:
@@ -117,7 +131,7 @@ def _handler_frames(error: BaseException) -> TracebackType | None:
     return frames
 
 
-def _reported(error: BaseException) -> Fields:
+def _reported(error: BaseException, heading: str) -> Fields:
     try:
         text = str(error)
     except Exception:
@@ -128,7 +142,7 @@ def _reported(error: BaseException) -> Fields:
     parts = traceback.format_exception(type(error), error, _handler_frames(error))
     # A long message at the end would displace the frames.
     shortened = [_shortened(part.encode(errors="replace")) for part in parts]
-    stack = fitted(shortened, _MAX_ERROR_BYTES - len(message))
+    stack = heading.encode() + fitted(shortened, _MAX_ERROR_BYTES - len(message) - len(heading))
     return {"message": message.decode(errors="ignore"), "stack": stack.decode(errors="ignore")}
 
 

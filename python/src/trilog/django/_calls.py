@@ -1,11 +1,13 @@
 """The call of a task as it is stored in a job, and the id of its result."""
 
 import hashlib
+import json
 import re
 import secrets
 import uuid
 from dataclasses import dataclass, field
 from datetime import datetime
+from datetime import timezone as fixed_zone
 from typing import Any
 
 from django.conf import settings
@@ -13,13 +15,16 @@ from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
 from .._errors import invalid
+from .._json import time_of
 from .._options import Fields
 from ..outbox._rows import job_id_of
 from ._api import base
 
 #: With the colon and the UUID, a result's id then has at most the 63 characters that Django allows.
 QUEUE_NAME = r"(?!\.\.?(?::|$))[A-Za-z0-9._-]{1,30}"
+NO_CALL = 'its input is not {"task", "args", "kwargs"}'
 
+_PRIORITIES = range(-100, 101)
 _paths_by_hash: dict[str, str] = {}
 
 
@@ -29,6 +34,10 @@ class Call:
     task: str
     args: list[Any] = field(default_factory=list)
     kwargs: Fields = field(default_factory=dict)
+    #: A job has only approximations of these. A schedule or another program need not supply them.
+    enqueued_at: datetime | None = None
+    priority: int | None = None
+    run_after: datetime | None = None
 
     @classmethod
     def of(cls, value: object) -> "Call | None":
@@ -36,9 +45,38 @@ class Call:
         if not isinstance(value, dict):
             return None
         task, args, kwargs = value.get("task"), value.get("args", []), value.get("kwargs", {})
-        if isinstance(task, str) and isinstance(args, list) and isinstance(kwargs, dict):
-            return cls(task, args, kwargs)
-        return None
+        if not (isinstance(task, str) and isinstance(args, list) and isinstance(kwargs, dict)):
+            return None
+        priority = value.get("priority")
+        return cls(
+            task,
+            args,
+            kwargs,
+            enqueued_at=parse_time(value.get("enqueued_at")),
+            priority=priority if priority in _PRIORITIES else None,
+            run_after=parse_time(value.get("run_after")),
+        )
+
+    @classmethod
+    def parse(cls, text: str | None) -> "Call | None":
+        try:
+            return cls.of(json.loads(text or ""))
+        except ValueError:
+            return None
+
+    def fields(self) -> Fields:
+        """Returns the JSON object that `of` reads."""
+        return {
+            name: format_time(value) if isinstance(value, datetime) else value
+            for name, value in vars(self).items()
+            if value is not None
+        }
+
+    def task_in(self, backend: str, queue: str) -> Any:
+        """Returns the task with the options that it was enqueued with."""
+        return self.find_task().using(
+            backend=backend, queue_name=queue, priority=self.priority, run_after=self.run_after
+        )
 
     def find_task(self) -> Any:
         """Only a `Task` is returned, so that a job cannot call any other function."""
@@ -52,7 +90,8 @@ class Call:
 
     def result(self, task: Any, id: str, status: str, **known: Any) -> Any:
         """Returns a `TaskResult`. `known` has those of its fields that are not empty."""
-        times = dict.fromkeys(("enqueued_at", "started_at", "last_attempted_at", "finished_at"))
+        if self.enqueued_at is not None:
+            known["enqueued_at"] = self.enqueued_at
         return base.TaskResult(
             task=task,
             id=id,
@@ -60,7 +99,7 @@ class Call:
             args=self.args,
             kwargs=self.kwargs,
             backend=task.backend,
-            **{**times, "errors": [], "worker_ids": [], **known},
+            **{"errors": [], "worker_ids": [], **known, **_ordered_times(known)},
         )
 
 
@@ -111,6 +150,30 @@ def update(result: Any, **fields: object) -> None:
 
 def in_django_time(time: datetime | None) -> datetime | None:
     return time if time is None or settings.USE_TZ else timezone.make_naive(time)
+
+
+def format_time(time: datetime) -> str:
+    return time.astimezone(fixed_zone.utc).isoformat()
+
+
+def parse_time(text: object) -> datetime | None:
+    """Any program may have written the text, so an invalid one counts as absent."""
+    if not isinstance(text, str):
+        return None
+    try:
+        return in_django_time(time_of(text).astimezone(fixed_zone.utc))
+    except (ValueError, OverflowError):
+        return None
+
+
+def _ordered_times(known: Fields) -> dict[str, datetime | None]:
+    """They come from the clocks of three machines, and no duration between them may be negative."""
+    times, latest = {}, None
+    for name in ("enqueued_at", "started_at", "last_attempted_at", "finished_at"):
+        if (time := known.get(name)) is not None:
+            time = latest = max(time, latest or time)
+        times[name] = time
+    return times
 
 
 def _hash_of(path: str) -> str:

@@ -12,6 +12,7 @@ from asgiref.sync import async_to_sync
 from .._attempt import Attempt
 from .._job import Job
 from .._options import Fields
+from ._signatures import signature_of
 
 _job: ContextVar[Job[Any] | None] = ContextVar("trilog_task_job", default=None)
 
@@ -73,7 +74,7 @@ def _has_refused_arguments(
     if code is None or any(frame.f_code is code for frame in frames):
         return False
     try:
-        inspect.signature(function).bind(*args, **kwargs)
+        signature_of(function).bind(*args, **kwargs)
     except TypeError:
         return True
     return False

@@ -1,12 +1,12 @@
 """The decorator that gives the jobs of a task a key, for which Django's `enqueue` has no option."""
 
-import inspect
 from collections.abc import Callable
 from typing import Any
 
 from .._errors import invalid
 from .._options import Fields
 from ._retries import Function
+from ._signatures import signature_of
 
 _ATTRIBUTE = "_trilog_key"
 
@@ -21,7 +21,7 @@ def keyed_by(parameter: str) -> Callable[[Function], Function]:
     def declare(function: Function) -> Function:
         if not callable(function):
             raise invalid("declare a key", "write @keyed_by beneath @task")
-        signature = inspect.signature(function)
+        signature = signature_of(function)
         if parameter not in signature.parameters:
             raise invalid("declare a key", f"the task has no parameter {parameter!r}")
         setattr(function, _ATTRIBUTE, (parameter, signature))

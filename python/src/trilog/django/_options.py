@@ -1,5 +1,6 @@
 """The `OPTIONS` of a task backend, and the client and the queues that they declare."""
 
+import functools
 import threading
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -12,8 +13,10 @@ from .._job import Job
 from .._options import Duration
 from .._queue import Queue
 from ._connections import clean_connections
+from ._retries import Policy, policy_of_option
+from ._schedules import check_schedule
 
-_NAMES = ("client", "middleware", "outbox", "queues", "unique_for")
+_NAMES = ("client", "middleware", "outbox", "queues", "retry", "unique_for")
 #: A request of a web server waits for `enqueue`.
 _TIMEOUT_SECONDS = 5
 #: A partition remembers only 500,000 ids, and its group still finds a task by an expired one.
@@ -37,11 +40,18 @@ class Options:
         self._client: Client | None = None
         self._queues: dict[str, Queue[Any, Any]] = {}
 
+    @functools.cached_property
+    def retry(self) -> Policy | None:
+        """It is read late, because a module may declare both an exception and the first task."""
+        option = self._given.get("retry")
+        return None if option is None else policy_of_option(option)
+
     def queue(self, name: str, handler: Callable[[Job[Any]], object]) -> Queue[Any, Any]:
         with self._lock:
             if name not in self._queues:
                 queue = self._connect().queue(name, **self.queue_settings.get(name, {}))
                 queue.handler(handler)
+                queue._definition.check_schedule = check_schedule
                 self._queues[name] = queue
             return self._queues[name]
 

@@ -1,7 +1,5 @@
 """Builds the `TaskResult` of a row in the outbox, or of a job in the cluster."""
 
-import json
-import re
 import time
 from datetime import timedelta
 from typing import Any
@@ -9,15 +7,15 @@ from typing import Any
 from django.utils import timezone
 
 from .._errors import TrilogError
-from .._json import time_of
+from .._json import convert
 from .._options import Fields
 from .._queue import Queue
-from .._records import JobStatus
+from .._records import FailedAttempt, JobStatus
 from ..outbox._rows import Row
-from ._api import base, exceptions
+from ._api import exceptions
 from ._calls import Call, ResultId, in_django_time, update
+from ._failures import Failure, task_error
 
-_OWN_ERROR = "trilog.TrilogError"
 #: A group reads a new job within moments, unless it has a long backlog.
 _PAUSES_SECONDS = (0, 0.02, 0.1)
 _STATUSES = {"running": "RUNNING", "done": "SUCCESSFUL", "dead": "FAILED"}
@@ -30,10 +28,10 @@ def missing(id: object, reason: str) -> Exception:
 
 def result_of_row(alias: str, id: ResultId, row: Row) -> Any:
     enqueued_at = timezone.now() - timedelta(seconds=row.age_seconds)
-    call = _call_in(row.data)
+    call = Call.parse(row.data)
     if row.error is None:
         return _result(alias, id, call, "READY", enqueued_at=enqueued_at)
-    errors = [_error_of(row.error, None)]
+    errors = [task_error(row.error)]
     return _result(alias, id, call, "FAILED", enqueued_at=enqueued_at, errors=errors)
 
 
@@ -41,26 +39,25 @@ def result_of_job(alias: str, id: ResultId, queue: Queue[Any, Any]) -> Any:
     status, job = _read(id, queue)
     if status.ended and status.state not in _STATUSES:
         raise missing(id, f"its job is {status.state}")
-    failures = job.get("errors", [])
-    errors = [_error_of(failure["message"], failure["stack"]) for failure in failures]
-    if not errors and status.error is not None:
-        errors = [_error_of(status.error.message, status.error.stack)]
-    workers = {failure["attempt"]: failure["worker"] for failure in failures}
-    started_at = None
+    failed = convert(list[FailedAttempt], job.get("errors", []), "read the errors of the task")
+    if not failed and status.error is not None:
+        failed = [status.error]
+    failures = [Failure.of(attempt) for attempt in failed]
+    workers = {attempt.attempt: attempt.worker for attempt in failed}
+    starts = [failure.started_at for failure in failures]
     if status.ended_at is not None and status.run_seconds is not None:
-        started_at = in_django_time(status.ended_at - timedelta(seconds=status.run_seconds))
-    last_failure_at = in_django_time(time_of(failures[-1]["time"])) if failures else None
-    call = Call.of(status.result) if status.state == "done" else _call_in(job.get("message"))
+        starts.append(in_django_time(status.ended_at - timedelta(seconds=status.run_seconds)))
+    call = Call.of(status.result) if status.state == "done" else Call.parse(job.get("message"))
     result = _result(
         alias,
         id,
         call,
         _STATUSES.get(status.state, "READY"),
         enqueued_at=in_django_time(status.enqueued_at),
-        started_at=started_at,
-        last_attempted_at=started_at or last_failure_at,
+        started_at=starts[0] if starts else None,
+        last_attempted_at=starts[-1] if starts else None,
         finished_at=in_django_time(status.ended_at),
-        errors=errors,
+        errors=[failure.error for failure in failures],
         worker_ids=[workers.get(number + 1, "") for number in range(status.attempts)],
     )
     if status.state == "done":
@@ -92,22 +89,7 @@ def _result(alias: str, id: ResultId, call: Call | None, status: str, **known: A
     if (call := call or id.call_without_arguments()) is None:
         raise missing(id, "this process does not know its task")
     try:
-        task = call.find_task().using(queue_name=id.queue, backend=alias)
+        task = call.task_in(alias, id.queue)
     except TrilogError as error:
         raise missing(id, str(error)) from error
     return call.result(task, str(id), status, **known)
-
-
-def _call_in(text: str | None) -> Call | None:
-    try:
-        return Call.of(json.loads(text or ""))
-    except ValueError:
-        return None
-
-
-def _error_of(message: str, stack: str | None) -> Any:
-    """A traceback names the class after its last frame. A timeout or a crash has no traceback."""
-    end = (stack or "").rpartition('\n  File "')[2]
-    match = re.search(r"^(\w[\w.]*)(?::|$)", end, re.MULTILINE)
-    path = _OWN_ERROR if match is None else match[1] if "." in match[1] else f"builtins.{match[1]}"
-    return base.TaskError(exception_class_path=path, traceback=stack or message)

@@ -1,8 +1,10 @@
-"""The decorator that gives a task its retries, for which Django's own decorator has no options."""
+"""The retries of tasks, for which Django's own decorator has no options."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeVar
+
+from django.utils.module_loading import import_string
 
 from .._attempt import Attempt
 from .._errors import invalid
@@ -16,7 +18,7 @@ _LONGEST_BACKOFF_SECONDS = 600
 
 
 @dataclass(frozen=True)
-class _Policy:
+class Policy:
     times: int = 0
     on: tuple[type[BaseException], ...] = ()
     backoff_seconds: float | None = None
@@ -28,12 +30,9 @@ def retry(
     """Retries a task up to `times` times after the exceptions `on`. Write it beneath `@task`.
 
     `backoff` is the first delay, which then doubles. The default is the queue's backoff, and the
-    queue's `retries` are the ceiling.
+    queue's `retries` are the ceiling. It replaces the backend's option `retry` for this task.
     """
-    if type(times) is not int or times < 0:
-        raise invalid("use option times", "it is not a whole number of 0 or more")
-    seconds = None if backoff is None else seconds_of("backoff", backoff)
-    policy = _Policy(times, checked_exceptions("on", on), seconds)
+    policy = _checked_policy(times, on, backoff)
 
     def declare(function: Function) -> Function:
         if not callable(function):
@@ -44,8 +43,35 @@ def retry(
     return declare
 
 
-def apply_retries(function: Callable[..., Any], attempt: Attempt) -> None:
-    policy: _Policy = getattr(function, _ATTRIBUTE, _Policy())
+def policy_of_option(option: object) -> Policy:
+    """Exceptions may be import paths, because settings cannot import a module that has models."""
+    if not isinstance(option, Mapping) or not {"times"} <= set(option) <= {
+        "times",
+        "on",
+        "backoff",
+    }:
+        reason = "it must be a dictionary with the key times, and optionally on and backoff"
+        raise invalid("use option retry", reason)
+    on = option.get("on", Exception)
+    listed = on if isinstance(on, list | tuple) else [on]
+    try:
+        classes = tuple(import_string(one) if isinstance(one, str) else one for one in listed)
+    except ImportError as error:
+        raise invalid("use option on", str(error)) from error
+    return _checked_policy(option["times"], classes, option.get("backoff"))
+
+
+def _checked_policy(times: int, on: RetryFor, backoff: Duration | None) -> Policy:
+    if type(times) is not int or times < 0:
+        raise invalid("use option times", "it is not a whole number of 0 or more")
+    seconds = None if backoff is None else seconds_of("backoff", backoff)
+    return Policy(times, checked_exceptions("on", on), seconds)
+
+
+def apply_retries(function: Callable[..., Any], default: Policy | None, attempt: Attempt) -> None:
+    """Without a `default` from the backend's options, timeouts have the queue's retries."""
+    policy: Policy = getattr(function, _ATTRIBUTE, default or Policy())
+    attempt.treats_timeout_as_error = default is not None
     attempt.retry_for = policy.on if attempt.number <= policy.times else ()
     if (first := policy.backoff_seconds) is not None:
         longest = attempt.queue.settings.get("longest_backoff_seconds", _LONGEST_BACKOFF_SECONDS)

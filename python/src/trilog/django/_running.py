@@ -1,6 +1,7 @@
 """The handler of every task queue, which calls a task and sends Django's signals."""
 
 import contextlib
+import dataclasses
 import traceback
 from typing import Any
 
@@ -12,22 +13,26 @@ from .._json import as_json
 from .._options import Fields
 from .._worker.options import default_name
 from ._api import base, normalize_json, signals
-from ._calls import Call, ResultId, in_django_time, update
+from ._calls import NO_CALL, Call, ResultId, in_django_time, update
+from ._failures import stack_heading
 from ._invocation import invoke, release_during_grace
+from ._outages import DatabaseOutages
 from ._retries import apply_retries
 
 
-def run_task(backend: Any, queue: str, job: Job[Any]) -> Fields | None:
+def run_task(backend: Any, queue: str, outages: DatabaseOutages, job: Job[Any]) -> Fields | None:
     if (call := Call.of(job.data)) is None:
-        raise PermanentError('Cannot run the job: its input is not {"task", "args", "kwargs"}')
+        raise PermanentError(f"Cannot run the job: {NO_CALL}")
     try:
-        task = call.find_task().using(queue_name=queue, backend=backend.alias)
+        task = call.task_in(backend.alias, queue)
     except TrilogError as error:
         release_during_grace(job._attempt, error)
         # An unknown task has the queue's retries, because a worker of the next release may know it.
         raise
+    outages.release_during_outage(job._attempt)
     result = _running_result(call, task, job)
-    apply_retries(task.func, job._attempt)
+    job._attempt.stack_heading = stack_heading(timezone.now())
+    apply_retries(task.func, backend.declared.retry, job._attempt)
     # A receiver that fails is logged, and must not decide whether the task runs or runs again.
     signals.task_started.send_robust(type(backend), task_result=result)
     try:
@@ -36,9 +41,10 @@ def run_task(backend: Any, queue: str, job: Job[Any]) -> Fields | None:
         returned = invoke(task, job, [*context, *result.args], result.kwargs)
         # Another attempt would repeat the work, and return a value with the same defect.
         job._attempt.retry_for = ()
-        value = normalize_json(returned)
+        value = _normalized(returned)
         stored = _stored(call, value) if job._attempt.terms["keeps_results"] else None
     except BaseException as error:
+        outages.record_failure(error)
         if job.is_final_failure(error):
             path = f"{type(error).__module__}.{type(error).__qualname__}"
             text = "".join(traceback.format_exception(error))
@@ -68,13 +74,22 @@ def _running_result(call: Call, task: Any, job: Job[Any]) -> Any:
     )
 
 
+def _normalized(returned: object) -> object:
+    """Django's own message does not say that the task has run, and that only its value is wrong."""
+    try:
+        return normalize_json(returned)
+    except TypeError as error:
+        reason = f"it is not JSON serializable. {error}"
+        raise TypeError(f"Cannot store the result of the task: {reason}") from None
+
+
 def _stored(call: Call, value: object) -> Fields:
     """A finished job loses its input, so its result repeats as much of the call as fits."""
     action = "store the result of the task"
-    stored = {"task": call.task, "value": value}
-    with contextlib.suppress(TrilogError):
-        return dict(as_json({**stored, "args": call.args, "kwargs": call.kwargs}, action))
-    return dict(as_json(stored, action))
+    for repeated in (call, dataclasses.replace(call, args=[], kwargs={})):
+        with contextlib.suppress(TrilogError):
+            return dict(as_json({**repeated.fields(), "value": value}, action))
+    return dict(as_json({"task": call.task, "value": value}, action))
 
 
 def _finish(backend: Any, result: Any, status: str) -> None:

@@ -12,16 +12,19 @@ from django.core import checks
 from django.db import connections
 from django.utils import timezone
 
+from .._errors import TrilogError
 from .._options import AddOptions, Fields, message_of, seconds_of
 from .._queue import Queue
 from ..outbox._adding import insert
 from ..outbox._drivers import dialect_named
 from ..outbox._relay import MIN_UNIQUE_FOR_SECONDS
+from ..outbox._sizes import check_size
 from ..outbox._table import Table
 from ._api import BaseTaskBackend, InvalidTask, normalize_json, signals
 from ._calls import QUEUE_NAME, Call, ResultId, remember_task
 from ._keys import key_of
 from ._options import Options, options_of
+from ._outages import DatabaseOutages
 from ._results import missing, result_of_job, result_of_row
 from ._running import run_task
 
@@ -35,7 +38,8 @@ class TrilogBackend(BaseTaskBackend):
     arguments of `Client`, and `queues` has the `Settings` of each queue by name. `middleware` lists
     the import paths of functions for `Client.middleware`. `outbox` is the alias of the database in
     whose transactions tasks are added. `unique_for` is how long the id of a task is remembered,
-    which is 10 minutes by default.
+    which is 10 minutes by default. `retry` has the arguments of `@retry` for the tasks without
+    that decorator, and makes a timeout count as a `TimeoutError` for all tasks.
     """
 
     supports_async_task = True
@@ -59,7 +63,7 @@ class TrilogBackend(BaseTaskBackend):
 
     def queue(self, name: str) -> Queue[Any, Any]:
         """Returns the queue that holds the tasks with this `queue_name`."""
-        return self.declared.queue(name, functools.partial(run_task, self, name))
+        return self.declared.queue(name, functools.partial(run_task, self, name, DatabaseOutages()))
 
     def validate_task(self, task: Any) -> None:
         """Raises Django's error for an invalid task, also if no queue can have its `queue_name`."""
@@ -71,13 +75,21 @@ class TrilogBackend(BaseTaskBackend):
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
         """Adds the task's job once the open transactions commit, or writes it to the outbox."""
         self.validate_task(task)
-        call = Call(task.module_path, normalize_json(args), normalize_json(kwargs))
+        call = Call(
+            task.module_path,
+            normalize_json(args),
+            normalize_json(kwargs),
+            enqueued_at=timezone.now(),
+            priority=task.priority,
+            run_after=task.run_after,
+        )
         id, queue = ResultId.new(task.queue_name, call.task), self.queue(task.queue_name)
-        result = call.result(task, str(id), "READY", enqueued_at=timezone.now())
+        result = call.result(task, str(id), "READY")
         # The job's id has another form, so a search finds the result's id only in the input.
-        data = {**vars(call), "result_id": str(id)}
-        # Arguments that JSON cannot hold must fail now, while the transaction can be rolled back.
+        data = {**call.fields(), "result_id": str(id)}
+        # Arguments that no job can hold must fail now, while the transaction can be rolled back.
         text = queue._definition.encode(data, f"enqueue task {call.task}")
+        check_size(queue._definition, text, f"enqueue task {call.task}")
         key = key_of(task, call.args, call.kwargs)
 
         def announce() -> None:
@@ -130,6 +142,10 @@ class TrilogBackend(BaseTaskBackend):
         least = MIN_UNIQUE_FOR_SECONDS
         if outbox is not None and seconds_of("unique_for", self.declared.unique_for) < least:
             yield "E006", f"with option outbox, unique_for must be at least {least} seconds"
+        try:
+            _ = self.declared.retry
+        except TrilogError as error:
+            yield "E007", f"option retry is invalid. {error}"
 
     def _options_of(self, task: Any, key: str | None) -> Fields:
         options: Fields = {"unique_for": self.declared.unique_for, "key": key}

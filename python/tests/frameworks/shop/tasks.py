@@ -11,6 +11,7 @@ import django
 from asgiref.sync import sync_to_async
 from django.db import connection, transaction
 from django.db.migrations.recorder import MigrationRecorder
+from django.utils import timezone
 
 import trilog
 from trilog.django import current_job, keyed_by, retry
@@ -100,6 +101,22 @@ def add_one_with_mock(number, supplied):
 @task
 async def idempotency_key():
     return current_job().idempotency_key
+
+
+@task
+def outlive_timeout():
+    current_job().aborted.wait()
+
+
+@task
+@retry(times=1, on=TimeoutError, backoff=0.01)
+def outlive_timeout_twice():
+    current_job().aborted.wait()
+
+
+@task
+def fail_with_time():
+    raise OutOfStock(timezone.now().isoformat())
 
 
 hanging, cancelled, may_end = threading.Event(), threading.Event(), threading.Event()

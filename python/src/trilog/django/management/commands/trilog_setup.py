@@ -1,6 +1,7 @@
 """The command `manage.py trilog_setup`."""
 
 import argparse
+import contextlib
 from dataclasses import replace
 from typing import Any
 
@@ -10,7 +11,7 @@ from django.utils.module_loading import autodiscover_modules
 from ...._connection import MAX_TIMEOUT
 from ...._definition import Definition
 from ...._errors import TrilogError
-from ...._requests import Operation
+from ...._requests import Operation, Request
 from ...._transport import Transport
 from ..._worker import add_queue_arguments, chosen_queues
 
@@ -43,4 +44,16 @@ def _set_up(queue: Definition) -> Operation[tuple[bool, list[str]]]:
     existed = yield from queue.has_own_group()
     yield from queue.create_topics()
     response = yield queue.configuration(if_missing=False)
+    if existed:
+        yield from _check_schedules(queue)
     return existed, queue.configuration_notices("setup", response)
+
+
+def _check_schedules(queue: Definition) -> Operation[None]:
+    """A schedule outlives the release that has set it, and this one may have renamed its task."""
+    if queue.check_schedule is None:
+        return
+    # The queue is set up, even if this user may not read its schedules.
+    with contextlib.suppress(TrilogError):
+        for schedule in (yield Request("GET", queue.topic_path("schedules")))["schedules"]:
+            queue.check_schedule(schedule["name"], schedule.get("message") or "")
