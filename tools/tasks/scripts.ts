@@ -200,8 +200,8 @@ export const SUITES: Scripts = {
   },
   "django": {
     script: "tests/clients/python/django.ts",
-    description: "test the Django backend with Django 6; needs PostgreSQL, and Python 3.12 or " +
-      "micromamba",
+    description: "test the Django backend with the oldest and the newest Python and Django; " +
+      "needs PostgreSQL and micromamba",
   },
   "builds": {
     script: "tools/bench/builds.ts",

@@ -1,7 +1,7 @@
 /**
- * This script (`deno task suite django`) runs the tests of the Django backend with Django 6 instead
- * of the backport. It needs PostgreSQL, and Python 3.12 or later: the one that its argument names,
- * one on the PATH, or else conda-forge's, which micromamba installs.
+ * This script (`deno task suite django [oldest|newest]`) runs the tests of the Django backend and of
+ * the outbox with the oldest and the newest supported versions. It needs PostgreSQL. A Python that
+ * is not on the PATH comes from conda-forge, and is installed by micromamba.
  */
 
 import { join } from "@std/path";
@@ -12,24 +12,55 @@ import { CACHE, installOnce } from "../installation.ts";
 import { testFrameworks } from "./frameworks.ts";
 import { environmentWith, frameworkRequirements } from "./tools.ts";
 
-async function recentPython(): Promise<string> {
-  const probe = ["-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 12))"];
-  const names = ["python3", "python3.14", "python3.13", "python3.12"];
-  const found = Deno.args[0] ?? findProgram("Python 3.12 or later", names, probe);
+interface Versions {
+  readonly python: string;
+  /** These replace the packages with the same names in requirements-frameworks.txt. */
+  readonly packages: readonly string[];
+}
+
+const VERSIONS: Record<string, Versions> = {
+  oldest: {
+    python: "3.10",
+    packages: [
+      "aiohttp==3.10.*",
+      "django==4.2.*",
+      "django-tasks==0.12.0",
+      "sqlalchemy[asyncio]==2.0.*",
+      "typing-extensions==4.13.*",
+      "urllib3==2.2.*",
+    ],
+  },
+  newest: { python: "3.15", packages: ["django==6.1.*"] },
+};
+
+async function interpreterOf(version: string): Promise<string> {
+  const found = findProgram(`Python ${version}`, [`python${version}`], ["-c", "import ensurepip"]);
   if (found !== null) return found;
-  const directory = join(CACHE, "trilog-python-3.12");
+  const directory = join(CACHE, `trilog-python-${version}`);
   const prefix = join(directory, "prefix");
-  const words = ["micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", "python=3.12"];
+  const words = ["micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge"];
+  words.push(`python=${version}`);
   await installOnce(directory, words, () => outputOf(words));
   return join(prefix, "bin", "python3");
 }
 
+function requirementsWith(packages: readonly string[]): string {
+  const nameOf = (requirement: string) => requirement.split("==")[0];
+  const omitted = new Set(["django-tasks", "fastapi", "uvicorn", ...packages.map(nameOf)]);
+  const usual = frameworkRequirements().trim().split("\n");
+  return [...usual.filter((line) => !omitted.has(nameOf(line))), ...packages].join("\n");
+}
+
 if (findPostgres() === null) throw new Error("Cannot run the suite: it needs PostgreSQL");
-const requirements = frameworkRequirements().replaceAll(/^(django|fastapi|uvicorn).*\n/gm, "");
-const python = await environmentWith(
-  "trilog-django-6",
-  `${requirements}django==6.0.*\n`,
-  await recentPython(),
-);
-console.log(`Django ${(await outputOf([python, "-m", "django", "--version"])).trim()}`);
-await withHarness(async (harness) => console.log(await testFrameworks(harness, python)));
+for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(VERSIONS)) {
+  const versions = VERSIONS[name];
+  if (versions === undefined) throw new Error(`Cannot test ${name}: choose oldest or newest`);
+  const python = await environmentWith(
+    `trilog-django-${name}`,
+    requirementsWith(versions.packages),
+    await interpreterOf(versions.python),
+  );
+  const django = (await outputOf([python, "-m", "django", "--version"])).trim();
+  console.log(`Python ${versions.python}, Django ${django}`);
+  await withHarness(async (harness) => console.log(await testFrameworks(harness, python)));
+}
