@@ -10,6 +10,7 @@ import {
 } from "../../lib/base/load/memory_budget.ts";
 import { decodeDiskReport, encodeDiskReport } from "../../lib/consensus/net/disk_report.ts";
 import { partOfShare } from "../../lib/queue/coordinator/service/table_limits.ts";
+import { latestReports } from "../../lib/queue/coordinator/service/table_reports.ts";
 import { parseSize } from "../../lib/base/text/units.ts";
 import { CLUSTER_STORE_BYTES } from "../../lib/apps/kv/partition_machine.ts";
 import { ITEM_BYTES } from "../../lib/queue/broker/served_partition.ts";
@@ -76,25 +77,31 @@ Deno.test("the shares together leave room for the runtime", () => {
 
 Deno.test("coordinator partitions divide a share by need", () => {
   const others = (...sizes) => [...sizes, ...new Array(15 - sizes.length).fill(0)];
-  assertEquals(partOfShare("results", 1_600, others(), 0), 1_600);
-  assertEquals(partOfShare("results", 1_600, others(1_500, 200), 0), 700);
+  assertEquals(partOfShare("results", 1_600, others()), 1_600);
+  assertEquals(partOfShare("results", 1_600, others(1_500, 200)), 700);
   // Records cannot be evicted, so the other partitions keep what they have.
-  assertEquals(partOfShare("job_records", 1_600, others(1_000, 200), 0), 400);
-  assertEquals(partOfShare("job_records", 1_600, others(1_600), 0), 100);
+  assertEquals(partOfShare("job_records", 1_600, others(1_000, 200)), 400);
+  assertEquals(partOfShare("job_records", 1_600, others(1_600)), 100);
 });
 
-Deno.test("a broker that lacks coordinator partitions keeps its results, but lends nothing", () => {
-  const allButOne = new Array(14).fill(0);
-  assertEquals(partOfShare("results", 1_600, allButOne, 0), 100);
-  assertEquals(partOfShare("results", 1_600, allButOne, 900), 900);
-  assertEquals(partOfShare("results", 1_600, allButOne, 1_600), 1_500);
-  assertEquals(partOfShare("results", 1_600, [0, 0], 1_600), 300);
-  assertEquals(partOfShare("job_records", 1_600, allButOne, 900), 100);
+Deno.test("a partition about which nothing is known lowers no limit", () => {
+  for (const name of ["results", "job_records"]) assertEquals(partOfShare(name, 1_600, [0]), 1_600);
+});
+
+Deno.test("the most advanced replica of a partition decides its size", () => {
+  const reports = [[0, 0, 5], [0, 0, 9], [0, 0, 1], [1, 1, 2], [1, 0, 7]]
+    .map(([partition, epoch, appliedIndex]) => ({ partition, epoch, appliedIndex }));
+  assertEquals(latestReports(reports), [reports[1], reports[3]]);
 });
 
 Deno.test("a ping carries the budget after the fields that 0.5.0 reads", () => {
   const disk = { isFull: false, roomBytes: 7 };
-  const report = { ...disk, memory: { budgetBytes: 9, usedUp: ["store", "of_a_later_release"] } };
+  const tables = [{ partition: 3, epoch: 0, appliedIndex: 8, sizes: [1, 2] }];
+  const memory = { budgetBytes: 9, usedUp: ["store", "of_a_later_release"], tables };
+  const report = { ...disk, memory };
+  for (const rest of [[], [5], [[null, [1], [1, 2, 3, "4"]]]]) {
+    assertEquals(decodeDiskReport([false, 7, 9, [], ...rest]).memory.tables, []);
+  }
   assertEquals(encodeDiskReport(report).slice(0, 2), encodeDiskReport(disk));
   assertEquals(decodeDiskReport(encodeDiskReport(report)), report);
   assertEquals(decodeDiskReport([false, 7]), disk);

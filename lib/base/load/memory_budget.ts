@@ -59,6 +59,14 @@ export const SHARE_NAMES = Object.keys(MEMORY_SHARES) as readonly ShareName[];
 /** The sizes of the replicated tables of one replica, or of all replicas of a broker. */
 export type TableBytes = { readonly [Name in ShareName]?: number };
 
+/** The sizes of the tables of one replica of a coordinator partition, in bytes. */
+export interface TableReport {
+  readonly partition: number;
+  readonly epoch: number;
+  readonly appliedIndex: number;
+  readonly sizes: readonly number[];
+}
+
 const TOTAL_WEIGHT = Object.values(MEMORY_SHARES).reduce((sum, { weight }) => sum + weight, 0);
 
 export class MemoryBudget {

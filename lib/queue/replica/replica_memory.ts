@@ -1,10 +1,12 @@
 /** This module defines what a served replica knows about the memory of its Raft group. */
 
-import { MemoryBudget, type ShareName } from "../../base/load/memory_budget.ts";
+import { MemoryBudget, type ShareName, type TableReport } from "../../base/load/memory_budget.ts";
 
 export interface ReplicaMemory {
   /** Returns the smallest budget that a member of the group has reported, including this broker. */
   smallestBudget(): MemoryBudget;
+  /** Returns what the other members have last reported about all their coordinator partitions. */
+  reportedTables(): TableReport[];
   /** Returns whether any member of the group has used up a share. */
   isUsedUp(share: ShareName): boolean;
   /**
@@ -17,6 +19,7 @@ export interface ReplicaMemory {
 
 export const UNLIMITED_MEMORY: ReplicaMemory = {
   smallestBudget: () => MemoryBudget.UNLIMITED,
+  reportedTables: () => [],
   isUsedUp: () => false,
   requireRoom: () => {},
 };

@@ -8,6 +8,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { MemoryBudget } from "../../../lib/base/load/memory_budget.ts";
 import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
+import { rebalanceMethod } from "../../../lib/queue/protocol/mod.ts";
 import { readFindings } from "../../../lib/verify/sim/mix/findings.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { codeOf } from "./cluster.ts";
@@ -53,6 +54,64 @@ Deno.test("all replicas evict the oldest results to fit the smallest budget", as
   assertEquals(await cluster.settle(codeOf(first[0].result())), "forgotten");
   for (const jobs of [first, second]) assertEquals(await cluster.settle(jobs[39].result()), RESULT);
   assert((await findings("results_evicted")).some((text) => text.includes("memory for results")));
+});
+
+/** Returns the limits of the divided shares, for each group that has a coordinator. */
+function limitsByGroup(machines) {
+  const coordinators = machines.filter(({ running }) => running)
+    .flatMap(({ broker }) => [...broker?.coordinators.leaderships.all.values() ?? []])
+    .flatMap(({ work }) => work && !work.options.isOver() ? [work.options] : []);
+  const names = ["results", "failures", "openIds", "jobRecords", "outbox"];
+  return new Map(
+    coordinators.flatMap(({ machine, leaderLimits }) =>
+      [...machine.allSharePartitions()].map(({ group, table }) => [group, [
+        ...names.map((name) => leaderLimits[`${name}Bytes`]),
+        table.maxSpans,
+      ]])
+    ),
+  );
+}
+
+Deno.test("added brokers change no limit of a table, and neither does the loss of one", async () => {
+  const shares = ["results", "failures", "open_ids", "job_records", "outbox", "job_states"];
+  const memory = { budgets: new Array(5).fill(4 * MIB), shares };
+  const cluster = await VirtualCluster.start(1, { managers: 1, spares: 2, memory });
+  const { program: { client }, deployment: { brokers: machines } } = cluster;
+  for (const name of ["a", "b", "c", "d", "e", "f"]) {
+    const queue = client.queue(name, { steps: true });
+    const worker = queue.process(async (job) => {
+      const value = await job.step("load", () => RESULT.repeat(8));
+      if (job.data === "sleeps") await job.sleep("a day", 86_400_000);
+      return value;
+    }, { concurrency: 1 });
+    await cluster.settle(queue.add("sleeps"));
+    await cluster.settle(queue.add("ends").then((job) => job.result()).then(() => worker.stop()));
+  }
+  await cluster.run(2_000);
+  const before = limitsByGroup(machines);
+  assertEquals(before.size, 6);
+  const runWithoutLowerLimits = async (durationMs) => {
+    for (let passedMs = 0; passedMs < durationMs; passedMs += 100) {
+      await cluster.run(100);
+      for (const [group, limits] of limitsByGroup(machines)) {
+        assert(limits.every((limit, at) => limit >= before.get(group)[at]), `${group}: ${limits}`);
+      }
+    }
+  };
+  const isRebalancing = async () => {
+    const progress = await cluster.settle(client.managers.request(rebalanceMethod, null, 5_000));
+    return progress.moving + progress.planned > 0;
+  };
+  for (const spare of machines.slice(3)) {
+    spare.lifecycle = "member";
+    spare.start();
+    await runWithoutLowerLimits(3_000);
+    while (await isRebalancing()) await runWithoutLowerLimits(3_000);
+  }
+  assert(machines.every(({ broker }) => broker.memory.report().tables.length < 16));
+  machines[0].stop("power");
+  await runWithoutLowerLimits(5_000);
+  assertEquals(limitsByGroup(machines), before);
 });
 
 Deno.test("a server opens more results than its new budget allows, and then evicts them", async () => {

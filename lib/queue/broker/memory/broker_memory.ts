@@ -21,6 +21,7 @@ import {
   DetailsPool,
   MAX_DETAILS_BYTES,
 } from "../../coordinator/work_groups/history/details_buffer.ts";
+import { CoordinatorPartition } from "../../coordinator/service/coordinator_partition.ts";
 import { ProcessGuard, type RuntimeMemory } from "./process_guard.ts";
 
 export interface MemoryOptions {
@@ -37,7 +38,7 @@ export interface BrokerMemoryOptions {
   readonly replicas: () => Iterable<ServedReplica>;
   /** Returns a number that changes whenever a log has been written. */
   readonly writeCount: () => number;
-  /** Called when {@link BrokerMemory.report} has changed. */
+  /** Called when {@link BrokerMemory.usedUp} has changed. */
   readonly onChange: () => void;
 }
 
@@ -67,6 +68,7 @@ export class BrokerMemory {
   usedUp: readonly string[] = [];
   private readonly guard: ProcessGuard | null;
   private usedBytes = new Map<ShareName, number>();
+  private coordinatorPartitions: CoordinatorPartition[] = [];
   private measured = { atMs: -Infinity, writeCount: 0 };
 
   constructor(private readonly options: BrokerMemoryOptions) {
@@ -99,7 +101,9 @@ export class BrokerMemory {
 
   report(): MemoryReport | undefined {
     const { budget: { bytes: budgetBytes }, usedUp } = this;
-    return budgetBytes === Infinity ? undefined : { budgetBytes, usedUp };
+    if (budgetBytes === Infinity) return undefined;
+    const open = this.coordinatorPartitions.filter(({ hasClosed }) => !hasClosed);
+    return { budgetBytes, usedUp, tables: open.map((partition) => partition.tableReport()) };
   }
 
   metricFamilies(): MetricFamily[] {
@@ -126,7 +130,9 @@ export class BrokerMemory {
     const { clock, replicas, writeCount } = this.options;
     const usedBytes = new Map<ShareName, number>();
     let leaders = 0;
+    this.coordinatorPartitions = [];
     for (const served of replicas()) {
+      if (served instanceof CoordinatorPartition) this.coordinatorPartitions.push(served);
       if (served.replica.isLeader) leaders += 1;
       const tables = served.tableBytes();
       for (const name of Object.keys(tables) as ShareName[]) {

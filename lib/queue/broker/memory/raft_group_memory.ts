@@ -8,6 +8,7 @@ import {
   MEMORY_SHARES,
   type MemoryBudget,
   type ShareName,
+  type TableReport,
 } from "../../../base/load/memory_budget.ts";
 import { WHOLE_PROCESS } from "../../../consensus/net/disk_report.ts";
 import type { ReplicaId } from "../../../consensus/raft/types.ts";
@@ -31,6 +32,10 @@ export class RaftGroupMemory implements ReplicaMemory {
   smallestBudget(): MemoryBudget {
     const budgets = this.members().map((id) => this.peers.diskOf(id).memory?.budgetBytes);
     return this.local.budget.atMost(Math.min(...budgets.map((bytes) => bytes ?? Infinity)));
+  }
+
+  reportedTables(): TableReport[] {
+    return this.members().flatMap((id) => this.peers.diskOf(id).memory?.tables ?? []);
   }
 
   /** The last report of a member that is down does not count, because it could never free memory. */

@@ -9,12 +9,15 @@ import { type PartitionIdentity, ServedReplica } from "../../replica/served_repl
 import type { CoordinatorCommand } from "../commands.ts";
 import { replicate } from "../leadership.ts";
 import type { GroupMachine } from "../machine.ts";
-import type { TableBytes } from "../../../base/load/memory_budget.ts";
+import type { TableBytes, TableReport } from "../../../base/load/memory_budget.ts";
+import { reportedSizes } from "./table_reports.ts";
 
 /** A span takes 24 bytes, in a chunk that is between half full and full. */
 export const SPAN_BYTES = 40;
 
 export class CoordinatorPartition extends ServedReplica {
+  private lastReport: TableReport | null = null;
+
   constructor(
     identity: PartitionIdentity,
     readonly machine: GroupMachine,
@@ -36,6 +39,14 @@ export class CoordinatorPartition extends ServedReplica {
       outbox: outbox.bytes,
       open_ids: results.idBytes,
     };
+  }
+
+  tableReport(): TableReport {
+    const { partition, epoch, replica: { appliedIndex } } = this;
+    if (this.lastReport?.appliedIndex !== appliedIndex) {
+      this.lastReport = { partition, epoch, appliedIndex, sizes: reportedSizes(this.tableBytes()) };
+    }
+    return this.lastReport;
   }
 
   /** Replicates a command in the current term. Throws `not_leader` if that term ends first. */

@@ -1,15 +1,11 @@
 /**
  * This module turns the smallest memory budget among the replicas of a coordinator partition into
- * the limits by which its leader decides. The coordinator partitions of a broker divide each share
+ * the limits by which its leader decides. The coordinator partitions of its members divide each share
  * among themselves by need. See `../../broker/memory/DESIGN.md`.
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
-import {
-  MEMORY_SHARES,
-  type ShareName,
-  type TableBytes,
-} from "../../../base/load/memory_budget.ts";
+import { MEMORY_SHARES, type TableReport } from "../../../base/load/memory_budget.ts";
 import {
   FAIR_SPANS_FACTOR,
   type LeaderLimits,
@@ -19,6 +15,7 @@ import { COORDINATOR_PARTITIONS } from "../../protocol/mod.ts";
 import type { GroupMachine } from "../machine.ts";
 import { isFair } from "../work_groups/keys/fair_groups.ts";
 import { type CoordinatorPartition, SPAN_BYTES } from "./coordinator_partition.ts";
+import { bytesIn, type DividedShare, latestReports } from "./table_reports.ts";
 
 /** Measuring visits every group, so sizes and limits are reused for this long. */
 const REUSE_MS = 25;
@@ -29,7 +26,7 @@ const MIN_WINDOW_BYTES = 32 * 1024;
 interface Measurement {
   readonly atMs: number;
   readonly revision: number;
-  readonly tables: TableBytes;
+  readonly tables: TableReport;
   /** The number of share partitions with unfinished jobs, each of which has a message cache. */
   readonly busyCount: number;
   /** The number of share partitions whose groups are debounced. */
@@ -65,7 +62,7 @@ export class TableLimits {
       Object.assign(limits, lowered);
       const { tables, fairCount } = this.measured(partition);
       const changesSpans = fairCount > 0 ||
-        spans - tables.job_states! / SPAN_BYTES < limits.tableSpans;
+        spans - bytesIn(tables, "job_states") / SPAN_BYTES < limits.tableSpans;
       if (changesSpans || hasChangedSpans) divideSpans(partition.machine, spans);
       hasChangedSpans = changesSpans;
     };
@@ -77,13 +74,12 @@ export class TableLimits {
     const { limits } = partition.machine;
     const budget = partition.memory.smallestBudget();
     const hosted = [...this.partitions()];
-    const others = hosted.filter((other) => other !== partition)
-      .map((other) => this.measured(other).tables);
-    const own = this.measured(partition).tables;
-    const partOf = (name: ShareName) => {
-      const otherSizes = others.map((tables) => tables[name] ?? 0);
-      return partOfShare(name, budget.shareBytes(name), otherSizes, own[name] ?? 0);
-    };
+    const reports = hosted.map((one) => this.measured(one).tables);
+    const others = latestReports([...reports, ...partition.memory.reportedTables()])
+      .filter((report) => report.partition !== partition.partition);
+    const otherSizes = (name: DividedShare) => others.map((report) => bytesIn(report, name));
+    const partOf = (name: DividedShare) =>
+      partOfShare(name, budget.shareBytes(name), otherSizes(name));
     // After a restart the elections end one by one, and a window that has been read does not shrink.
     const led = hosted.filter(({ replica }) => replica.isLeader || !replica.raft.leader)
       .map((one) => this.measured(one));
@@ -124,7 +120,7 @@ export class TableLimits {
       isFair(group) &&
       group.sharePartitions.values().some(({ table }) => table.first < table.next)
     ).length;
-    const tables = partition.tableBytes();
+    const tables = partition.tableReport();
     const measurement = { atMs, revision, tables, busyCount, debouncedCount, fairCount };
     this.measurements.set(partition, measurement);
     return measurement;
@@ -133,25 +129,17 @@ export class TableLimits {
 
 /**
  * Returns the part of a share that one coordinator partition may use, given the sizes of the same
- * table in the other partitions of this broker. It is never less than an equal part.
+ * table in the other partitions. It is never less than an equal part.
  */
 export function partOfShare(
-  name: ShareName,
+  name: DividedShare,
   shareBytes: number,
   otherSizes: readonly number[],
-  ownBytes: number,
 ): number {
-  const equalBytes = Math.max(1, Math.floor(shareBytes / COORDINATOR_PARTITIONS));
-  // A follower may also hold partitions whose sizes this broker cannot see.
-  const unseen = COORDINATOR_PARTITIONS - 1 - otherSizes.length;
-  if (MEMORY_SHARES[name].whenFull !== "evict") {
-    if (unseen > 0) return equalBytes;
-    return Math.max(equalBytes, otherSizes.reduce((left, bytes) => left - bytes, shareBytes));
-  }
-  if (unseen <= 0) return fairPart(shareBytes, otherSizes);
-  // The table may not grow, but a replica that is missing for a while must not cost it its contents.
-  const keptBytes = Math.min(ownBytes, fairPart(shareBytes - unseen * equalBytes, otherSizes));
-  return Math.max(equalBytes, keptBytes);
+  const partBytes = MEMORY_SHARES[name].whenFull === "evict"
+    ? fairPart(shareBytes, otherSizes)
+    : otherSizes.reduce((left, bytes) => left - bytes, shareBytes);
+  return Math.max(1, Math.floor(shareBytes / COORDINATOR_PARTITIONS), partBytes);
 }
 
 /** The larger tables shrink to the same limit, which makes the division max-min fair. */

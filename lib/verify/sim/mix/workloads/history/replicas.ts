@@ -78,6 +78,7 @@ export class HistoryReplicas {
         const { memory } = served;
         served.memory = {
           smallestBudget: () => memory.smallestBudget(),
+          reportedTables: () => memory.reportedTables(),
           isUsedUp: (share) => memory.isUsedUp(share),
           requireRoom: (action, share) => {
             const [refusal] = this.world.isApplicationRunning ? this.refusals : [];
