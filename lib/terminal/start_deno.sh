@@ -21,12 +21,14 @@ case ${1:-} in
     done 2>/dev/null) || :
     TRILOG_CGROUP_LIMITS=$(while IFS=: read -r first controllers cgroup; do
       case ,$controllers, in
-        (,,) hierarchy=/sys/fs/cgroup limit_file=memory.max ;;
-        (*,memory,*) hierarchy=/sys/fs/cgroup/memory limit_file=memory.limit_in_bytes ;;
+        (,,) hierarchy=/sys/fs/cgroup limit_files='memory.max memory.high' ;;
+        (*,memory,*) hierarchy=/sys/fs/cgroup/memory limit_files=memory.limit_in_bytes ;;
         (*) continue ;;
       esac
       while :; do
-        if read -r first <"$hierarchy$cgroup/$limit_file"; then echo "$first"; fi
+        for limit_file in $limit_files; do
+          if read -r first <"$hierarchy$cgroup/$limit_file"; then echo "$first"; fi
+        done
         case $cgroup in (*/*) cgroup=${cgroup%/*} ;; (*) break ;; esac
       done
     done 2>/dev/null </proc/self/cgroup) || :

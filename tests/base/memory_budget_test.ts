@@ -19,10 +19,32 @@ import { SPAN_BYTES } from "../../lib/queue/coordinator/service/coordinator_part
 const MIB = 2 ** 20;
 const NO_LIMIT_OF_VERSION_1 = "9223372036854771712";
 
-Deno.test("the flag wins over the cgroups, and the lowest of their limits over the machine", () => {
-  const available = (flagBytes, limits) =>
-    availableMemory({ flagBytes, cgroupLimits: () => limits, machineBytes: () => 1_000 });
-  assertEquals(available(2_000, "300\n"), { bytes: 2_000, source: "flag" });
+const available = (flagBytes, limits, heapBytes = Infinity) =>
+  availableMemory({ flagBytes, heapBytes, cgroupLimits: () => limits, machineBytes: () => 1_000 });
+
+Deno.test("the flag wins over the system's limit, and an excess is reported", () => {
+  assertEquals(available(300, "300\n"), { bytes: 300, source: "flag" });
+  const exceeded = { bytes: 300, source: "cgroup" };
+  assertEquals(available(301, "300\n"), { bytes: 301, source: "flag", exceeded });
+  assertEquals(available(2_000, "").exceeded, { bytes: 1_000, source: "machine" });
+});
+
+Deno.test("no budget exceeds the limit of the heap", () => {
+  for (const flagBytes of [undefined, 900]) {
+    assertEquals(available(flagBytes, "", 400), { bytes: 400, source: "heap" });
+  }
+});
+
+Deno.test("the options of the built program let the heap hold a budget of 1 TiB", async () => {
+  const options = new URL("../../lib/terminal/deno_options.txt", import.meta.url);
+  const [flags] = /--v8-flags=.*/.exec(Deno.readTextFileSync(options));
+  const limit = 'String((await import("node:v8")).getHeapStatistics().heap_size_limit)';
+  const args = ["eval", "--no-config", flags, "--print", limit];
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
+  assert(Number(new TextDecoder().decode(stdout)) >= 2 ** 40);
+});
+
+Deno.test("the lowest limit of the cgroups wins over the machine", () => {
   assertEquals(available(undefined, "max\n500\n300\n"), { bytes: 300, source: "cgroup" });
   for (const limits of ["", "max\n", `${NO_LIMIT_OF_VERSION_1}\n`, "-1\nnonsense"]) {
     assertEquals(available(undefined, limits), { bytes: 1_000, source: "machine" });
@@ -30,9 +52,9 @@ Deno.test("the flag wins over the cgroups, and the lowest of their limits over t
 });
 
 const MEMBERSHIPS = {
-  "0::/\n": ["/sys/fs/cgroup/memory.max"],
-  "0::/a.slice/b:c\n": ["", "/a.slice", "/a.slice/b:c"].map((path) =>
-    `/sys/fs/cgroup${path}/memory.max`
+  "0::/\n": ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory.high"],
+  "0::/a.slice/b:c\n": ["", "/a.slice", "/a.slice/b:c"].flatMap((path) =>
+    ["max", "high"].map((limit) => `/sys/fs/cgroup${path}/memory.${limit}`)
   ),
   "5:cpu:/x\n4:hugetlb,memory:/pod\n1:name=systemd:/y\n": ["", "/pod"].map((path) =>
     `/sys/fs/cgroup/memory${path}/memory.limit_in_bytes`
@@ -58,7 +80,7 @@ Deno.test("the launcher script reads the same files as the program", async () =>
     };
     write("/proc/self/cgroup", membership);
     // The root of version 2 has no limit file on a real machine.
-    const present = files.slice(files.length > 2 ? 1 : 0);
+    const present = files.slice(files.length > 2 ? 2 : 0);
     for (const [at, file] of present.entries()) write(file, `${at}\n`);
     const moved = fragment.replaceAll(/\/(sys|proc)\//g, `${root}/$1/`);
     const args = ["-ec", `${moved}; echo "$TRILOG_CGROUP_LIMITS"`];

@@ -17,6 +17,7 @@ const UNAFFECTED = [
   "found",
   "hierarchy",
   "limit_file",
+  "limit_files",
   "package",
   "table",
 ];

@@ -96,13 +96,34 @@ export interface MemorySources {
   /** Returns the contents of the files of {@link cgroupLimitFiles} that exist, one on each line. */
   readonly cgroupLimits: () => string;
   readonly machineBytes: () => number;
+  /** The sum of V8's heap limits in all processes of the server. */
+  readonly heapBytes: number;
 }
 
-/** Returns the memory that all processes of a server may use together, and what has set it. */
+export interface MemoryLimit {
+  readonly bytes: number;
+  readonly source: "flag" | "cgroup" | "machine" | "heap";
+}
+
+/**
+ * Returns the memory that all processes of a server may use together, and what has set it. `exceeded`
+ * is the limit of the system, if the flag allows more than that.
+ */
 export function availableMemory(
   sources: MemorySources,
-): { readonly bytes: number; readonly source: "flag" | "cgroup" | "machine" } {
-  if (sources.flagBytes !== undefined) return { bytes: sources.flagBytes, source: "flag" };
+): MemoryLimit & { readonly exceeded?: MemoryLimit } {
+  const { flagBytes, heapBytes } = sources;
+  const system = systemLimit(sources);
+  const wanted: MemoryLimit = flagBytes === undefined
+    ? system
+    : { bytes: flagBytes, source: "flag" };
+  const limit: MemoryLimit = heapBytes < wanted.bytes
+    ? { bytes: heapBytes, source: "heap" }
+    : wanted;
+  return limit.bytes > system.bytes ? { ...limit, exceeded: system } : limit;
+}
+
+function systemLimit(sources: MemorySources): MemoryLimit {
   // Without a limit, version 2 has the word `max`, and version 1 a number above any machine's memory.
   const limits = sources.cgroupLimits().split("\n").filter((line) => /^\d+$/.test(line));
   const [cgroupBytes, machineBytes] = [Math.min(...limits.map(Number)), sources.machineBytes()];
@@ -120,13 +141,14 @@ export function cgroupLimitFiles(membership: string): string[] {
   return membership.split("\n").flatMap((line) => {
     const [, controllers, path] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? [];
     if (controllers !== "" && !controllers?.split(",").includes("memory")) return [];
-    const [root, file] = controllers === ""
-      ? ["/sys/fs/cgroup", "memory.max"]
+    // Above `memory.high`, the kernel does not kill a process, but all but stops it.
+    const [root, ...files] = controllers === ""
+      ? ["/sys/fs/cgroup", "memory.max", "memory.high"]
       : ["/sys/fs/cgroup/memory", "memory.limit_in_bytes"];
     const names = path.split("/").filter((name) => name !== "");
     return Array.from(
       { length: names.length + 1 },
-      (_, depth) => [root, ...names.slice(0, depth), file].join("/"),
-    );
+      (_, depth) => files.map((file) => [root, ...names.slice(0, depth), file].join("/")),
+    ).flat();
   });
 }

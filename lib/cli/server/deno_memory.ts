@@ -1,5 +1,6 @@
 /** This module finds the memory that a server may use, and applies it to the process. */
 
+import { getHeapStatistics } from "node:v8";
 import { limitUnusedBuffers } from "../../base/encoding/buffer_pool.ts";
 import { displayText } from "../../base/encoding/bytes.ts";
 import { limits } from "../../base/limits.ts";
@@ -35,12 +36,26 @@ export function processMemory(
   processes: number,
   logger: Logger,
 ): ProcessMemory {
-  const { bytes, source } = availableMemory({ flagBytes, cgroupLimits, machineBytes });
+  const heapBytes = getHeapStatistics().heap_size_limit * processes;
+  const sources = { flagBytes, cgroupLimits, machineBytes, heapBytes };
+  const { bytes, source, exceeded } = availableMemory(sources);
+  if (exceeded !== undefined) {
+    logger.warn("--memory exceeds the available memory, so the server may be stalled or killed", {
+      memory: roundedSize(bytes),
+      available: roundedSize(exceeded.bytes),
+      source: exceeded.source,
+      advice: "lower or omit --memory, or give the server more memory",
+    });
+  }
   const ownBytes = Math.floor(bytes / processes);
   const fields = { memory: roundedSize(ownBytes), source };
   if (ownBytes < MIN_BUDGET_BYTES) {
     const advice = `give each process of a server at least ${roundedSize(MIN_BUDGET_BYTES)}`;
     logger.warn("the server has too little memory, and may be killed", { ...fields, advice });
+  } else if (source === "heap") {
+    const advice = "to use more, run the built program, or raise V8's --max-old-space-size";
+    const level = flagBytes === undefined ? "info" : "warn";
+    logger[level]("the server keeps within the limit of V8's heap", { ...fields, advice });
   } else if (ownBytes < AMPLE_BYTES) logger.info("the server keeps within a memory limit", fields);
   const budget = new MemoryBudget(Math.max(ownBytes, MIN_BUDGET_BYTES));
   limitUnusedBuffers(budget.shareBytes("buffer_pool"));
