@@ -15,7 +15,13 @@ const client = await Client.connect({ bootstrap: TRILOG_BOOTSTRAP.split(",") });
 await client.createTopic("shipments", { ifNotExists: true });
 
 /** With a short lease, the jobs of a killed worker soon run again. */
-const settings = { steps: true, leaseMs: 2_000, backoffMs: 100, retries: 20 };
+const settings = {
+  steps: true,
+  deadLetters: "orders.dead",
+  leaseMs: 2_000,
+  backoffMs: 100,
+  retries: 20,
+};
 const orders = client.queue<Order, string>("orders", { ...settings, outcomes: "order-outcomes" });
 const packing = client.queue<string, string>("packing", settings);
 

@@ -191,6 +191,8 @@ export const REPAIRABLE_CHILDREN_LEVEL = SIXTH_LEVEL;
 export const END_TIMES_LEVEL = SIXTH_LEVEL;
 /** A coordinator cancels the dead originals of reruns. */
 export const RETIRED_JOBS_LEVEL = SIXTH_LEVEL;
+/** A coordinator's responses carry a warning that workers log. */
+export const WORKER_WARNINGS_LEVEL = SIXTH_LEVEL;
 
 /** A message that a job sends to a queue object or an event object keeps its key in every group. */
 export const STABLE_SENT_KEYS_LEVEL = SIXTH_LEVEL;

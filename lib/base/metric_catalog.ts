@@ -366,6 +366,10 @@ const JOB_METRICS = {
   ),
   trilog_jobs_records_bytes: gauge("Size of the stored steps and signals of jobs.", "group"),
   trilog_jobs_dead_records_bytes: gauge("The part of that size which dead jobs hold.", "group"),
+  trilog_jobs_dead_records_ratio: gauge(
+    "Share of the room for new jobs' steps that dead jobs hold. Only the groups that hold the most have it.",
+    "group",
+  ),
   trilog_jobs_records_limit_bytes: gauge(
     "Limit of the records of all groups in the group's internal partition.",
     "group",

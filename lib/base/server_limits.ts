@@ -99,6 +99,8 @@ export interface LeaderLimits extends ServerLimits {
   readonly debouncedKeysBytes?: number;
   /** The memory of the keys and lines of one group with the setting `perKey`. */
   readonly lineBytes?: number;
+  /** What memory will allow for records if those of all coordinator partitions grow in proportion. */
+  readonly projectedRecordsBytes?: number;
 }
 
 /** The default of {@link LeaderLimits.lineBytes}. */

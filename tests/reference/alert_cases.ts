@@ -291,6 +291,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     ],
   }),
   TrilogJobTableIsFull: lasting("trilog_jobs_full_partitions", 1, 0, QUEUE),
+  TrilogDeadJobsFillMemory: lasting("trilog_jobs_dead_records_ratio", 0.5, 0.49, 'group="g"'),
   TrilogJobsAreHeldBack: heldBackCase("records_large", "records_full"),
   TrilogJobRecordsAreFull: heldBackCase("records_full", "records_large"),
   TrilogOutboxIsFull: heldBackCase("outbox_full", "records_full"),

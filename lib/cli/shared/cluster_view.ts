@@ -13,12 +13,20 @@ import {
   type PartitionState,
   partitionState,
 } from "../../monitor/explain/cluster_state.ts";
-import { type Evidence, evidenceOf, type StoreUsage } from "../../monitor/explain/evidence.ts";
+import {
+  type Evidence,
+  evidenceOf,
+  type Finding,
+  type StoreUsage,
+} from "../../monitor/explain/evidence.ts";
 import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
 import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/fitness_findings.ts";
 import { growthOf } from "../../monitor/explain/growth.ts";
 import { rackToleranceOf } from "../../monitor/explain/rack_tolerance.ts";
 import { storeUsageOf, usageText } from "../../monitor/explain/store_findings.ts";
+import { findingLines } from "../../monitor/explain/format_findings.ts";
+import { explainDeadRecords } from "../../monitor/explain/job_findings.ts";
+import { allJobReports } from "../../monitor/explain/job_reports.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/text/units.ts";
@@ -76,6 +84,7 @@ export function statusLines(
     ),
     ...topicLines(status, stale, width),
     ...storeLines(status, stale, contacts),
+    ...warningsOf(status, contacts).flatMap((warning) => ["", ...findingLines([warning], width)]),
   ];
 }
 
@@ -98,6 +107,13 @@ function storeLines(status: ClusterStatus, stale: boolean, contacts: Evidence["c
     ...usage === null ? [] : [usageText(usage)],
   ];
   return ["", `key-value store: ${parts.join("; ")}`];
+}
+
+/** A warning changes neither the cluster's state nor the exit status. */
+function warningsOf(status: ClusterStatus, contacts: Evidence["contacts"]): Finding[] {
+  return explainDeadRecords(
+    evidenceOf(status, { contacts, jobs: allJobReports(contacts.values()) }),
+  );
 }
 
 export type PartitionRow = ReturnType<typeof partitionRows>[number];
@@ -143,6 +159,7 @@ export function statusObject(
     partitions: rows.filter(isUserPartition),
     homes: rows.filter((row) => !isUserPartition(row) && !isStorePartition(row)),
     store: storeObject(rows, storeUsageOf({ status, contacts })),
+    warnings: warningsOf(status, contacts),
   };
 }
 

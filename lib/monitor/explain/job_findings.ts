@@ -77,6 +77,13 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
   ];
 }
 
+/** Returns the advance warnings about dead jobs that will stop their queues. */
+export function explainDeadRecords(evidence: Evidence): Finding[] {
+  return stepFindings(evidence, {}, (args) => clientCommand(evidence.status, args))
+    .filter(({ code }) => code === "dead_records_large")
+    .map((finding) => groupFinding(finding, evidence));
+}
+
 function stepFindings(evidence: Evidence, scope: JobScope, command: CommandLine): Finding[] {
   return (evidence.jobs?.steps ?? []).filter(coversGroup(evidence, scope))
     .flatMap((report) => explainSteps(report, command, ageOf(report.server, evidence)));
@@ -95,7 +102,10 @@ function coversGroup({ jobs }: Evidence, scope: JobScope): (report: { group: str
  */
 export function describeQueues(evidence: Evidence, scope: JobScope): Finding[] {
   const command: CommandLine = (args) => clientCommand(evidence.status, args);
-  const troubled = new Set(stepFindings(evidence, scope, command).map(({ subject }) => subject));
+  const problems = stepFindings(evidence, scope, command).filter(({ level }) =>
+    level !== "warning"
+  );
+  const troubled = new Set(problems.map(({ subject }) => subject));
   return (evidence.jobs?.queues ?? []).filter(isIn(scope))
     .filter(({ group }) => !troubled.has(group))
     .filter((queue) =>

@@ -1,6 +1,7 @@
 /** PURE. This module diagnoses the records and the outbox of a group from `step_reports.ts`. */
 
 import { counted, roundedDuration, roundedSize } from "../../base/text/units.ts";
+import { deadRecordsAdvice, deadRecordsText } from "../../queue/protocol/jobs/dead_records.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import { STEP_FINDINGS } from "./catalog/steps.ts";
 import type { Finding } from "./evidence.ts";
@@ -19,7 +20,7 @@ export function explainSteps(
   ageMs: number,
 ): Finding[] {
   const { server, group } = report;
-  return [largeRecords, fullOutbox, failingOutbox, droppedMessages]
+  return [largeRecords, deadRecords, fullOutbox, failingOutbox, droppedMessages]
     .flatMap((rule) => rule(report) ?? [])
     .map(({ code, text, fact, advice, args }) => ({
       ...codeAndLevel(code),
@@ -51,6 +52,17 @@ function largeRecords(report: StepReport): Statement | null {
       "A record is freed when its job finishes. Raise --max-job-records on every broker, or " +
       `their memory if the limit is below that flag, or cancel the ${state} jobs that are no longer needed`,
     args: `job list ${group} --state ${state}`,
+  };
+}
+
+function deadRecords({ group, deadRatio, deadRecordsBytes }: StepReport): Statement | null {
+  if (deadRatio < FINDINGS.dead_records_large.threshold) return null;
+  return {
+    code: "dead_records_large",
+    text: deadRecordsText(group, deadRatio),
+    fact: `keeps ${roundedSize(deadRecordsBytes)} for the dead jobs of ${group}`,
+    advice: `${deadRecordsAdvice(group)}. To see them`,
+    args: `job list ${group} --state dead`,
   };
 }
 

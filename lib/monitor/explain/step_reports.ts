@@ -10,6 +10,8 @@ export interface StepReport {
   readonly heldBackBy: string | null;
   readonly recordsBytes: number;
   readonly deadRecordsBytes: number;
+  /** The part of the room for new jobs that dead jobs hold. */
+  readonly deadRatio: number;
   /** The limit for all groups of the coordinator partition, and the share of it that is in use. */
   readonly limitBytes: number;
   readonly usedRatio: number;
@@ -36,7 +38,9 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
     ...["dropped_messages_total", "records_bytes", "dead_records_bytes", "records_limit_bytes"],
     "records_used_ratio",
   ].map(byGroup);
-  return [...new Set([...held.keys(), ...failing.keys(), ...drops.keys()])].map((group) => {
+  const deadRatios = byGroup("dead_records_ratio");
+  const groups = [held, failing, drops, deadRatios].flatMap((samples) => [...samples.keys()]);
+  return [...new Set(groups)].map((group) => {
     const valueIn = (samples: typeof held) => samples.get(group)?.value ?? 0;
     const eventIn = (samples: typeof held) => {
       const sample = samples.get(group);
@@ -49,6 +53,7 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
       heldBackBy: valueIn(held) > 0 ? labelOf(held.get(group)!.labels, "reason") : null,
       recordsBytes: valueIn(records),
       deadRecordsBytes: valueIn(dead),
+      deadRatio: valueIn(deadRatios),
       limitBytes: valueIn(limit),
       usedRatio: valueIn(used),
       outboxBytes: valueIn(outbox),

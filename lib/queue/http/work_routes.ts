@@ -81,6 +81,7 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
         ...response.highestSequence > 0 && { repeated: true },
         ...immediate !== null && { may_prefetch: response.mayPrefetch },
         ...immediate !== null && response.isFair && { fair: true },
+        ...response.warning !== null && { warning: response.warning },
         ...response.jobs.some(({ steps }) => steps !== null) && { retries },
       });
     },

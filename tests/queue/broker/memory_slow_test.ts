@@ -185,7 +185,8 @@ Deno.test("with ample memory, a leader has the limits of its state machine", asy
   const [{ options, bounds }] = [...broker.coordinators.leaderships.all.values()]
     .flatMap(({ work }) => work?.options.machine.group("a") ? [work] : []);
   const { maxWindowBytes, lineBytes, debouncedKeysBytes: _, ...limits } = options.leaderLimits;
-  assertEquals(limits, DEFAULT_LIMITS);
+  const projectedRecordsBytes = broker.memory.budget.shareBytes("job_records");
+  assertEquals(limits, { ...DEFAULT_LIMITS, projectedRecordsBytes });
   assert(maxWindowBytes >= 16 * MIB);
   assertEquals(lineBytes, 64 * MIB);
   assertEquals(bounds.forEntry(), null);

@@ -68,6 +68,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     ...{ dead: null, keepsResults: false, retries: 12, refused: null, isEarly: false, log: null },
     highestSequence: 0,
     isFair: false,
+    warning: null,
   });
 });
 

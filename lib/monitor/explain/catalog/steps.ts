@@ -1,5 +1,6 @@
 /** PURE. This module defines the findings about the records and the outbox of jobs with steps. */
 
+import { DEAD_RECORDS_WARNING_RATIO } from "../../../queue/protocol/jobs/dead_records.ts";
 import type { FindingDefinitions } from "./definition.ts";
 
 /** A change of leader makes the outbox fail for much less than this time. */
@@ -13,6 +14,24 @@ const FREE_RECORDS = "Cancel dead or suspended jobs that are no longer needed, o
   "`--max-job-records` on every broker.";
 
 export const STEP_FINDINGS = {
+  dead_records_large: {
+    level: "warning",
+    meaning: `Dead jobs hold ${100 * DEAD_RECORDS_WARNING_RATIO} % of a queue's room for steps.`,
+    threshold: DEAD_RECORDS_WARNING_RATIO,
+    label: "dead jobs fill memory",
+    alert: {
+      name: "TrilogDeadJobsFillMemory",
+      expression: [
+        `max by (job, group) (trilog_jobs_dead_records_ratio) >= ${DEAD_RECORDS_WARNING_RATIO}`,
+      ],
+      duration: "5m",
+      severity: "warning",
+      summary: "The steps of dead jobs will stop queue {{ $labels.group }}",
+      description:
+        "Dead jobs keep their steps, and no new jobs start when those fill their room. " +
+        "Retry or cancel them, or give the queue a dead-letter topic and a short `--keep-dead`.",
+    },
+  },
   job_records_large: {
     level: "suspect",
     meaning: "A queue starts no new jobs, because job records use three quarters of their limit.",

@@ -102,6 +102,7 @@ const ERROR_BYTES = 2_048;
 const DEFAULT_RETRIES = 12;
 /** How long the first jobs wait until their worker knows which attempt is their last. */
 const RETRIES_WAIT_MS = 500;
+const WARNING_INTERVAL_MS = 3_600_000;
 const NO_MESSAGES: readonly SentMessage[] = [];
 const RELEASE: JobReport = { outcome: "release", delayMs: 0, error: null, isAbandoned: false };
 /**
@@ -130,6 +131,7 @@ export class JobPrefetcher {
   private readonly stepClock: StepClock;
   private readonly progress = new JobProgress();
   private readonly logs: WorkerLogs;
+  private warnedAtMs = -Infinity;
   private isSendingProgress = false;
   private readonly context: { -readonly [Name in keyof JobContext]: JobContext[Name] };
   /** Whether the coordinator runs a release that knows results, progress and the times of jobs. */
@@ -615,6 +617,13 @@ export class JobPrefetcher {
     ) ?? false;
   }
 
+  private logWarning(line: string): void {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - this.warnedAtMs < WARNING_INTERVAL_MS) return;
+    this.warnedAtMs = nowMs;
+    (this.access.warn ?? printWarning)(line);
+  }
+
   /** Adopts the group's current limits, and gives up the jobs that this worker must not start. */
   private applyResponse(response: WorkResponse): void {
     const { leaseMs, timeoutMs, mayPrefetch, lost, retries, keepsResults } = response;
@@ -622,6 +631,7 @@ export class JobPrefetcher {
     this.context.retries = retries ?? this.context.retries;
     this.context.keepsResults = keepsResults;
     this.logs.learnFrom(response);
+    if (response.warning) this.logWarning(response.warning);
     this.isConnected = true;
     this.leaseMs = leaseMs;
     this.timeoutMs = timeoutMs;

@@ -94,6 +94,11 @@ export class TableLimits {
       failuresBytes: Math.min(limits.failuresBytes, partOf("failures")),
       openIdsBytes: Math.min(limits.openIdsBytes, partOf("open_ids")),
       jobRecordsBytes: Math.min(limits.jobRecordsBytes, partOf("job_records")),
+      projectedRecordsBytes: proportionalPart(
+        budget.shareBytes("job_records"),
+        otherSizes("job_records"),
+        partition.machine.records.bytes,
+      ),
       outboxBytes: Math.min(limits.outboxBytes, partOf("outbox")),
       groupsBytes: Math.min(limits.groupsBytes, budget.shareBytes("groups")),
       debouncedKeysBytes: keysBytes,
@@ -140,6 +145,16 @@ export function partOfShare(
     ? fairPart(shareBytes, otherSizes)
     : otherSizes.reduce((left, bytes) => left - bytes, shareBytes);
   return Math.max(1, Math.floor(shareBytes / COORDINATOR_PARTITIONS), partBytes);
+}
+
+function proportionalPart(
+  shareBytes: number,
+  otherSizes: readonly number[],
+  ownBytes: number,
+): number {
+  const allBytes = otherSizes.reduce((sum, bytes) => sum + bytes, ownBytes);
+  return shareBytes *
+    Math.max(1 / COORDINATOR_PARTITIONS, allBytes === 0 ? 1 : ownBytes / allBytes);
 }
 
 /** The larger tables shrink to the same limit, which makes the division max-min fair. */

@@ -189,6 +189,10 @@ export const WORKER_ROUTES = {
         flag,
         "With `immediate`, whether the next request may ask for more jobs than start at once.",
       ),
+      warning: optional(
+        text,
+        "A line for the worker's log, such as that dead jobs will stop the queue. Every response repeats it.",
+      ),
       fair: optional(
         flag,
         "With `immediate`, true if keys take turns, which prefetched jobs delay. Prefetch little.",

@@ -20,6 +20,7 @@ import {
   PER_KEY_LEVEL,
   SUSPECT_JOBS_LEVEL,
   WORKER_IDENTITY_LEVEL,
+  WORKER_WARNINGS_LEVEL,
 } from "../../../base/levels.ts";
 import { type SentMessage, sentMessage } from "./job_messages.ts";
 import {
@@ -409,6 +410,8 @@ export const workMethod = omittingLaterFields(method("groups.work", {
   ),
   /** Whether the group has the setting `perKey`, whose turns prefetched jobs would delay. */
   isFair: t.since(PER_KEY_LEVEL, t.flag, false),
+  /** A line for the worker's log. Every response repeats it while its cause lasts. */
+  warning: t.since(WORKER_WARNINGS_LEVEL, t.nullable(t.text), null),
 }, WORK));
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;

@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import math
+import time
 from collections.abc import Callable
 
 from .._cluster import ClusterRestoredError, cluster_of
@@ -19,6 +21,7 @@ _LONG_POLL_SECONDS = 10
 _SHORT_POLL_SECONDS = 1
 #: An outage is logged once it has lasted this long.
 _OUTAGE_SECONDS = 3
+_WARNING_INTERVAL_SECONDS = 3600
 _NO_JOBS = {"max": 0, "immediate": 0}
 
 
@@ -43,6 +46,7 @@ class Polls:
         self._failed_polls = 0
         self._is_polling = False
         self._is_stopping = False
+        self._warned_at = -math.inf
         self._ending: asyncio.Task[None] | None = None
         self._last_poll_ended = Wakeup()
         #: Must be set whenever the demand may have grown.
@@ -115,6 +119,13 @@ class Polls:
             self._leases.names.update(job["job"] for job in response["jobs"])
             self._leases.seconds = response["lease_seconds"]
             self._on_response(response, demand["immediate"])
+            if "warning" in response:
+                self._log_warning(response["warning"])
+
+    def _log_warning(self, line: str) -> None:
+        if (now := time.monotonic()) - self._warned_at >= _WARNING_INTERVAL_SECONDS:
+            self._warned_at = now
+            self._leases.warn(line)
 
     def _drop_reused_names(self, response: Fields) -> None:
         """A handler may still end the lost job. The new one returns under another name."""

@@ -9,6 +9,7 @@ import { type EarlyDelivery } from "../dispatch/early_delivery.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import { longestLeaseMs } from "../../machine.ts";
 import { type ResultTracker } from "../results/result_tracker.ts";
+import { DeadRecordWarnings } from "../steps/dead_records.ts";
 import { asDelivered } from "../steps/sent_origin.ts";
 import { type StepTracker } from "../steps/step_tracker.ts";
 import { DEFAULT_WORK_SETTINGS } from "../work_rules.ts";
@@ -27,7 +28,11 @@ export interface ResponsesOptions extends CoordinatorLeadership {
 const SUSPECTS = classesOfQueues("suspect");
 
 export class Responses {
-  constructor(private readonly options: ResponsesOptions) {}
+  private readonly deadRecords: DeadRecordWarnings;
+
+  constructor(private readonly options: ResponsesOptions) {
+    this.deadRecords = new DeadRecordWarnings(options.machine, options.steps.limits);
+  }
 
   /** Responds to the requests whose jobs may all be sent before the round's entry is committed. */
   respondEarly(earlyId: number): void {
@@ -147,6 +152,7 @@ export class Responses {
       highestSequence: 0,
       log: this.logOf(settings.history?.logTopic ?? null, jobs),
       isFair: Boolean(settings.perKey),
+      warning: settings.steps ? this.deadRecords.warningFor(group, request.topics, nowMs) : null,
     });
   }
 

@@ -6,10 +6,10 @@
 import type { GroupMachine, WorkGroup } from "../../machine.ts";
 import type { Round } from "../dispatch/round.ts";
 import type { PartitionRecords } from "./record_table.ts";
-import type { ServerLimits } from "../../../../base/server_limits.ts";
+import type { LeaderLimits } from "../../../../base/server_limits.ts";
 
 /** Above this share of the limit, the largest groups start no new jobs. */
-const THRESHOLD = 3 / 4;
+export const THRESHOLD = 3 / 4;
 /** Above this share, no group that has records does. The rest is left for jobs that have begun. */
 const LAST_THRESHOLD = 7 / 8;
 
@@ -27,11 +27,15 @@ export class StepLimits {
 
   constructor(
     private readonly machine: GroupMachine,
-    private readonly limits: ServerLimits = machine.limits,
+    private readonly limits: LeaderLimits = machine.limits,
   ) {}
 
   get maxRecordsBytes(): number {
     return this.limits.jobRecordsBytes;
+  }
+
+  get projectedRecordsBytes(): number {
+    return Math.min(this.maxRecordsBytes, this.limits.projectedRecordsBytes ?? Infinity);
   }
 
   /** Returns the sum of a value over the records of a group. */

@@ -5,6 +5,7 @@ import type { MetricFamily } from "../../../../base/metrics.ts";
 import type { GroupMachine, WorkGroup } from "../../machine.ts";
 import { MAX_QUEUES } from "../job_metrics.ts";
 import type { OutboxFailure } from "../outbox/outbox_sender.ts";
+import { type DeadRecords, deadRecordsOf } from "./dead_records.ts";
 import type { StepLimits } from "./step_limits.ts";
 
 /** A coordinator partition that this broker leads. */
@@ -23,16 +24,17 @@ export function stepFamilies(partitions: readonly LedPartition[], nowMs: number)
     const { machine, failures } = partition;
     const { dropped, groupBytes } = machine.outbox;
     const withSteps = machine.list().filter(({ settings }) => settings.steps);
+    const dead = deadRecordsOf(machine, partition.limits);
     // The messages of a deleted group stay in the outbox. Groups with problems come first.
     const names = new Set([
       ...[...failures.keys(), ...dropped.keys(), ...groupBytes.keys()],
       ...withSteps.map(({ name }) => name),
     ]);
-    return [...names].map((name) => ({ partition, name }));
+    return [...names].map((name) => ({ partition, name, dead: dead.get(name) }));
   });
-  for (const { partition, name } of groups.slice(0, MAX_QUEUES)) {
+  for (const { partition, name, dead } of groups.slice(0, MAX_QUEUES)) {
     const group = partition.machine.group(name);
-    if (group?.settings.steps) addRecords(collector, partition, group);
+    if (group?.settings.steps) addRecords(collector, partition, group, dead);
     addOutbox(collector, partition, name, nowMs);
   }
   return collector.families();
@@ -42,11 +44,13 @@ function addRecords(
   collector: MetricCollector,
   { machine, limits }: LedPartition,
   group: WorkGroup,
+  dead: DeadRecords | undefined,
 ): void {
   const labels = [group.name] as const;
   const { maxRecordsBytes } = limits;
   collector.add("trilog_jobs_records_bytes", labels, limits.total(group, ({ bytes }) => bytes));
-  collector.add("trilog_jobs_dead_records_bytes", labels, deadBytesOf(machine, group));
+  collector.add("trilog_jobs_dead_records_bytes", labels, dead?.bytes ?? 0);
+  if (dead?.ratio) collector.add("trilog_jobs_dead_records_ratio", labels, dead.ratio);
   collector.add("trilog_jobs_records_limit_bytes", labels, maxRecordsBytes);
   collector.add("trilog_jobs_records_used_ratio", labels, machine.records.bytes / maxRecordsBytes);
   const pressure = limits.pressureOn(group);
@@ -54,17 +58,6 @@ function addRecords(
   for (const topic of new Set(group.sharePartitions.values().map(({ topic }) => topic))) {
     collector.add("trilog_jobs_held_back", [group.name, topic, pressure], 1);
   }
-}
-
-function deadBytesOf({ records }: GroupMachine, { sharePartitions }: WorkGroup): number {
-  let sum = 0;
-  for (const { number, table } of sharePartitions.values()) {
-    if (records.of(number) === undefined) continue;
-    for (const { from, to } of table.listIn(["dead", "copied"])) {
-      for (const { bytes } of records.within(number, from, to)) sum += bytes;
-    }
-  }
-  return sum;
 }
 
 function addOutbox(
