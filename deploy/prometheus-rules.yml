@@ -109,8 +109,8 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.server }} is nearly full"
           description: >-
-            A broker uses 85 % of the disk space that is available to it. Add space, or lower the
-            retention limits of large topics.
+            A broker uses 85 % of the disk space that is available to it. Add space, or run `trilog
+            explain` to see what fills it.
 
       - alert: TrilogDiskIsLow
         expr: |
@@ -122,7 +122,7 @@ groups:
           summary: "Server {{ $labels.server }} has {{ $value | humanize1024 }}B of free disk space"
           description: >-
             A server has less than 1 GiB of free disk space, and refuses writes when it has none.
-            Free some space, or lower the retention limits of large topics.
+            Free some space, or run `trilog explain` to see what fills it.
 
       - alert: TrilogDiskIsFull
         expr: |
@@ -541,6 +541,18 @@ groups:
             A result was deleted early in the last 60 minutes, because the table of results or most
             disks were full. Free some disk space, return smaller results, or keep them for a
             shorter time with `trilog group set GROUP --keep-results`.
+
+      - alert: TrilogDeadJobsFillMemory
+        expr: |
+          max by (job, group) (trilog_jobs_dead_records_ratio) >= 0.5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The steps of dead jobs will stop queue {{ $labels.group }}"
+          description: >-
+            Dead jobs keep their steps, and no new jobs start when those fill their room. Retry or
+            cancel them, or give the queue a dead-letter topic and a short `--keep-dead`.
 
       - alert: TrilogJobsAreHeldBack
         expr: |

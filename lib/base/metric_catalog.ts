@@ -202,6 +202,10 @@ const PARTITION_METRICS = {
   trilog_partition_start_offset: gauge("First retained offset.", ...PARTITION),
   trilog_partition_end_offset: gauge("Offset after the last message.", ...PARTITION),
   trilog_partition_bytes: gauge("Size of the partition on the leader's disk.", ...PARTITION),
+  trilog_partition_keeps_finished_jobs: gauge(
+    "1 if the partition has a work group, but is not --until-done. Otherwise it is absent.",
+    ...PARTITION,
+  ),
   trilog_partition_term: gauge("Raft term of the leader.", ...PARTITION),
   trilog_partition_compaction_missing_bytes: gauge(
     "Disk space that compaction lacks for its copies. It is reported only while there is a lack.",
@@ -317,6 +321,12 @@ const JOB_METRICS = {
   trilog_jobs_dead_letter_lag_seconds: gauge(
     "Time since the job of the oldest unsent dead letter died, or 0.",
     ...QUEUE,
+  ),
+  trilog_jobs_output_info: gauge(
+    "1 for each topic to which the group writes. The kind is dead_letters or outcomes.",
+    "group",
+    "receiver",
+    "kind",
   ),
   trilog_jobs_paused: gauge("1 if the group is paused, else 0.", ...QUEUE),
   trilog_jobs_waiting_seconds: gauge(

@@ -1,10 +1,8 @@
 /** PURE. This module reports the servers that are running out of disk space, and its effect on compaction. */
 
 import { roundedSize } from "../../base/text/units.ts";
-import type { PartitionStatus } from "../../queue/protocol/mod.ts";
 import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
-import { isUserPartition } from "./cluster_state.ts";
-import { clientCommand } from "./commands.ts";
+import { diskContentsOf } from "./disk_contents.ts";
 import type { Contact, Evidence, Finding } from "./evidence.ts";
 
 /** A manager that runs without a broker reports only its free space. */
@@ -12,35 +10,20 @@ export function hasFullDisk(contact: Contact | undefined): boolean {
   return contact?.disk?.isFull || (contact?.freeBytes ?? Infinity) < FINDINGS.disk_full.threshold;
 }
 
-export function explainDisks({ status, contacts, stale }: Evidence): Finding[] {
-  return [...contacts].flatMap(([id, contact]): Finding[] => {
+export function explainDisks(evidence: Evidence): Finding[] {
+  return [...evidence.contacts].flatMap(([id, contact]): Finding[] => {
     const problem = worstProblemOf(id, contact);
     if (problem === null) return [];
-    // A manager stores no messages, so shorter retention is advised only for a broker. It cannot be
-    // changed while the managers have no majority.
-    const broker = stale ? undefined : status.brokers.find((candidate) => candidate.id === id);
-    const largest = status.partitions.filter(isUserPartition).filter(({ voters }) =>
-      voters.includes(broker?.replicaId ?? "")
-    )
-      .reduce<PartitionStatus | null>(
-        (largestSoFar, candidate) =>
-          candidate.sizeBytes > (largestSoFar?.sizeBytes ?? 0) ? candidate : largestSoFar,
-        null,
-      );
+    // No topic can be changed while the managers have no majority.
+    const contents = evidence.stale ? null : diskContentsOf(id, evidence);
     return [{
       ...codeAndLevel(problem.code),
       subject: id,
       text: problem.text,
-      fact: `${id} reported this in its metrics`,
+      fact: `${id} reported this in its metrics${contents ? `, and ${contents.fact}` : ""}`,
       ageMs: contact.ageMs,
-      advice: largest === null
-        ? "Free some disk space"
-        : `Free some disk space, or reduce the retention of ${largest.topic}, which has the ` +
-          "largest partition on this server. A lower limit also deletes unread messages and " +
-          "unfinished jobs",
-      command: largest === null
-        ? null
-        : clientCommand(status, `topic alter ${largest.topic} --retention-bytes SIZE`),
+      advice: contents?.advice ?? "Free some disk space",
+      command: contents?.command ?? null,
     }];
   });
 }

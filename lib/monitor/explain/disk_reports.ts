@@ -8,6 +8,8 @@ export interface DiskUsage {
   readonly usedRatio: number;
   /** The partitions that the broker leads, and whose compaction lacks space for its copies. */
   readonly blockedCompactions: readonly BlockedCompaction[];
+  /** The topics of the partitions that the broker leads, and that keep their finished jobs. */
+  readonly keepingFinishedJobs: readonly string[];
 }
 
 export interface BlockedCompaction {
@@ -21,6 +23,8 @@ export function diskUsageIn(families: readonly MetricFamily[]): DiskUsage {
   return {
     isFull: samplesOf("trilog_disk_full")[0]?.value === 1,
     usedRatio: samplesOf("trilog_disk_used_ratio")[0]?.value ?? 0,
+    keepingFinishedJobs: samplesOf("trilog_partition_keeps_finished_jobs")
+      .map(({ labels }) => labelOf(labels, "topic")),
     blockedCompactions: samplesOf("trilog_partition_compaction_missing_bytes")
       .filter(({ value }) => value > 0)
       .map(({ labels, value }) => ({

@@ -110,6 +110,13 @@ export interface EvictionReport {
   readonly oldestResultMs: number | null;
 }
 
+/** A topic to which a group writes. `kind` is `dead_letters` or `outcomes`. */
+export interface OutputReport {
+  readonly group: string;
+  readonly topic: string;
+  readonly kind: string;
+}
+
 export interface JobReports {
   readonly queues: readonly QueueReport[];
   readonly unclaimed: readonly UnclaimedReport[];
@@ -119,6 +126,7 @@ export interface JobReports {
   /** The groups with steps that have had a problem. */
   readonly steps: readonly StepReport[];
   readonly histories: readonly HistoryReport[];
+  readonly outputs: readonly OutputReport[];
 }
 
 /** Returns the reports in the metrics of one server. */
@@ -145,6 +153,11 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
       isHeldBack: heldBack.has(labelOf(labels, "group")),
       results: valueOf("_results", ["group", labelOf(labels, "group")]) ?? 0,
       ...queueValues((name, ...more) => valueOf(name, [...labels, ...more])),
+    })),
+    outputs: samples("_output_info").map(({ labels }) => ({
+      group: labelOf(labels, "group"),
+      topic: labelOf(labels, "receiver"),
+      kind: labelOf(labels, "kind"),
     })),
     unclaimed: samples("_without_group").map(({ labels, value: messages }) => ({
       server,
@@ -225,6 +238,7 @@ export function allJobReports(contacts: Iterable<{ readonly jobs?: JobReports }>
   const byName = new Map(queues.map((queue) => [`${queue.group} ${queue.topic}`, queue]));
   return {
     queues: [...byName.keys()].sort().map((name) => byName.get(name)!),
+    outputs: reports.flatMap(({ outputs }) => outputs ?? []),
     unclaimed: reports.flatMap(({ unclaimed }) => unclaimed),
     retention: reports.flatMap(({ retention }) => retention),
     transactions: reports.flatMap(({ transactions }) => transactions ?? []),

@@ -17,7 +17,7 @@ const LOW_DISK_ALERT: AlertRule = {
   severity: "critical",
   summary: "Server {{ $labels.server }} has {{ $value | humanize1024 }}B of free disk space",
   description: `A server has less than ${LOW_DISK_GIB} GiB of free disk space, and refuses ` +
-    "writes when it has none. Free some space, or lower the retention limits of large topics.",
+    "writes when it has none. Free some space, or run `trilog explain` to see what fills it.",
 };
 
 const FULL_STORE_ALERT: AlertRule = {
@@ -46,7 +46,7 @@ export const RESOURCE_FINDINGS = {
       severity: "warning",
       summary: "The disk of {{ $labels.server }} is nearly full",
       description: `A broker uses ${100 * NEARLY_FULL_DISK_RATIO} % of the disk space that is ` +
-        "available to it. Add space, or lower the retention limits of large topics.",
+        "available to it. Add space, or run `trilog explain` to see what fills it.",
     },
   },
   disk_low: {

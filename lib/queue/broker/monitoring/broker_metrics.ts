@@ -148,6 +148,9 @@ function partitionFamilies(
     const progress = offsets.get(partition.raftGroupId) ?? NO_OFFSETS;
     const { groups, consumers, work } = progress;
     addLogGauges(gauges, partition, labels);
+    if (work.length > 0 && !partition.isUntilDone()) {
+      gauges.add("trilog_partition_keeps_finished_jobs", labels, 1);
+    }
     const ageMsAt = (offset: number) => messageAges.ageMs(partition, offset);
     addUnclaimedGauges(gauges, partition, progress, labels, ageMsAt);
     const lags = consumers.map((offset) => machine.messagesFrom(offset));

@@ -140,6 +140,8 @@ export class JobMetrics {
         if (value !== null) collector.add(name, queue.labels, value);
       }
     }
+    const exported = new Set(queues.map(({ labels: [group] }) => group));
+    for (const { group } of groups) if (exported.has(group.name)) addOutputs(collector, group);
     return collector.families();
   }
 
@@ -222,6 +224,12 @@ function unthrottledMs(
     [...group.sharePartitions.values()].filter((one) => one.topic === topic),
     (one) => Math.min(agesMs.get(one.partition) ?? 0, logTimeMs - throttledAtMs(one)),
   ));
+}
+
+function addOutputs(collector: MetricCollector, { name, settings }: WorkGroup): void {
+  const { deadLetters, outcomes } = settings;
+  if (deadLetters) collector.add("trilog_jobs_output_info", [name, deadLetters, "dead_letters"], 1);
+  if (outcomes) collector.add("trilog_jobs_output_info", [name, outcomes, "outcomes"], 1);
 }
 
 function highest<Item>(items: readonly Item[], valueOf: (item: Item) => number): number {
