@@ -29,7 +29,7 @@ export class LogMarks {
   private roundStartMs = -Infinity;
   /** Replicas that are still to be marked in this round. */
   private waiting: Replica[] = [];
-  private perTick = 1;
+  private perSecond = 0;
   /** The time of each replica's first request since its last mark, oldest first. */
   private readonly requested = new Map<Replica, number>();
   /** The replicas that were marked on request within the last interval, oldest first. */
@@ -52,16 +52,16 @@ export class LogMarks {
     this.recent.delete(replica);
   }
 
-  tick(nowMs: number): void {
+  tick(nowMs: number, intervalMs: number = this.tickMs): void {
     this.releaseRepeatedRequests(nowMs);
     this.markRequested(nowMs);
     if (this.waiting.length === 0 && nowMs - this.roundStartMs >= MARK_INTERVAL_MS) {
       this.roundStartMs = nowMs;
       this.waiting = [...this.active];
-      const perSecond = Math.min(this.waiting.length, MAX_MARKS_PER_SECOND);
-      this.perTick = Math.ceil(perSecond * this.tickMs / MARK_INTERVAL_MS);
+      this.perSecond = Math.min(this.waiting.length, MAX_MARKS_PER_SECOND);
     }
-    for (const replica of this.waiting.splice(0, this.perTick)) {
+    const count = Math.ceil(this.perSecond * intervalMs / MARK_INTERVAL_MS);
+    for (const replica of this.waiting.splice(0, count)) {
       if (this.active.has(replica)) replica.store.mark();
     }
   }
