@@ -109,7 +109,8 @@ export class LeaderWatch {
       this.pending.add(pending);
       this.calmUntilMs = Math.min(this.calmUntilMs, calmUntilMsOf(pending));
       if (this.timerDueMs > suspectAtMs) this.cancelCheck();
-      this.scheduleCheck(this.probes === null ? suspectAtMs - startMs : CHECK_INTERVAL_MS);
+      const longestMs = this.probes === null ? Infinity : this.nextCheckDelayMs(startMs, true);
+      this.scheduleCheck(Math.min(suspectAtMs - startMs, longestMs));
       const forget = () => {
         this.pending.delete(pending);
         // The next check may be far off, and a later suspicion must begin with frequent queries.
