@@ -158,6 +158,11 @@ export class GroupMachine implements StateMachine {
     return [...this.groups.keys()].sort().map((name) => this.groups.get(name)!);
   }
 
+  /** It is cheaper than {@link list}, but its order may differ between replicas. */
+  allGroups(): IteratorObject<WorkGroup> {
+    return this.groups.values();
+  }
+
   /**
    * Returns the offset before which all readers of the topic have finished a partition's messages,
    * or null if there are no readers.

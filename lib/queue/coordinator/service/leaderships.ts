@@ -213,7 +213,7 @@ export class Leaderships {
     });
     // The next leader's first entry sends the waiting requests on sooner than a periodic check.
     const stopListening = replica.onApplied(() => {
-      if (coordinatorPartition.leadsIn(term)) return;
+      if (coordinatorPartition.leadsIn(term)) return coordinator.updateTimer();
       stopListening();
       coordinator.stop();
     });

@@ -27,6 +27,7 @@ import {
 } from "./message_picker.ts";
 import { applyReceipt } from "./receipts.ts";
 import type { ReceivedRange, ServedReceive } from "./recent_receives.ts";
+import { MIN_CHECK_INTERVAL_MS, RELAXED_CHECK_MS } from "../work_groups/check_timer.ts";
 
 export interface SqsDispatcherOptions extends Pick<CoordinatorLeadership, "clock" | "machine"> {
   readonly supply: JobSupply;
@@ -85,8 +86,6 @@ export class SqsDispatcher {
   private servedChanges: PendingChanges[] = [];
   private readonly firstReceives = new FirstReceives();
   private stopReason: TrilogError | null = null;
-  /** Whether every poll at the last check had seen all messages, and so only waits for new ones. */
-  isAtRest = true;
 
   constructor(private readonly options: SqsDispatcherOptions) {}
 
@@ -221,12 +220,18 @@ export class SqsDispatcher {
 
   /** Ends the polls whose time is over, or whose caller or queue is gone. */
   check(): void {
-    this.isAtRest = true;
-    for (const [name, polls] of this.waiting) {
-      this.isAtRest &&= polls.every(({ hasSeenAll }) => hasSeenAll);
-      this.endFinishedPolls(name);
-    }
-    if (!this.isAtRest) this.options.schedule();
+    if (!this.arePollsCaughtUp) this.options.schedule();
+    for (const name of this.waiting.keys()) this.endFinishedPolls(name);
+  }
+
+  /** No event tells a poll that its caller has left. */
+  dueInMs(): number {
+    if (this.waiting.size === 0) return Infinity;
+    return this.arePollsCaughtUp ? RELAXED_CHECK_MS : MIN_CHECK_INTERVAL_MS;
+  }
+
+  private get arePollsCaughtUp(): boolean {
+    return this.waiting.values().every((polls) => polls.every(({ hasSeenAll }) => hasSeenAll));
   }
 
   private enqueue(poll: Poll): void {

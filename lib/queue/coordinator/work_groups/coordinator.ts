@@ -17,7 +17,6 @@ import {
   LOST_DELIVERIES_LEVEL,
 } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
-import { every, type PeriodicTask, whileNeeded } from "../../../base/async/periodic.ts";
 import {
   type GroupJobCounts,
   noSuchWorkGroup,
@@ -65,12 +64,14 @@ import { type Collaborator, notLeaderError } from "./life_cycle.ts";
 import { RemovalGuard } from "./removal_guard.ts";
 import { JobAssignment } from "./requests/job_assignment.ts";
 import { RequestIntake } from "./requests/request_intake.ts";
-import { LONG_WAIT_MS, type PendingRequest, RequestQueues } from "./requests/request_queues.ts";
+import { type PendingRequest, RequestQueues } from "./requests/request_queues.ts";
 import { Responses } from "./requests/responses.ts";
 import { mentionsJobs, WorkerReports } from "./requests/worker_reports.ts";
 import { isFair } from "./keys/fair_groups.ts";
 import { type CountedKeys, sampleKeys } from "./keys/key_list.ts";
 import { TableBounds } from "./limits/table_bounds.ts";
+import { CheckTimer, RELAXED_CHECK_MS } from "./check_timer.ts";
+import { checkWakeUps } from "./invariants/wake_ups.ts";
 
 export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -112,15 +113,6 @@ interface QueuedChange {
   readonly reject: (reason: unknown) => void;
 }
 
-/** The interval between checks for due jobs and expired leases. */
-const CHECK_INTERVAL_MS = 50;
-/**
- * The interval while the coordinator is at rest, which means that no job is running and nothing is
- * about to become due. These checks share one wake-up with the other periodic tasks of the process.
- */
-const REST_INTERVAL_MS = 200;
-/** A rest may last half as long again, because it ends at a tick that other timers share. */
-const LONGEST_REST_MS = 1.5 * REST_INTERVAL_MS;
 /**
  * After a round with this many requests, the next round first reads pending network input, so that
  * more requests share one entry.
@@ -150,7 +142,11 @@ export class WorkGroupCoordinator {
   readonly early: EarlyDelivery;
   readonly removals: RemovalGuard;
   private readonly workers = new Workers();
-  readonly queues = new RequestQueues({ workers: this.workers, schedule: () => this.schedule() });
+  readonly queues = new RequestQueues({
+    workers: this.workers,
+    nowMs: () => this.options.clock.monotonicMs(),
+    schedule: () => this.schedule(),
+  });
   private readonly intake: RequestIntake;
   private readonly reports: WorkerReports;
   private readonly assignment: JobAssignment;
@@ -168,7 +164,10 @@ export class WorkGroupCoordinator {
   private isRequested = false;
   private scheduled = false;
   private stopped = false;
-  private isAtRest = false;
+  /** The revision that the state machine has if only rounds have changed it since the last check. */
+  private knownRevision = -1;
+  /** Whether a sweep is still needed if the last group has been deleted. */
+  private hadWork = false;
   /** Whether the last round had many requests. */
   private wasBusyRound = false;
   /** Whether the writes of steps left no room for the first request in the last round. */
@@ -178,11 +177,12 @@ export class WorkGroupCoordinator {
   private readonly backdated: BackdatedDueTimes;
   private readonly timeouts: JobTimeouts;
   private readonly bounds: TableBounds;
-  private readonly checkTimer: PeriodicTask;
+  private readonly checkTimer: CheckTimer;
   private readonly observer: RoundObserver | undefined;
 
   constructor(private readonly options: WorkGroupCoordinatorOptions) {
     const { workers, queues, recentDeliveries } = this;
+    this.checkTimer = new CheckTimer(options.clock, () => this.dueInMs(), this.check.bind(this));
     this.observer = options.observeRounds?.(this, options);
     const shared = {
       ...options,
@@ -191,10 +191,10 @@ export class WorkGroupCoordinator {
       run: (command: CoordinatorCommand) => this.run(command),
       changeInRound: this.changeInRound.bind(this),
       schedule: () => this.schedule(),
-      wake: () => this.wake(),
+      updateTimer: () => this.updateTimer(),
       onUnresponsive: (worker: Worker) => queues.dismissRequestsOf(worker),
     };
-    this.leaseExpiry = new LeaseExpiry({ ...shared, checkIntervalMs: CHECK_INTERVAL_MS });
+    this.leaseExpiry = new LeaseExpiry({ ...shared, checkTimer: this.checkTimer });
     const early = this.early = this.newEarlyDelivery();
     this.recentRequests = new RecentRequests(options.clock);
     this.timeouts = new JobTimeouts(shared);
@@ -231,17 +231,13 @@ export class WorkGroupCoordinator {
       responses: this.responses,
       registration: this.registration,
       recentRequests: this.recentRequests,
-      isAtRest: () => this.isAtRest,
       requireRunning: () => this.requireRunning(),
     });
     this.collaborators = this.listCollaborators();
-    const isBusy = () => options.machine.hasWork || queues.waitingRequests.length > 0;
-    const whileBusy = whileNeeded(CHECK_INTERVAL_MS, isBusy);
-    const intervalMs = () => this.isAtRest ? REST_INTERVAL_MS : whileBusy();
-    this.checkTimer = every(options.clock, intervalMs, () => this.check());
+    this.checkTimer.checkSoon();
   }
 
-  /** Returns the parts that are checked regularly, told of deleted groups, and stopped. */
+  /** Returns the parts that are checked, told of deleted groups, and stopped. */
   private listCollaborators(): Collaborator[] {
     const supply = this.thirdLevelSupply;
     return [
@@ -276,7 +272,7 @@ export class WorkGroupCoordinator {
       startsOnlyChildren: (group) =>
         !this.early.isOnHold(group.name) && this.steps.limits.withholdsFreshJobs(group),
       schedule: () => this.schedule(),
-      wake: () => this.wake(),
+      updateTimer: () => this.updateTimer(),
       onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),
     };
   }
@@ -302,7 +298,7 @@ export class WorkGroupCoordinator {
   stop(): void {
     if (this.stopped) return;
     this.stopped = true;
-    this.checkTimer.cancel();
+    this.checkTimer.stop();
     const reason = notLeaderError();
     for (const collaborator of this.collaborators) collaborator.stop?.(reason);
     for (const { reject } of this.queuedChanges.splice(0)) reject(reason);
@@ -319,6 +315,14 @@ export class WorkGroupCoordinator {
     for (const { order } of partitions) order?.checkInvariants();
     for (const { debouncer } of partitions) debouncer?.checkInvariants();
     (this.withheldGroups ??= new WithheldGroupsCheck(machine, limits)).check(partitions);
+    checkWakeUps({
+      nowMs: this.options.clock.monotonicMs(),
+      logTimeMs: this.options.logTimeMs(),
+      checkDueMs: this.checkTimer.dueMs,
+      requests: this.queues.waitingRequests,
+      workers,
+      partitions,
+    });
     return supply.checkLines() + checkTables(machine);
   }
 
@@ -465,11 +469,14 @@ export class WorkGroupCoordinator {
     return commands.length > 0;
   }
 
-  /** Resumes the frequent checks, because something may have given the coordinator work. */
+  /** Requests a prompt check, because something may have given the coordinator work. */
   wake(): void {
-    if (this.isAtRest) this.leaseExpiry.endRest();
-    this.isAtRest = false;
-    this.checkTimer.reschedule();
+    this.checkTimer.checkSoon();
+  }
+
+  /** Sets the timer after an event outside the rounds. Each round does that at its end. */
+  updateTimer(): void {
+    if (!this.busy && !this.scheduled) this.checkTimer.update();
   }
 
   workersOf(group: string): readonly Worker[] {
@@ -492,6 +499,7 @@ export class WorkGroupCoordinator {
     return await this.early.observe(async () => {
       const { index, response } = await propose(encodeCommand(command, term));
       if (response !== true) throw notLeaderError();
+      if (command.kind !== "work") this.wake();
       return index;
     });
   }
@@ -552,6 +560,8 @@ export class WorkGroupCoordinator {
       this.supply.onCommitted(changes);
       this.results.waiters.onCommitted(changes);
       this.outbox.check();
+      if (!changes.isEmpty) this.knownRevision += 1;
+      this.checkTimer.update();
       // The tables of a deposed leader may already show the entries of its successor.
       if (this.options.afterRound && !this.options.isOver()) {
         afterCommit?.();
@@ -565,7 +575,6 @@ export class WorkGroupCoordinator {
     } finally {
       this.busy = false;
     }
-    if (!changes.isEmpty) this.wake();
     if (this.isRequested) this.schedule();
   }
 
@@ -643,6 +652,7 @@ export class WorkGroupCoordinator {
    * have been committed or may be committed later.
    */
   private onReplicationFailed(requests: readonly PendingRequest[], thrown: unknown): void {
+    this.wake();
     this.supply.clear();
     this.options.marks?.reach("round_failed");
     this.leaseExpiry.recordFailedProposal();
@@ -657,23 +667,33 @@ export class WorkGroupCoordinator {
     }
   }
 
-  private check(): void {
-    if (this.options.isOver()) return this.stop();
-    if (this.isAtRest) this.leaseExpiry.endRest();
-    if (!this.busy) this.options.refreshLimits?.();
+  private dueInMs(): number | null {
+    const { clock, machine } = this.options;
+    const nowMs = clock.monotonicMs();
+    let delayMs = Infinity;
+    for (const one of this.collaborators) {
+      delayMs = Math.min(delayMs, one.dueInMs?.(nowMs) ?? Infinity);
+    }
+    if (!machine.hasWork && !this.hadWork && delayMs === Infinity) return null;
+    if (machine.revision !== this.knownRevision || this.backdated.isPending) {
+      delayMs = Math.min(delayMs, RELAXED_CHECK_MS);
+    }
+    return Math.min(delayMs, this.supply.dueInMs(nowMs));
+  }
+
+  private check(isSweep: boolean): void {
+    const { isOver, machine, refreshLimits } = this.options;
+    if (isOver()) return this.stop();
+    if (!this.busy) {
+      this.knownRevision = machine.revision;
+      refreshLimits?.();
+    }
+    this.hadWork = machine.hasWork || (this.hadWork && !isSweep);
     let needsRound = this.backdated.isPending;
-    for (const collaborator of this.collaborators) if (collaborator.check?.()) needsRound = true;
+    for (const one of this.collaborators) if (one.check?.(isSweep)) needsRound = true;
     if (!this.isRaisingLevel) void this.raiseLevel();
     if (!this.busy) this.followLevel();
-    const isSupplyAtRest = this.supply.check(REST_INTERVAL_MS);
-    this.isAtRest = isSupplyAtRest && !this.deadLetters.hasWork && this.sqs.isAtRest &&
-      !this.workers.holdJobs && this.options.machine.outbox.isEmpty &&
-      this.queues.waitingRequests.every(({ request }) => request.maxWaitMs >= LONG_WAIT_MS);
-    const nowMs = this.options.clock.monotonicMs();
-    if (this.isAtRest) this.queues.shortenWaits(nowMs, LONGEST_REST_MS);
-    const hasTimedOutRequest = this.queues.waitingRequests.some(({ deadlineMs }) =>
-      deadlineMs <= nowMs
-    );
-    if (needsRound || hasTimedOutRequest) this.schedule();
+    this.supply.check(isSweep);
+    if (needsRound) this.schedule();
   }
 }

@@ -7,8 +7,13 @@ import { TrilogError } from "../../../base/errors.ts";
  * part of this interface, because the order within a round matters (see `runRound`).
  */
 export interface Collaborator {
-  /** Does the periodic work. Returns true if a round is needed. */
-  check?(): boolean | void;
+  /** Does the work that is due. Returns true if a round is needed. */
+  check?(isSweep: boolean): boolean | void;
+  /**
+   * Returns the time from the monotonic `nowMs` until {@link check} has work, judging only by the
+   * present state. Work that can wait for the next sweep need not count.
+   */
+  dueInMs?(nowMs: number): number;
   /** Drops what is kept in memory about a deleted group. */
   forget?(group: string): void;
   /** Cancels timers, and rejects pending requests with `reason`. */

@@ -16,6 +16,7 @@ import { READ_RETRY_DELAY_MS } from "../dispatch/partition_scan.ts";
 import { ReadyJobs } from "./ready_jobs.ts";
 import { fits, hasRoom, type JobRequest, type Round, sizeOfJob } from "../dispatch/round.ts";
 import { jobOf } from "../dispatch/workers.ts";
+import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 interface BufferedPartition {
   readonly group: string;
@@ -59,13 +60,16 @@ export class SecondLevelSupply implements JobSource {
     }
   }
 
-  check(): boolean {
+  check(): void {
     const { machine, logTimeMs, isAwaited, schedule } = this.options;
     for (const [number, { group, ready }] of this.partitions) {
       if (!machine.hasSharePartition(number)) this.partitions.delete(number);
       else if ((ready.dueMs ?? Infinity) <= logTimeMs() && isAwaited(group)) schedule();
     }
-    return false;
+  }
+
+  dueInMs(): number {
+    return MIN_CHECK_INTERVAL_MS;
   }
 
   clear(): void {

@@ -27,6 +27,7 @@ import { Rotation } from "./rotation.ts";
 import type { JobRequest, Round } from "./round.ts";
 import type { ScanBudget } from "./scan_budget.ts";
 import type { LeasedJob, Worker } from "./workers.ts";
+import { MIN_CHECK_INTERVAL_MS, RELAXED_CHECK_MS, TIMER_ERROR_MS } from "../check_timer.ts";
 
 export interface JobSourceOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -41,8 +42,8 @@ export interface JobSourceOptions extends CoordinatorLeadership {
   readonly startsOnlyChildren: (group: WorkGroup) => boolean;
   /** Requests a dispatch round. */
   readonly schedule: () => void;
-  /** Requests a prompt call of {@link JobSource.check}. */
-  readonly wake: () => void;
+  /** Must be called when {@link JobSource.dueInMs} may have fallen outside a round. */
+  readonly updateTimer: () => void;
   readonly onReadFailed: (sharePartition: SharePartition, thrown: unknown) => void;
 }
 
@@ -56,11 +57,10 @@ export interface JobSource {
   /** Records the changes that no request has caused, after all requests have been served. */
   endRound(round: Round): void;
   onCommitted(changes: JobChanges): void;
-  /**
-   * Requests a round if the passing of time has made one necessary. Returns whether the next check
-   * can wait for `restMs`.
-   */
-  check(restMs: number): boolean;
+  /** Requests a round if the passing of time has made one necessary. */
+  check(isSweep: boolean): void;
+  /** See `Collaborator.dueInMs`. */
+  dueInMs(nowMs: number): number;
   /** Discards the in-memory state that may be wrong if the last entry was not committed. */
   clear(): void;
 }
@@ -113,6 +113,8 @@ export class JobSupply implements JobSource {
   /** The revisions of the state machine at the last check and at the last review. */
   private checkedRevision = -1;
   private reviewedRevision = -1;
+  /** The share partitions with lower numbers existed at the last review. */
+  private reviewedNumber = -1;
   /** The share partitions with lower numbers have existed at feature level 2 during this term. */
   private firstLaterNumber = 0;
   /** For each share partition, the end of its table when this term left feature level 2. */
@@ -190,6 +192,7 @@ export class JobSupply implements JobSource {
     for (const [number, list] of changes.sharePartitions) {
       const partition = this.partitions.get(number);
       if (partition === undefined) continue;
+      this.watched.add(partition);
       for (const change of list) partition.onCommitted(change);
       const { lines, sharePartition: { table } } = partition;
       lines?.onCommitted(nowMs);
@@ -199,16 +202,15 @@ export class JobSupply implements JobSource {
     this.progress.notify();
   }
 
-  check(restMs: number): boolean {
+  check(isSweep: boolean): void {
     const { clock, machine, logTimeMs, isAwaited, schedule } = this.options;
     const nowMs = logTimeMs();
-    if (clock.monotonicMs() - this.reviewedMs >= REVIEW_INTERVAL_MS) this.review(nowMs);
+    if (isSweep || clock.monotonicMs() - this.reviewedMs >= REVIEW_INTERVAL_MS) this.review(nowMs);
     this.fairGroups.check();
     if (machine.revision !== this.checkedRevision) {
       this.checkedRevision = machine.revision;
       for (const partition of this.partitions.values()) this.watched.add(partition);
     }
-    let isAtRest = this.partitions.size > 0;
     for (const partition of this.watched) {
       const { number, group, table } = partition.sharePartition;
       const isListed = this.partitions.get(number) === partition;
@@ -218,14 +220,32 @@ export class JobSupply implements JobSource {
         continue;
       }
       if (partition.hasChanges) this.active.add(partition);
-      const dueInMs = table.earliestMs() - nowMs;
-      const isWanted = dueInMs <= 0 && isAwaited(group);
-      if (isWanted) schedule();
-      // A rest may last half as long again, because it ends at a tick that other timers share.
-      isAtRest &&= !isWanted && (dueInMs <= 0 || dueInMs > 2 * restMs) && partition.isAtRest;
+      if (table.earliestMs() <= nowMs && isAwaited(group)) schedule();
     }
     if (this.active.size > 0) schedule();
-    return isAtRest && this.active.size === 0;
+  }
+
+  dueInMs(nowMs: number): number {
+    const { machine, logTimeMs, isAwaited } = this.options;
+    if (this.active.size > 0) return MIN_CHECK_INTERVAL_MS;
+    const hasNewPartitions = machine.nextSharePartitionNumber !== this.reviewedNumber;
+    let delayMs = hasNewPartitions
+      ? Math.max(MIN_CHECK_INTERVAL_MS, this.reviewedMs + REVIEW_INTERVAL_MS - nowMs)
+      : Infinity;
+    let logMs: number | undefined;
+    for (const partition of this.watched) {
+      delayMs = Math.min(delayMs, partition.dueInMs(nowMs));
+      const { group, table } = partition.sharePartition;
+      const dueAtMs = table.earliestMs();
+      if (dueAtMs === Infinity) continue;
+      logMs ??= logTimeMs();
+      if (dueAtMs > logMs) delayMs = Math.min(delayMs, dueAtMs - logMs + TIMER_ERROR_MS);
+      // A due job that is held back hides the due times of the jobs behind it.
+      else if (delayMs > MIN_CHECK_INTERVAL_MS) {
+        delayMs = Math.min(delayMs, isAwaited(group) ? MIN_CHECK_INTERVAL_MS : RELAXED_CHECK_MS);
+      }
+    }
+    return delayMs;
   }
 
   clear(): void {
@@ -357,6 +377,7 @@ export class JobSupply implements JobSource {
         if (endOffset > sharePartition.table.next) partition.scan.wake();
         partition.scan.read(false);
         this.continueWith(partition, false);
+        this.options.updateTimer();
       }, (thrown) => {
         isReachable &&= isTopicDeletedError(thrown);
         targets.set(partition, 0);
@@ -399,6 +420,7 @@ export class JobSupply implements JobSource {
     const { machine, clock } = this.options;
     if (machine.revision === this.reviewedRevision && this.watched.size === 0) return;
     this.reviewedRevision = machine.revision;
+    this.reviewedNumber = machine.nextSharePartitionNumber;
     this.reviewedMs = clock.monotonicMs();
     this.discardRemovedPartitions();
     for (const name of this.rotations.keys()) {
@@ -444,7 +466,8 @@ export class JobSupply implements JobSource {
     const existing = this.partitions.get(sharePartition.number);
     if (existing?.sharePartition === sharePartition && this.suits(existing, group)) return existing;
     existing?.lines?.discard();
-    const { clock, logTimeMs, messages, scanBudget: budget, onReadFailed, wake } = this.options;
+    const { clock, logTimeMs, messages, scanBudget: budget, onReadFailed, updateTimer } =
+      this.options;
     const partition: PartitionJobs = new PartitionJobs({
       clock,
       logTimeMs,
@@ -469,9 +492,9 @@ export class JobSupply implements JobSource {
         latestQuietEndMs(this.options.machine.group(sharePartition.group) ?? group, nowMs),
       onRead: () => {
         this.watched.add(partition);
-        wake();
         if (this.isCurrent(partition)) this.continueWith(partition, true);
         if (partition.lines !== null) this.progress.notify();
+        updateTimer();
       },
       onSilence: () => {
         this.watched.add(partition);
@@ -479,10 +502,11 @@ export class JobSupply implements JobSource {
         // Without a waiting request, the next check starts the read.
         const isAwaited = this.options.isAwaited(sharePartition.group);
         if (isAwaited && this.isCurrent(partition)) partition.scan.read(false);
+        else updateTimer();
       },
       onFailed: (thrown) => {
         this.watched.add(partition);
-        wake();
+        updateTimer();
         onReadFailed(sharePartition, thrown);
       },
     });

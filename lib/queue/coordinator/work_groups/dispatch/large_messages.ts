@@ -91,4 +91,8 @@ export class LargeMessages {
       }
     }
   }
+
+  get isEmpty(): boolean {
+    return this.held.size === 0;
+  }
 }

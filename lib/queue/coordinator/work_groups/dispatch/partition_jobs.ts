@@ -32,6 +32,7 @@ import { OrderedJobs, type OrderedJobsOptions } from "./ordered_jobs.ts";
 import { PartitionScan, type PartitionScanOptions } from "./partition_scan.ts";
 import { ReadAhead } from "./read_ahead.ts";
 import type { Round } from "./round.ts";
+import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 export interface PartitionJobsOptions
   extends
@@ -148,10 +149,11 @@ export class PartitionJobs {
     return order === null || (!order.hasUncheckedKeys && order.wanted === null);
   }
 
-  /** Whether {@link check} has nothing to do until a read ends or a round changes the table. */
-  get isAtRest(): boolean {
-    const { order, scan, sharePartition: { table } } = this;
-    return scan.isWaiting && (order?.wanted ?? null) === null && table.count("leased") === 0;
+  /** Returns the time until {@link check} has work, unless a read ends or the table changes. */
+  dueInMs(nowMs: number): number {
+    const { order, scan, readAhead } = this;
+    const hasWork = this.hasChanges || (order?.wanted ?? null) !== null || readAhead.holdsLarge;
+    return Math.max(MIN_CHECK_INTERVAL_MS, hasWork ? 0 : scan.nextReadMs - nowMs);
   }
 
   /** Whether the partition has no unfinished job, and needs no attention until its read ends. */

@@ -158,6 +158,11 @@ export class PartitionScan {
     return this.isReading || this.options.clock.monotonicMs() < this.pausedUntilMs;
   }
 
+  /** The monotonic time from which {@link read} should be called. */
+  get nextReadMs(): number {
+    return this.isReading ? Infinity : this.pausedUntilMs;
+  }
+
   /** Whether the table covers all that the scan has read, and a read is waiting for more. */
   get isFollowingEnd(): boolean {
     return this.isReading && this.page === null &&

@@ -117,6 +117,11 @@ export class ReadAhead {
     this.large.check((offset) => this.options.cache.has(offset) && this.isUndelivered(offset));
   }
 
+  /** Whether it holds memory for which other partitions may be waiting. */
+  get holdsLarge(): boolean {
+    return !this.large.isEmpty;
+  }
+
   clear(): void {
     if (this.options.cache.isEmpty) return;
     this.options.cache.clear();

@@ -26,6 +26,7 @@ import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import { isRefusal, LetterBacklog, RETRY_DELAY_MS } from "./letter_backlog.ts";
 import { nowFor } from "../retention_time.ts";
 import { SecondLevelLetters } from "./second_level_letters.ts";
+import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 export interface DeadLettersOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -61,8 +62,6 @@ export class DeadLetters {
           .map((sharePartition) => ({ sharePartition, settings }))
       ),
   );
-  /** Whether the last check found dead jobs to copy. */
-  hasWork = false;
 
   constructor(private readonly options: DeadLettersOptions) {}
 
@@ -72,7 +71,6 @@ export class DeadLetters {
     if (clock.monotonicMs() >= this.nextDropMs) void this.dropOldCopies();
     this.followLevel();
     if (machine.revision === this.revisionWithoutWork) return;
-    this.hasWork = false;
     let isSettled = this.stoppedGroups.size === 0;
     for (const { name, settings: { deadLetters }, sharePartitions } of machine.list()) {
       if (deadLetters === null || this.stoppedGroups.has(name)) continue;
@@ -83,7 +81,7 @@ export class DeadLetters {
           this.secondLevelLetters?.forget(sharePartition);
           continue;
         }
-        this.hasWork = true;
+        isSettled = false;
         const backlog = this.backlogOf(sharePartition);
         if (backlog.copying !== null) continue;
         const jobs = backlog.next(clock.monotonicMs(), this.isFifoQueue(sharePartition));
@@ -97,7 +95,15 @@ export class DeadLetters {
           .finally(() => backlog.copying = null);
       }
     }
-    if (isSettled && !this.hasWork) this.revisionWithoutWork = machine.revision;
+    if (isSettled) this.revisionWithoutWork = machine.revision;
+  }
+
+  dueInMs(): number {
+    const hasLetters = this.options.machine.allGroups().some(({ settings, sharePartitions }) =>
+      settings.deadLetters !== null &&
+      sharePartitions.values().some(({ table }) => table.count("dead") > 0)
+    );
+    return hasLetters ? MIN_CHECK_INTERVAL_MS : Infinity;
   }
 
   /**

@@ -37,6 +37,16 @@ export class JobTimeouts {
     return this.hasTimedOut ||= this.options.workers.holdJobs && !this.timedOut().next().done;
   }
 
+  dueInMs(nowMs: number): number {
+    const { machine, workers } = this.options;
+    let dueMs = Infinity;
+    for (const { group, jobs: [oldest] } of workers.all()) {
+      const timeoutMs = oldest && machine.group(group)?.settings.timeoutMs;
+      if (timeoutMs) dueMs = Math.min(dueMs, oldest.sinceMs + timeoutMs + TIMEOUT_GRACE_MS);
+    }
+    return dueMs - nowMs;
+  }
+
   /** Adds the changes and errors that end the deliveries which have timed out. */
   collect(changes: JobChanges): void {
     if (!this.hasTimedOut) return;

@@ -20,6 +20,7 @@ import type { PendingRequest } from "../requests/request_queues.ts";
 import { OrphanWaits } from "./orphan_waits.ts";
 import { endUnreported, type UnreportedEnd } from "./unreported.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";
+import { type CheckTimer, MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 export interface LeaseExpiryOptions extends CoordinatorLeadership {
   readonly workers: Workers;
@@ -28,16 +29,16 @@ export interface LeaseExpiryOptions extends CoordinatorLeadership {
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
   readonly run: (command: CoordinatorCommand) => Promise<unknown>;
-  /** The interval at which {@link LeaseExpiry.check} is called. */
-  readonly checkIntervalMs: number;
+  readonly checkTimer: Pick<CheckTimer, "dueMs">;
 }
 
-/** If this many checks are missed, the process was paused or blocked. */
-const MAX_MISSED_CHECKS = 4;
-/** How often the coordinator checks whether a group's former lease length is still in use. */
-const FORMER_LEASE_CHECK_MS = 1_000;
-/** How often the leases of workers are checked while none of them holds a job. */
-const IDLE_WORKER_CHECK_MS = 1_000;
+/** If a check is this late, the process was paused or blocked. */
+const STALL_MS = 200;
+/**
+ * Only a late check reveals a stall, so the end of a lease is checked frequently for this long. A
+ * renewal that an earlier stall has left unread has that time to arrive.
+ */
+const WATCHED_END_MS = 1_000;
 
 export class LeaseExpiry {
   /**
@@ -49,8 +50,6 @@ export class LeaseExpiry {
   private startedMs: number;
   private lastCheckMs: number;
   private hasExpired = false;
-  private formerLeasesCheckedMs = -Infinity;
-  private workersCheckedMs = -Infinity;
   /** A revision of the state machine at which no group could have orphans, or null. */
   private revisionWithoutOrphans: number | null = null;
   private readonly groupsWithFormerLease = cachedByVersion(
@@ -87,47 +86,52 @@ export class LeaseExpiry {
     this.revisionWithoutOrphans = null;
   }
 
-  /** Records that checks were left out on purpose, so that the gap does not count as a stall. */
-  endRest(): void {
-    this.lastCheckMs = this.options.clock.monotonicMs();
-  }
-
   /** Returns whether {@link collect} has anything to add. */
-  check(): boolean {
+  check(isSweep: boolean): boolean {
     const nowMs = this.compensateForStall();
-    this.lowerFormerLeases(nowMs);
-    this.hasExpired ||= this.hasExpiredWorker(nowMs) || this.mayHaveExpiredOrphans(nowMs);
+    if (isSweep) this.lowerFormerLeases();
+    this.hasExpired ||= nowMs > this.firstExpiryMs(isSweep);
     return this.waits.check(nowMs) || this.hasExpired;
   }
 
-  private hasExpiredWorker(nowMs: number): boolean {
-    const { workers } = this.options;
-    if (!workers.holdJobs && nowMs - this.workersCheckedMs < IDLE_WORKER_CHECK_MS) return false;
-    this.workersCheckedMs = nowMs;
-    return [...workers.all()].some((worker) => this.isExpired(worker, nowMs));
+  dueInMs(nowMs: number): number {
+    const watchedFromMs = this.firstExpiryMs(false) - WATCHED_END_MS;
+    return Math.max(MIN_CHECK_INTERVAL_MS, Math.min(watchedFromMs, this.waits.dueMs) - nowMs);
   }
 
-  private mayHaveExpiredOrphans(nowMs: number): boolean {
-    const { machine } = this.options;
-    if (machine.revision === this.revisionWithoutOrphans) return false;
-    const groups = machine.list().filter((group) => this.orphansSinceMs(group) < Infinity);
+  /** Workers without jobs, and groups without running jobs, matter only to a sweep. */
+  private firstExpiryMs(isSweep: boolean): number {
+    const { machine, workers } = this.options;
+    let firstMs = Infinity;
+    for (const worker of workers.all()) {
+      if (isSweep || worker.jobs.size > 0) firstMs = Math.min(firstMs, this.expiryMsOf(worker));
+    }
+    if (machine.revision === this.revisionWithoutOrphans) return firstMs;
+    const groups = [...machine.allGroups()].filter((group) =>
+      this.orphansSinceMs(group) < Infinity
+    );
     if (groups.length === 0) this.revisionWithoutOrphans = machine.revision;
-    return groups.some((group) => nowMs - this.orphansSinceMs(group) > longestLeaseMs(group));
+    for (const group of groups) {
+      if (
+        isSweep || group.sharePartitions.values().some(({ table }) => table.count("leased") > 0)
+      ) {
+        firstMs = Math.min(firstMs, this.orphansSinceMs(group) + longestLeaseMs(group));
+      }
+    }
+    return firstMs;
   }
 
-  /** Returns whether the worker's shortest lease has expired. */
-  private isExpired({ group, lastContactMs, leaseMs }: Worker, nowMs: number): boolean {
+  /** Returns the end of the worker's shortest lease. */
+  private expiryMsOf({ group, lastContactMs, leaseMs }: Worker): number {
     const settings = this.options.machine.group(group)?.settings;
-    return nowMs - lastContactMs > (settings === undefined ? 0 : leaseMs ?? settings.leaseMs);
+    return lastContactMs + (settings === undefined ? 0 : leaseMs ?? settings.leaseMs);
   }
 
   /**
    * Lowers a group's stored former lease length once no running job has a lease of that length, so
    * that the next coordinator need not wait that long.
    */
-  private lowerFormerLeases(nowMs: number): void {
-    if (nowMs - this.formerLeasesCheckedMs < FORMER_LEASE_CHECK_MS) return;
-    this.formerLeasesCheckedMs = nowMs;
+  private lowerFormerLeases(): void {
     const { workers, run } = this.options;
     for (const group of this.groupsWithFormerLease()) {
       const leaseMs = Math.max(group.settings.leaseMs, workers.longestLeaseMs(group.name));
@@ -151,7 +155,7 @@ export class LeaseExpiry {
     const { machine, workers, logger } = this.options;
     const nowMs = this.compensateForStall();
     for (const worker of [...workers.all()]) {
-      if (!this.isExpired(worker, nowMs)) continue;
+      if (nowMs <= this.expiryMsOf(worker)) continue;
       const group = machine.group(worker.group);
       const expiredJobs = workers.expire(
         worker,
@@ -176,11 +180,11 @@ export class LeaseExpiry {
    * length of the stall.
    */
   private compensateForStall(): number {
-    const { clock, workers, checkIntervalMs } = this.options;
+    const { clock, workers, checkTimer } = this.options;
     const nowMs = clock.monotonicMs();
-    const stalledMs = nowMs - this.lastCheckMs - checkIntervalMs;
+    const stalledMs = nowMs - Math.max(this.lastCheckMs, checkTimer.dueMs);
     this.lastCheckMs = nowMs;
-    if (stalledMs < MAX_MISSED_CHECKS * checkIntervalMs) return nowMs;
+    if (stalledMs < STALL_MS) return nowMs;
     const extend = (sinceMs: number) => Math.min(nowMs, sinceMs + stalledMs);
     for (const worker of workers.all()) worker.lastContactMs = extend(worker.lastContactMs);
     for (const [group, sinceMs] of this.orphans) {

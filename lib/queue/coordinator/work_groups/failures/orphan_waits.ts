@@ -29,6 +29,7 @@ const MAX_STORED_ORPHANS = 1_000;
 export class OrphanWaits {
   private updatedMs: number;
   private isUpdateDue = false;
+  private mayHaveOrphans = true;
   /** Whether an entry may store times that the state machine does not show yet. */
   private hasFailedProposal = false;
 
@@ -37,7 +38,12 @@ export class OrphanWaits {
   }
 
   recordFailedProposal(): void {
-    this.hasFailedProposal = true;
+    this.mayHaveOrphans = this.hasFailedProposal = true;
+  }
+
+  /** The time of the next update. Only a new leader or a failed entry can leave new orphans. */
+  get dueMs(): number {
+    return this.mayHaveOrphans ? this.updatedMs + UPDATE_INTERVAL_MS : Infinity;
   }
 
   /** Returns whether the stored times need a round. */
@@ -45,7 +51,7 @@ export class OrphanWaits {
     if (this.isUpdateDue || nowMs - this.updatedMs < UPDATE_INTERVAL_MS) return this.isUpdateDue;
     const { machine, level, orphans } = this.options;
     this.updatedMs = nowMs;
-    return this.isUpdateDue = level() >= LOST_DELIVERIES_LEVEL &&
+    return this.mayHaveOrphans = this.isUpdateDue = level() >= LOST_DELIVERIES_LEVEL &&
       (machine.orphans.length > 0 || !orphans().next().done);
   }
 

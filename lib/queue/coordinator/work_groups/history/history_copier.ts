@@ -25,6 +25,7 @@ import type { WorkGroup } from "../table/work_group.ts";
 import { entryFor, type FinishedJob, hasRun, needsMessage } from "./history_entries.ts";
 import { type HistoryTransport, HistoryWriter } from "./history_writer.ts";
 import { readMessages } from "./message_reads.ts";
+import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 export interface HistoryCopierOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
@@ -90,6 +91,14 @@ export class HistoryCopier {
         this.check();
       });
     }
+  }
+
+  dueInMs(nowMs: number): number {
+    let dueMs = Infinity;
+    for (const [, results] of this.unfinished()) {
+      dueMs = Math.min(dueMs, this.copyingOf(results).nextPassMs);
+    }
+    return Math.max(MIN_CHECK_INTERVAL_MS, dueMs - nowMs);
   }
 
   /**

@@ -11,6 +11,7 @@ import type { WorkGroup } from "../../machine.ts";
 import { classesOf } from "../table/job_states.ts";
 import type { LeasedJob, Worker } from "../dispatch/workers.ts";
 import { RateLimit } from "./rate_limit.ts";
+import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 export interface GroupLimitsOptions
   extends Pick<CoordinatorLeadership, "clock" | "machine" | "logTimeMs"> {
@@ -92,6 +93,10 @@ export class GroupLimits {
     if (this.cancelledRuns.expire(this.nowMs)) this.options.onAvailable();
   }
 
+  dueInMs(): number {
+    return this.cancelledRuns.isEmpty ? Infinity : MIN_CHECK_INTERVAL_MS;
+  }
+
   forget(group: string): void {
     this.forgetRate(group);
     this.cancelledRuns.forget(group);
@@ -153,6 +158,10 @@ interface CancelledRun {
 class CancelledRuns {
   /** The runs by group and delivery. */
   private readonly groups = new Map<string, Map<string, CancelledRun>>();
+
+  get isEmpty(): boolean {
+    return this.groups.size === 0;
+  }
 
   count(group: string): number {
     return this.groups.get(group)?.size ?? 0;

@@ -15,6 +15,7 @@ import { type CoordinatorLeadership, isTopicDeletedError } from "../../leadershi
 import type { RoundWrites } from "../steps/round_writes.ts";
 import type { EntrySteps } from "../steps/step_batch.ts";
 import { bytesOfNotice, type TargetQueue } from "./outbox.ts";
+import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 /** The requests that a coordinator makes for its outbox and its children. */
 export interface OutboxTransport {
@@ -97,6 +98,10 @@ export class OutboxSender {
       if (withheld.hasNoticesFor(group)) continue;
       this.start(`group ${group}`, group, () => this.deliver(group));
     }
+  }
+
+  dueInMs(): number {
+    return this.options.machine.outbox.isEmpty ? Infinity : MIN_CHECK_INTERVAL_MS;
   }
 
   /** Returns the oldest failure of each group whose messages or notices cannot be sent. */

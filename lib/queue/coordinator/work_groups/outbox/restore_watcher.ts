@@ -1,6 +1,7 @@
 /** This module releases the pages that a coordinator withholds, once their restore has ended. */
 
 import { type OutboxSenderOptions, partitionIdsOf } from "./outbox_sender.ts";
+import { RELAXED_CHECK_MS } from "../check_timer.ts";
 
 const CHECK_INTERVAL_MS = 250;
 /** An upper bound for the encoded size of a released topic without its texts. */
@@ -19,6 +20,10 @@ export class RestoreWatcher {
     this.releaseEnded().catch(() => {}).finally(() =>
       this.nextCheckMs = clock.monotonicMs() + CHECK_INTERVAL_MS
     );
+  }
+
+  dueInMs(): number {
+    return this.options.machine.outbox.withheld.topics.size === 0 ? Infinity : RELAXED_CHECK_MS;
   }
 
   /**

@@ -12,15 +12,13 @@ import {
   readDeliveredJobs,
   unclaimedDeliveries,
 } from "./lost_responses.ts";
-import { LONG_WAIT_MS } from "./request_queues.ts";
+import { deadlineOf } from "./request_queues.ts";
 import type { Responses, ResponsesOptions } from "./responses.ts";
 
 export interface RequestIntakeOptions extends ResponsesOptions, LostResponseOptions {
   readonly responses: Responses;
   readonly registration: GroupRegistration;
   readonly recentRequests: RecentRequests;
-  readonly isAtRest: () => boolean;
-  readonly wake: () => void;
   readonly schedule: () => void;
   readonly requireRunning: () => void;
 }
@@ -136,10 +134,9 @@ export class RequestIntake {
     if (request.maxJobs > 0 && this.options.early.accepts(request)) {
       void this.options.early.keepConfirmed();
     }
-    if (!this.options.isAtRest() || request.maxWaitMs < LONG_WAIT_MS) this.options.wake();
     this.options.requireRunning();
     return await new Promise<WorkResponse>((resolve, reject) => {
-      const deadlineMs = this.options.clock.monotonicMs() + request.maxWaitMs;
+      const deadlineMs = deadlineOf(request, worker, this.options.clock.monotonicMs());
       const { group, topics, partitionRefs } = request;
       if (request.maxJobs > 0) this.options.recentRequests.record(group);
       const matchKey = request.maxJobs > 0 ? JSON.stringify([group, topics, partitionRefs]) : "";

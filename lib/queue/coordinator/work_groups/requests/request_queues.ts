@@ -1,10 +1,16 @@
 /** This module holds the requests of workers from their arrival until their response. */
 
 import { TrilogError } from "../../../../base/errors.ts";
-import type { WorkResponse } from "../../../protocol/jobs/work.ts";
+import type { WorkRequest, WorkResponse } from "../../../protocol/jobs/work.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";
 import type { JobRequest } from "../dispatch/round.ts";
 import type { Collaborator } from "../life_cycle.ts";
+import {
+  RELAXED_CHECK_MS,
+  sharedTimeBefore,
+  SWEEP_INTERVAL_MS,
+  TIMER_ERROR_MS,
+} from "../check_timer.ts";
 
 export interface PendingRequest extends JobRequest {
   /** A key that is equal for requests that the same jobs could satisfy. */
@@ -17,8 +23,17 @@ export interface PendingRequest extends JobRequest {
   readonly reject: (reason: unknown) => void;
 }
 
-/** A request that waits this long for jobs allows a rest, and so may time out one rest early. */
-export const LONG_WAIT_MS = 10_000;
+const LONG_WAIT_MS = 10_000;
+
+/**
+ * Long waits end a little early, at common times, so that those of many idle queues share a wake-up.
+ * The client library repeats its polls, so no user sees when they end.
+ */
+export function deadlineOf({ maxWaitMs }: WorkRequest, worker: Worker, nowMs: number): number {
+  if (maxWaitMs < LONG_WAIT_MS) return nowMs + maxWaitMs;
+  const stepMs = worker.isLibrary ? SWEEP_INTERVAL_MS : RELAXED_CHECK_MS;
+  return sharedTimeBefore(nowMs + maxWaitMs, stepMs) - TIMER_ERROR_MS;
+}
 
 export class RequestQueues implements Collaborator {
   /** The requests that no round has processed yet. */
@@ -26,7 +41,11 @@ export class RequestQueues implements Collaborator {
   readonly waitingRequests: PendingRequest[] = [];
 
   constructor(
-    private readonly options: { readonly workers: Workers; readonly schedule: () => void },
+    private readonly options: {
+      readonly workers: Workers;
+      readonly nowMs: () => number;
+      readonly schedule: () => void;
+    },
   ) {}
 
   stop(reason: TrilogError): void {
@@ -70,14 +89,18 @@ export class RequestQueues implements Collaborator {
     }
   }
 
-  /**
-   * Ends the waits that would time out during the next rest. A client would take a late response for
-   * a slow leader, and would then be slower to detect one that hangs.
-   */
-  shortenWaits(nowMs: number, restMs: number): void {
-    for (const pending of this.waitingRequests) {
-      if (pending.deadlineMs <= nowMs + restMs) pending.deadlineMs = nowMs;
-    }
+  check(): boolean {
+    const nowMs = this.options.nowMs();
+    const timedOut = this.waitingRequests.filter(({ deadlineMs }) => deadlineMs <= nowMs);
+    for (const pending of timedOut) pending.deadlineMs = 0;
+    return timedOut.length > 0;
+  }
+
+  /** A request whose deadline is 0 needs no check, because a round is about to end it. */
+  dueInMs(nowMs: number): number {
+    let dueMs = Infinity;
+    for (const { deadlineMs } of this.waitingRequests) dueMs = Math.min(dueMs, deadlineMs || dueMs);
+    return dueMs + TIMER_ERROR_MS - nowMs;
   }
 }
 

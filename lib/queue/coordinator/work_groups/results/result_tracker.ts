@@ -59,7 +59,6 @@ type DeliveredJob = Pick<WorkJob, "sharePartition" | "offset" | "timestampMs" | 
 export class ResultTracker {
   readonly waiters: JobWaiters;
   private readonly timings = new JobTimings();
-  private nextExpiryCheckMs = 0;
   private readonly keepMsOf = (group: string) =>
     this.options.machine.keepResultsMs(group) + EXPIRY_DELAY_MS;
   private readonly earliestExpiryMs = cachedByVersion(
@@ -231,11 +230,10 @@ export class ResultTracker {
   }
 
   /** Wakes the waiters of removed share partitions, and deletes expired results. */
-  check(): void {
-    const { clock, machine, logTimeMs, time, run } = this.options;
+  check(isSweep: boolean): void {
+    const { machine, logTimeMs, time, run } = this.options;
     this.waiters.wakeAll((sharePartition) => !machine.hasSharePartition(sharePartition));
-    if (clock.monotonicMs() < this.nextExpiryCheckMs) return;
-    this.nextExpiryCheckMs = clock.monotonicMs() + SECOND_MS;
+    if (!isSweep) return;
     const logMs = logTimeMs();
     if (logMs < this.earliestExpiryMs()) return;
     // The state machine knows of no time step, so it gets a time at which no backdated result expires.
