@@ -196,8 +196,8 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "one-sync-acknowledges-all-groups",
     file: "lib/consensus/multiraft/host.ts",
-    find: "for (const replica of this.unsynced) if (replica.wantsSync) void replica.sync();",
-    put: "[...this.unsynced].filter((one) => one.wantsSync).forEach((replica, at) => {\n" +
+    find: "for (const replica of waiting) void this.syncInBackground(replica);",
+    put: "waiting.forEach((replica, at) => {\n" +
       "      if (at === 0) void replica.sync();\n" +
       '      else replica["finishSync"](replica["writes"].startSync());\n' + "    });",
     breaks: "The sync of one group acknowledges the unsynced writes of other groups.",
