@@ -104,7 +104,9 @@ class _Wait:
         return response
 
     def result(self) -> Operation[Any]:
-        response = yield from self._poll()
+        # A short first wait answers for a quick job, and soon reveals a queue without results.
+        may_wait = self._handle._is_added and self._timeout >= 2
+        response = yield from (self._poll(wait_seconds=1) if may_wait else self._poll())
         while response["keeps_results"] and not response["job"]["ended"]:
             response = yield from self._poll()
         status = self.status_of(response)
@@ -139,7 +141,7 @@ class _Wait:
         return dataclasses.replace(status, id=status.id or self._handle._id, result=result)
 
     def _poll(self, **condition: int) -> Operation[Fields]:
-        """Reads the status at once the first time, and with a long poll from then on."""
+        """Reads the status, with a long poll once an earlier read has identified the job."""
         # A long poll at a server that has lost power fails only after the deadline. The job may
         # have ended long before, so one more read follows.
         has_long_poll_failed = False
@@ -158,7 +160,7 @@ class _Wait:
             except TrilogError as error:
                 if not self._awaits_group(error) and not is_outage(error):
                     raise
-                has_long_poll_failed = bool(condition.get("wait_seconds"))
+                has_long_poll_failed = bool(condition.pop("wait_seconds", 0))
                 if time.monotonic() >= self._deadline and not has_long_poll_failed:
                     raise self._timeout_error(str(error)) from error
             yield Pause(min(remaining, 0.25))

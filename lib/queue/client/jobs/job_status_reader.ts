@@ -60,6 +60,7 @@ interface Wait extends WaitBounds {
 const LONG_POLL_MS = 20_000;
 /** The timeout of a request in addition to its long-poll time. */
 const REQUEST_TIMEOUT_MS = 5_000;
+const FIRST_POLL_MS = 100;
 const DEFAULT_GRACE_MS = 1_000;
 const RETRY_DELAY_MS = 200;
 /** A connection carries 16,384 calls. Further waits poll, so that they never block a worker. */
@@ -120,9 +121,10 @@ export class JobStatusReader {
     const condition = { until, knownVersion: null };
     let { address } = this.target;
     // The job is identified at once. A repeated poll could otherwise turn to a later job with the
-    // same id, or to one at the same address in a topic that was created again.
+    // same id, or to one at the same address in a topic that was created again. That takes
+    // longer, so the first poll for an address waits long enough to answer for a quick job.
     if (!address?.raftGroupId && wait.timeoutMs > 0) {
-      const first = await this.poll(address, condition, wait, 0);
+      const first = await this.poll(address, condition, wait, address ? FIRST_POLL_MS : 0);
       if (hasEnded(first.job.state)) return first;
       address = first.job;
     }
