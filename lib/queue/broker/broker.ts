@@ -41,6 +41,7 @@ import type { ServedReplica } from "../replica/served_replica.ts";
 import { LinkWitnesses } from "./compat/link_witnesses.ts";
 import { raiseLevel } from "./feature_level.ts";
 import { FetchService } from "./fetch/fetching.ts";
+import { LocalFetches } from "./fetch/local_fetches.ts";
 import type { HandlerContext } from "./handlers/context.ts";
 import { serveCommittedOffsets, serveLogOffsets } from "./handlers/offsets.ts";
 import { PartitionRouter } from "./handlers/partition_router.ts";
@@ -98,6 +99,7 @@ export class Broker {
   private readonly managerProbes: ManagerProbes;
   private readonly witnesses: LinkWitnesses;
   private readonly fetching: FetchService;
+  private readonly localFetches: LocalFetches;
   readonly metrics: BrokerMetrics;
   private readonly maintenance: Maintenance;
   private readonly jobIds: JobIds;
@@ -169,6 +171,7 @@ export class Broker {
     this.managerLink = this.newManagerLink();
     this.fetching = new FetchService(clock, undefined, this.process.mux.clients.unreadBytesEach);
     this.metrics = new BrokerMetrics(calendar);
+    this.localFetches = new LocalFetches(clock, this.replicas, this.fetching, this.metrics);
     this.jobIds = new JobIds(this.coordinatorLink, () => this.knownLevel(), this.metrics, logger);
     this.maintenance = this.newMaintenance();
     this.witnesses = new LinkWitnesses(peers, caller, this.assignments);
@@ -205,6 +208,7 @@ export class Broker {
       queue,
       topics: this.topics,
       limits: this.hosting.limits,
+      fetchLocally: (partition, request) => this.localFetches.fetch(partition, request),
       scannedPagesBytes: this.memory.budget.shareBytes("read_ahead") / 2,
       marks: this.options.marks,
       afterRound: this.options.afterRound,
@@ -559,6 +563,7 @@ export class Broker {
     this.topics.stop();
     this.reconciler.stop();
     this.coordinators.stop();
+    this.localFetches.stop();
     this.maintenance.stop();
   }
 

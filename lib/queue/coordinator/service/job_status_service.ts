@@ -172,7 +172,8 @@ async function existingAddress(
   if (!topicsOf(lookup).includes(topic)) return null;
   const isScanned = (raftGroupId: string | null) => {
     const owner = current().group.sharePartitions.get(raftGroupId ?? "");
-    return owner?.topic === topic && owner.partition === partition && offset < owner.table.next;
+    return owner?.topic === topic && owner.partition === partition &&
+      offset < lookup.coordinator.knownEndOf(owner);
   };
   try {
     const raftGroupId = named.raftGroupId ??

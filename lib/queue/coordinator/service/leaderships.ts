@@ -27,7 +27,7 @@ import type { Handlers } from "../../protocol/calls.ts";
 import { verifyPartition } from "./transaction_status.ts";
 import { historyTransport } from "./history_transport.ts";
 import { outboxTransport } from "./outbox_transport.ts";
-import { QueueMessages } from "./queue_messages.ts";
+import { type LocalFetch, QueueMessages } from "./queue_messages.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import { roomForResults } from "./step_space.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
@@ -40,6 +40,7 @@ export interface CoordinatorServiceOptions {
   readonly marks?: Marks | undefined;
   readonly access: Access;
   readonly queue: Client;
+  readonly fetchLocally?: LocalFetch;
   readonly topics: TopicDirectory;
   readonly rpc: Handlers<Call>;
   readonly limits: ServerLimits;
@@ -190,7 +191,7 @@ export class Leaderships {
   ): WorkGroupCoordinator {
     const { replica } = coordinatorPartition;
     const { limits, refresh } = this.tableLimits.budgetOf(coordinatorPartition);
-    const messages = new QueueMessages(this.options.queue, limits);
+    const messages = new QueueMessages(this.options.queue, limits, this.options.fetchLocally);
     const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
       leaderLimits: limits,

@@ -15,6 +15,8 @@ import {
   COORDINATOR_TOPIC,
   fetchMethod,
   fetchRangesMethod,
+  type FetchRequest,
+  type FetchResponse,
   lostOffsetsMethod,
   MAX_FETCHED_RANGES,
   type PartitionRef,
@@ -37,11 +39,18 @@ const READ_WAIT_MS = 1_000;
 /** The timeout of a request, in addition to its wait. */
 const REQUEST_MS = 5_000;
 
+/** Returns null if the fetch must be sent to the partition's leader. */
+export type LocalFetch = (
+  partition: PartitionRef,
+  request: Omit<FetchRequest, "raftGroupId" | "epoch">,
+) => Promise<FetchResponse> | null;
+
 export class QueueMessages implements MessageSource {
   /** `scanBytes` is the number of bytes to read from a partition in one request. */
   constructor(
     private readonly queue: Client,
     private readonly limits: Pick<ServerLimits, "scanBytes"> = DEFAULT_LIMITS,
+    private readonly fetchLocally?: LocalFetch,
   ) {}
 
   async partitions(topic: string): Promise<PartitionRef[]> {
@@ -172,8 +181,12 @@ export class QueueMessages implements MessageSource {
         return Math.max(0, Math.ceil(endMs - clock.monotonicMs()));
       },
     } as const;
-    const options = { deadlineMs: waitMs + REQUEST_MS, pin: { raftGroupId } };
-    return this.queue.partitionRequest(topic, partition, fetchMethod, request, options);
+    const send = () => {
+      const options = { deadlineMs: request.maxWaitMs + REQUEST_MS, pin: { raftGroupId } };
+      return this.queue.partitionRequest(topic, partition, fetchMethod, request, options);
+    };
+    // After a failure, the call finds the new leader or quarantines a corrupt replica.
+    return this.fetchLocally?.({ topic, partition, raftGroupId }, request)?.catch(send) ?? send();
   }
 
   /**

@@ -182,7 +182,11 @@ export class WorkGroupCoordinator {
 
   constructor(private readonly options: WorkGroupCoordinatorOptions) {
     const { workers, queues, recentDeliveries } = this;
-    this.checkTimer = new CheckTimer(options.clock, () => this.dueInMs(), this.check.bind(this));
+    this.checkTimer = new CheckTimer(
+      options.clock,
+      () => this.dueInMs(),
+      (isSweep) => this.check(isSweep),
+    );
     this.observer = options.observeRounds?.(this, options);
     const shared = {
       ...options,
@@ -412,6 +416,12 @@ export class WorkGroupCoordinator {
   /** Returns the last log time at which all due jobs waited for the limits of their keys. */
   throttledAtMs(sharePartition: SharePartition): number {
     return this.thirdLevelSupply.throttledAtMs(sharePartition);
+  }
+
+  /** Returns an offset that a partition is known to have reached. */
+  knownEndOf(sharePartition: SharePartition): number {
+    const { endOffset } = this.thirdLevelSupply.endOf(sharePartition);
+    return Math.max(sharePartition.table.next, endOffset);
   }
 
   /** Returns the waiting and running jobs of each key of a group. Rejects with `no_such_group`. */

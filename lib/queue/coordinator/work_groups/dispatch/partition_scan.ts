@@ -81,6 +81,8 @@ const LONG_READ_MS = 50_000;
 const LONG_READ_STEP_MS = 10_000;
 /** A long read is assumed to return a new message within this time, even across a failover. */
 const MAX_READ_LAG_MS = 3_000;
+/** It is shorter than the interval of sweeps, so that each of them finds a lookup due. */
+const START_LOOKUP_INTERVAL_MS = 900;
 export const READ_RETRY_DELAY_MS = 200;
 /** The bytes that each record uses of the scan's read budget, in addition to its content. */
 const RECORD_COST_BYTES = 16;
@@ -110,6 +112,8 @@ export class PartitionScan {
   /** Ends the reservation for the page that is being read or admitted. */
   private releasePage: Release | null = null;
   private isReading = false;
+  private isReadingLong = false;
+  private startLookupDueMs = 0;
   private pausedUntilMs = -Infinity;
   private failedAtMs = -Infinity;
   /** The log time at the start of the last read that reached the end of the partition. */
@@ -177,6 +181,7 @@ export class PartitionScan {
   /** Starts the next read if it is time for one. An urgent read is one that workers wait for. */
   read(isUrgent: boolean): void {
     const { clock, budget } = this.options;
+    if (this.isReadingLong && clock.monotonicMs() >= this.startLookupDueMs) void this.followStart();
     if (this.isReading) return;
     // A table may stay full for hours, and the page can be read again.
     if (this.releasePage !== null && !this.mayAdmit) this.discardPage();
@@ -384,14 +389,26 @@ export class PartitionScan {
   }
 
   /**
-   * Only the response to a read shows that retention has deleted messages. A partition with jobs
-   * that could be lost in that way therefore gets short reads.
+   * Only a response shows that retention has deleted messages. A partition with jobs that could be
+   * lost in that way therefore gets short reads. Jobs that go straight to a worker rarely return.
    */
   private mayWaitLong(): boolean {
     const { budget, sharePartition: { table } } = this.options;
     return budget.allowsLongRead && this.reachedEndAtMs > 0 && !this.hasBacklog &&
-      this.admittedTo <= table.next && table.count("leased") === 0 &&
-      table.find(UNDELIVERED) === null;
+      (this.options.isInUse() || this.admittedTo <= table.next) && table.find(UNDELIVERED) === null;
+  }
+
+  /** Looks for the loss of jobs that have come to wait since a long read began. */
+  private async followStart(): Promise<void> {
+    const { clock, messages, sharePartition, onRead } = this.options;
+    if (sharePartition.table.find(UNDELIVERED) === null) return;
+    this.startLookupDueMs = Infinity;
+    const startOffset = await messages.offset(sharePartition, "earliest").catch(() => 0);
+    this.startLookupDueMs = clock.monotonicMs() + START_LOOKUP_INTERVAL_MS;
+    // The lookup goes by name. A read that still waits shows that the topic is the same.
+    if (!this.isReadingLong || startOffset <= this.startOffset) return;
+    this.startOffset = startOffset;
+    onRead();
   }
 
   /** It runs before an end offset beyond a jump is stored, so that no count includes the jump. */
@@ -405,10 +422,13 @@ export class PartitionScan {
     const { clock, messages, sharePartition, budget } = this.options;
     const waitMs = LONG_READ_MS - Math.floor(clock.monotonicMs()) % LONG_READ_STEP_MS;
     budget.longReads += 1;
+    this.isReadingLong = true;
+    this.startLookupDueMs = clock.monotonicMs() + START_LOOKUP_INTERVAL_MS;
     try {
       return await messages.read(sharePartition, offset, waitMs);
     } finally {
       budget.longReads -= 1;
+      this.isReadingLong = false;
     }
   }
 

@@ -1,0 +1,81 @@
+/** These tests count the timers, reads and calls that a job costs a single server. */
+
+import { assert, assertEquals } from "@std/assert";
+import { Host } from "../../lib/consensus/multiraft/host.ts";
+import { Replica } from "../../lib/consensus/multiraft/replica.ts";
+import { FetchService } from "../../lib/queue/broker/fetch/fetching.ts";
+import { LeaderWatch } from "../../lib/queue/client/connection/leader_watch.ts";
+import { WorkGroupCoordinator } from "../../lib/queue/coordinator/work_groups/coordinator.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
+import { serversOptions } from "./virtual_servers.ts";
+
+const LAYOUT = {
+  ...serversOptions(1),
+  brokers: 1,
+  syncMs: [0.1, 0.3],
+  segmentBytes: 2 ** 24,
+  hasOracles: false,
+  checksInvariants: true,
+};
+
+async function startQueue(handler = () => "done") {
+  const cluster = await VirtualCluster.start(1, LAYOUT);
+  const queue = cluster.program.client.queue("mail");
+  queue.process(handler, { concurrency: 10 });
+  await cluster.settle(queue.add(null).then((job) => job.result()));
+  await cluster.run(3_000);
+  return { cluster, queue };
+}
+
+const COUNTED = {
+  ticks: [Host.prototype, "tick"],
+  checks: [WorkGroupCoordinator.prototype, "check"],
+  reads: [FetchService.prototype, "fetch"],
+  calls: [LeaderWatch.prototype, "watch"],
+  blockingSyncs: [Replica.prototype, "syncNow"],
+};
+
+/** Calls `act` ten times a second for five seconds. */
+async function countsDuring(cluster: VirtualCluster, act: () => unknown) {
+  using restorations = new DisposableStack();
+  const counts = {};
+  for (const [name, [owner, method]] of Object.entries(COUNTED)) {
+    const original = owner[method];
+    counts[name] = 0;
+    owner[method] = function (...args) {
+      counts[name] += 1;
+      return original.apply(this, args);
+    };
+    restorations.defer(() => owner[method] = original);
+  }
+  for (let count = 0; count < 50; count += 1, await cluster.run(100)) act();
+  return counts;
+}
+
+Deno.test("jobs cause no wake-ups, and each takes one read and four calls with its result", async () => {
+  const { cluster, queue } = await startQueue();
+  const idle = await countsDuring(cluster, () => {});
+  const busy = await countsDuring(cluster, () => queue.add(null).then((job) => job.result()));
+  const seen = JSON.stringify({ idle, busy });
+  assert(idle.checks === 5 && busy.checks <= 6, seen);
+  assert(idle.ticks <= 102 && busy.ticks <= 102, seen);
+  // A sample for the dashboard calls each of the 16 coordinators.
+  assert(busy.reads === 50 && busy.calls <= 4 * 50 + 20, seen);
+});
+
+Deno.test("a running job causes no wake-ups and no reads", async () => {
+  const { cluster, queue } = await startQueue(({ data }) => data && new Promise(() => {}));
+  await cluster.settle(queue.add("endless"));
+  await cluster.run(100);
+  const { checks, reads } = await countsDuring(cluster, () => {});
+  assert(checks <= 6, `${checks} checks`);
+  assertEquals(reads, 0);
+});
+
+Deno.test("a single server blocks for fast syncs, and stops at the first slow one", async () => {
+  const { cluster, queue } = await startQueue();
+  assert((await countsDuring(cluster, () => queue.add(null))).blockingSyncs >= 100);
+  cluster.deployment.brokers[0].disk.setSlow(400);
+  // The manager and the broker each find out for themselves.
+  assert((await countsDuring(cluster, () => queue.add(null))).blockingSyncs <= 2);
+});
