@@ -56,7 +56,11 @@ export async function awaitStatus(
   const address = named && await existingAddress(lookup, named);
   const isImmediate = request.maxWaitMs === 0 ||
     (request.until === "change" && request.knownVersion === null);
-  if (address !== null && isImmediate) await awaitScan(lookup, address);
+  // The scan of a group without workers pauses, so the first poll of a wait wakes it.
+  const isFirstPoll = request.address?.raftGroupId === null;
+  if (address !== null && (isImmediate || (isFirstPoll && !isRead(lookup, address)))) {
+    await awaitScan(lookup, address);
+  }
   for (let result: StoredResult | null = null;;) {
     coordinator.requireRunning();
     const context = current();
@@ -112,6 +116,11 @@ function isOpen(job: { readonly state: JobState } | null): boolean {
 /** A job becomes ready without a log entry, so nothing would wake its waiters. */
 function msUntilReady({ nowMs }: StatusContext, job: { readonly dueAtMs: number } | null): number {
   return job !== null && job.dueAtMs > nowMs ? Math.ceil(job.dueAtMs - nowMs) : Infinity;
+}
+
+function isRead({ coordinator, current }: StatusLookup, { raftGroupId, offset }: Address): boolean {
+  const owner = current().group.sharePartitions.get(raftGroupId);
+  return owner !== undefined && offset < coordinator.knownEndOf(owner);
 }
 
 /** Lets a caller that does not wait see the state of a job that it has just added. */

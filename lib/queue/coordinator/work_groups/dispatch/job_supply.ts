@@ -65,8 +65,6 @@ export interface JobSource {
   clear(): void;
 }
 
-/** The interval at which the share partitions are compared with the replicated state. */
-const REVIEW_INTERVAL_MS = 1_000;
 const MAX_SCAN_WAIT_MS = 1_000;
 /** A stall of this process uses up only one part of the wait, however long it lasts. */
 const SCAN_WAIT_PARTS = 4;
@@ -109,7 +107,6 @@ export class JobSupply implements JobSource {
   private isInRound = false;
   private isStopped = false;
   private requestCount = 0;
-  private reviewedMs = -Infinity;
   /** The revisions of the state machine at the last check and at the last review. */
   private checkedRevision = -1;
   private reviewedRevision = -1;
@@ -203,9 +200,9 @@ export class JobSupply implements JobSource {
   }
 
   check(isSweep: boolean): void {
-    const { clock, machine, logTimeMs, isAwaited, schedule } = this.options;
+    const { machine, logTimeMs, isAwaited, schedule } = this.options;
     const nowMs = logTimeMs();
-    if (isSweep || clock.monotonicMs() - this.reviewedMs >= REVIEW_INTERVAL_MS) this.review(nowMs);
+    if (isSweep || this.hasNewPartitions) this.review(nowMs);
     this.fairGroups.check();
     if (machine.revision !== this.checkedRevision) {
       this.checkedRevision = machine.revision;
@@ -226,12 +223,9 @@ export class JobSupply implements JobSource {
   }
 
   dueInMs(nowMs: number): number {
-    const { machine, logTimeMs, isAwaited } = this.options;
-    if (this.active.size > 0) return MIN_CHECK_INTERVAL_MS;
-    const hasNewPartitions = machine.nextSharePartitionNumber !== this.reviewedNumber;
-    let delayMs = hasNewPartitions
-      ? Math.max(MIN_CHECK_INTERVAL_MS, this.reviewedMs + REVIEW_INTERVAL_MS - nowMs)
-      : Infinity;
+    const { logTimeMs, isAwaited } = this.options;
+    if (this.active.size > 0 || this.hasNewPartitions) return MIN_CHECK_INTERVAL_MS;
+    let delayMs = Infinity;
     let logMs: number | undefined;
     for (const partition of this.watched) {
       delayMs = Math.min(delayMs, partition.dueInMs(nowMs));
@@ -254,9 +248,8 @@ export class JobSupply implements JobSource {
     this.partitions.clear();
     this.active.clear();
     this.watched.clear();
+    // The scans pause until the next sweep, because the next entry may well fail too.
     this.reviewedRevision = -1;
-    // The scans pause until the next review, because the next entry may well fail too.
-    this.reviewedMs = this.options.clock.monotonicMs();
   }
 
   forget(group: string): void {
@@ -415,13 +408,16 @@ export class JobSupply implements JobSource {
     else if ((hasChanges || mayHaveJobs) && isAwaited(group)) schedule();
   }
 
+  private get hasNewPartitions(): boolean {
+    return this.options.machine.nextSharePartitionNumber !== this.reviewedNumber;
+  }
+
   /** Follows the share partitions that were added or removed. */
   private review(nowMs: number): void {
-    const { machine, clock } = this.options;
+    const { machine } = this.options;
     if (machine.revision === this.reviewedRevision && this.watched.size === 0) return;
     this.reviewedRevision = machine.revision;
     this.reviewedNumber = machine.nextSharePartitionNumber;
-    this.reviewedMs = clock.monotonicMs();
     this.discardRemovedPartitions();
     for (const name of this.rotations.keys()) {
       if (machine.group(name) === undefined) this.rotations.delete(name);
