@@ -7,6 +7,7 @@ import {
   AUTO_CREATE,
   type ClusterMetadata,
   compactionOf,
+  type Consistency,
   COORDINATOR_TOPIC,
   createConfiguredTopicMethod,
   createTopicMethod,
@@ -23,6 +24,7 @@ import {
   UNTIL_DONE,
 } from "../protocol/mod.ts";
 import type { Managers } from "./connection/managers.ts";
+import { LINEARIZABLE_TIMEOUT_MS } from "./connection/metadata_cache.ts";
 import { flagOption, integerOption, nameOption, requireKnownOptions } from "./options.ts";
 import { changeTopic } from "./topic_changes.ts";
 
@@ -115,6 +117,23 @@ export class TopicAdmin {
     validate(name, given);
     // The managers check permissions and limits first, although an existing topic needs neither.
     if (given.ifNotExists && await this.exists(name)) return false;
+    return await this.createMissing(name, given);
+  }
+
+  /**
+   * Creates a topic unless it exists. Queues work without a majority of the managers, so one
+   * manager's word for an existing topic is then enough. Returns false in that case.
+   */
+  async ensure(name: string, given: CreateTopicOptions): Promise<boolean> {
+    validate(name, given);
+    const { found, isLatest } = await findDuringOutage((consistency, timeoutMs) =>
+      this.exists(name, consistency, timeoutMs)
+    );
+    if (!found) await this.createMissing(name, { ...given, ifNotExists: true });
+    return isLatest;
+  }
+
+  private async createMissing(name: string, given: CreateTopicOptions): Promise<boolean> {
     const { partitions = 1, retentionBytes = 0 } = given;
     const retentionMs = await retentionOfNewTopic(
       given,
@@ -172,13 +191,23 @@ export class TopicAdmin {
     }
   }
 
+  /** Returns the settings of a topic. They may be outdated while the managers have no majority. */
+  async lastKnown(name: string): Promise<TopicDetails | undefined> {
+    const find = async (consistency: Consistency, timeoutMs: number) =>
+      (await this.list([name], consistency, timeoutMs)).at(0);
+    return (await findDuringOutage(find)).found;
+  }
+
   /** Lists the named topics that exist, or all topics if `names` is null. */
-  async list(names: readonly string[] | null): Promise<TopicDetails[]> {
+  async list(
+    names: readonly string[] | null,
+    consistency: Consistency = "linearizable",
+    timeoutMs = ADMIN_TIMEOUT_MS,
+  ): Promise<TopicDetails[]> {
     const { managers } = this.access;
-    const consistency = "linearizable";
     const [{ topics }, configured] = await Promise.all([
-      managers.request(metadataMethod, { topics: names, consistency }, ADMIN_TIMEOUT_MS),
-      managers.request(topicOptionsMethod, { consistency }, ADMIN_TIMEOUT_MS).catch((thrown) => {
+      managers.request(metadataMethod, { topics: names, consistency }, timeoutMs),
+      managers.request(topicOptionsMethod, { consistency }, timeoutMs).catch((thrown) => {
         // Topics have no options at feature level 1.
         if (isUnsupportedVersion(thrown)) return { topics: [] };
         throw thrown;
@@ -206,10 +235,13 @@ export class TopicAdmin {
     throw new TrilogError("no_such_topic", `Cannot alter topic ${name}: there is no such topic`);
   }
 
-  private async exists(name: string): Promise<boolean> {
-    const request = { topics: [name], consistency: "linearizable" } as const;
-    const { topics } = await this.access.managers
-      .request(metadataMethod, request, ADMIN_TIMEOUT_MS);
+  private async exists(
+    name: string,
+    consistency: Consistency = "linearizable",
+    timeoutMs = ADMIN_TIMEOUT_MS,
+  ): Promise<boolean> {
+    const request = { topics: [name], consistency };
+    const { topics } = await this.access.managers.request(metadataMethod, request, timeoutMs);
     return topics.length > 0 && name !== COORDINATOR_TOPIC;
   }
 
@@ -223,6 +255,24 @@ export class TopicAdmin {
     // The change has already succeeded. If this refresh fails, the client refreshes again later.
     await this.access.latestMetadata().catch(() => {});
   }
+}
+
+/**
+ * Looks for a topic, and asks a single manager if no majority answers soon. Only a majority can
+ * prove that the topic is missing, for which `find` returns a falsy value.
+ */
+async function findDuringOutage<T>(
+  find: (consistency: Consistency, timeoutMs: number) => Promise<T>,
+): Promise<{ found: T; isLatest: boolean }> {
+  try {
+    return { found: await find("linearizable", LINEARIZABLE_TIMEOUT_MS), isLatest: true };
+  } catch (thrown) {
+    if (!toTrilogError(thrown).retryable) throw thrown;
+  }
+  const timeoutMs = ADMIN_TIMEOUT_MS - LINEARIZABLE_TIMEOUT_MS;
+  const found = await find("stale", timeoutMs);
+  if (found) return { found, isLatest: false };
+  return { found: await find("linearizable", timeoutMs), isLatest: true };
 }
 
 function validate(name: string, options: CreateTopicOptions): void {

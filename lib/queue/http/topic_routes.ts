@@ -36,7 +36,10 @@ export function topicHandlers(queue: Queue): Handlers<typeof TOPIC_ROUTES> {
       return success({ message: `Topic ${name} deleted with all its messages` });
     },
     async "GET /topics/{topic}"(exchange, { topic }) {
-      const [details] = await adminOf(exchange).list([topic]);
+      const admin = adminOf(exchange);
+      const details = exchange.headers["trilog-allow-stale"] === "true"
+        ? await admin.lastKnown(topic)
+        : (await admin.list([topic])).at(0);
       if (details !== undefined) return success(fieldsOf(details));
       throw new TrilogError("no_such_topic", `Cannot show topic ${topic}: there is no such topic`);
     },

@@ -131,7 +131,9 @@ class Attempt:
         """Creates a queue or an event. A failed attempt may have met a deleted topic."""
 
         def create() -> Operation[None]:
-            if self.number > 1 and not (yield from topic_exists(recipient.topic)):
+            if self.number > 1 and not (
+                yield from topic_exists(recipient.topic, allows_stale=True)
+            ):
                 recipient.reset()
             yield from recipient.create()
 

@@ -178,7 +178,7 @@ class Definition:
         if not (yield from self.has_own_group()) or self.event:
             yield from self.create_topics()
             yield self.configuration(if_missing=True)
-        elif not (yield from topic_exists(self.topic)):
+        elif not (yield from topic_exists(self.topic, allows_stale=True)):
             yield from self.create_topics()
 
     def lacks_history_topic(self, error: TrilogError) -> bool:
@@ -265,9 +265,9 @@ def require_no_queue(event: str) -> Operation[None]:
         raise invalid(f"use event {event}", "a queue has this name. Choose another one")
 
 
-def topic_exists(name: str) -> Operation[bool]:
+def topic_exists(name: str, *, allows_stale: bool = False) -> Operation[bool]:
     try:
-        yield Request("GET", path_of("topics", name))
+        yield Request("GET", path_of("topics", name), allows_stale=allows_stale)
     except TrilogError as error:
         if error.code != "no_such_topic":
             raise
@@ -277,7 +277,7 @@ def topic_exists(name: str) -> Operation[bool]:
 
 def _create_topic(name: str, **settings: object) -> Operation[None]:
     # Using a topic needs no permission to create it.
-    if (yield from topic_exists(name)):
+    if (yield from topic_exists(name, allows_stale=True)):
         return
     try:
         yield Request("POST", "/topics", {"name": name, **settings})

@@ -75,6 +75,8 @@ class Request:
     cluster: str | None = None
     #: It replaces `timeout`, and also ends an attempt.
     deadline: Deadline | None = None
+    #: Whether a server may answer from its own metadata if the managers have no majority.
+    allows_stale: bool = False
 
 
 @dataclass(frozen=True)
@@ -150,6 +152,8 @@ class Attempts:
     def headers(self) -> dict[str, str]:
         self._expected = self._expected or self._cluster.id
         headers, cluster = self._servers.connection.headers, self._expected
+        if self._request.allows_stale:
+            headers = {**headers, "trilog-allow-stale": "true"}
         return headers if cluster is None else {**headers, CLUSTER_HEADER: cluster}
 
     @property

@@ -22,7 +22,7 @@ import { leaderFirst, type Routing } from "./routing.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/jobs/work.ts";
 
 /** The time within which managers that have a quorum respond, even under load. */
-const LINEARIZABLE_TIMEOUT_MS = 1_000;
+export const LINEARIZABLE_TIMEOUT_MS = 1_000;
 
 /** Metadata that is older than this is refreshed when it is used. */
 const MAX_AGE_MS = 2_000;

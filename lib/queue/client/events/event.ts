@@ -6,6 +6,8 @@ import { eventOfGroup, groupOfSubscription } from "../../protocol/groups/subscri
 import { type Deadline, setUpWithin } from "../connection/deadline.ts";
 import { repeatedAfterRestore } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
+import { limitedOf } from "../connection/request_limit.ts";
+import { TopicAdmin } from "../topic_admin.ts";
 import { splitOptions } from "../jobs/call_deadlines.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
 import type { DeadlineOptions, Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
@@ -205,6 +207,6 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
   /** Needs no permission if the topic exists. */
   private async createTopic(): Promise<void> {
     const { client, name, options: { partitions = 1 } } = this;
-    await client.createTopic(name, { partitions, untilDone: true, ifNotExists: true });
+    await new TopicAdmin(limitedOf(client)).ensure(name, { partitions, untilDone: true });
   }
 }

@@ -5,7 +5,6 @@ import type { EnqueueAccess } from "../jobs/enqueue.ts";
 import type { Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import type { ConfigurationAccess } from "../jobs/group_configuration.ts";
 import type { JobGroup } from "../jobs/job_group.ts";
-import type { CreateTopicOptions } from "../topic_admin.ts";
 import type { WorkAccess } from "../workers/work_options.ts";
 
 export type QueueAccess = WorkAccess & EnqueueAccess & ConfigurationAccess & {
@@ -16,6 +15,5 @@ export type QueueAccess = WorkAccess & EnqueueAccess & ConfigurationAccess & {
     deadline?: Deadline,
   ): Promise<Enqueued>;
   jobs(group: string): JobGroup;
-  createTopic(name: string, options: CreateTopicOptions): Promise<boolean>;
   deleteTopic(name: string): Promise<boolean>;
 };

@@ -17,6 +17,7 @@ import type { QueueSettings } from "./queue_types.ts";
 import { queueError } from "./queue_errors.ts";
 import { inQueueTerms, type QueueKind } from "../../protocol/jobs/queue_terms.ts";
 import type { JobRetryOptions } from "../jobs/job_types.ts";
+import { type CreateTopicOptions, TopicAdmin } from "../topic_admin.ts";
 import { warnOnce } from "../warnings.ts";
 
 export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
@@ -80,6 +81,7 @@ export class QueueSetup {
   private createdIn: QueueAccess | null = null;
   /** Whether the last check found no work group. It is false if the user may not see the group. */
   private wasGroupMissing = false;
+  private staleReads = 0;
 
   /** Throws `invalid_argument` for invalid settings. */
   constructor(
@@ -159,6 +161,7 @@ export class QueueSetup {
     let omitted: string[] = [];
     while (!signal.aborted) {
       let hasTopics = false;
+      const { staleReads } = this;
       try {
         const current = await this.requireOwnGroup();
         // A request whose response was lost may have reset the settings already.
@@ -179,6 +182,8 @@ export class QueueSetup {
         const error = toTrilogError(thrown);
         if (isCausedByClosedClient(error)) return;
         if (error instanceof ClusterRestoredError) continue;
+        // A single manager may still have known a deleted topic.
+        if (error.code === "no_such_topic" && this.staleReads > staleReads) continue;
         const mayNotCreate = (error.code === "not_authorized" && !hasTopics) ||
           this.lacksHistoryTopic(error);
         const isOutage = error.retryable || ["unavailable", "outcome_unknown"].includes(error.code);
@@ -241,14 +246,17 @@ export class QueueSetup {
   }
 
   private async createTopic(): Promise<void> {
-    const { client, topic, partitions } = this;
-    await client.createTopic(topic, { partitions, untilDone: true, ifNotExists: true });
+    await this.ensure(this.topic, { partitions: this.partitions, untilDone: true });
   }
 
   private async createOutputTopics(): Promise<void> {
     for (const topic of [this.settings.deadLetters, this.settings.outcomes]) {
-      if (topic) await this.client.createTopic(topic, { ifNotExists: true });
+      if (topic) await this.ensure(topic, {});
     }
+  }
+
+  private async ensure(topic: string, options: CreateTopicOptions): Promise<void> {
+    if (!await new TopicAdmin(limitedOf(this.client)).ensure(topic, options)) this.staleReads += 1;
   }
 
   private requestOf(settings: QueueSettings): QueueSetup["request"] {

@@ -61,6 +61,12 @@ export const TOPIC_ROUTES = {
     operation: "getTopic",
     does: "return the settings of a topic",
     path: { topic: topicField },
+    headers: {
+      "Trilog-Allow-Stale": optional(
+        text,
+        "With `true`, the last known settings are returned if the managers have no majority.",
+      ),
+    },
     answers: topicDetails,
   },
   "GET /topics/{topic}/origin": {
