@@ -231,6 +231,12 @@ const SPARED_JOBS = {
     await queue.add("old", { key: "doc" });
     return restart;
   },
+  async "an earlier failover"({ queue, restart }) {
+    await queue.add("old", { key: "doc" });
+    await queue.counts();
+    restart();
+    await queue.add(null, { key: "between" });
+  },
   async "a lack of memory"({ queue }) {
     await queue.add("old", { key: "doc" });
     await queue.addMany(Array.from({ length: 20 }, (_, at) => ({ data: null, key: `k${at}` })));
@@ -262,6 +268,9 @@ for (const [cause, addOld] of Object.entries(SPARED_JOBS)) {
         await afterChange?.();
         const last = await queue.add("new", { key: "doc" });
         const { ran, worker } = record(client, client.queue("q", { steps: true }));
+        const other = await queue.add(null, { key: "other" });
+        // Without the memory for the keys of the older jobs, every key waits for them.
+        if (cause !== "a lack of memory") await other.result({ timeoutMs: 5_000 });
         await last.result();
         assertEquals(ran.filter((data) => data !== null), ["old", "new"]);
         await worker.stop();

@@ -1,5 +1,5 @@
 /**
- * PURE. This module debounces the jobs of one share partition. It remembers the newest job of each
+ * This module debounces the jobs of one share partition. It remembers the newest job of each
  * key that has not started, lets the next job with that key supersede it, and chooses due times.
  *
  * Nothing here is replicated. A job that is not remembered runs although a newer one follows, so
@@ -21,11 +21,13 @@ import {
 } from "../../../protocol/jobs/work.ts";
 import type { DebounceSetting } from "../../../protocol/jobs/work_features.ts";
 import type { SharePartition } from "../../machine.ts";
+import type { MessageSource } from "../message_source.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";
 import { classesOfQueues, isUnstarted } from "../table/job_states.ts";
 import { roundedDueTime } from "../work_rules.ts";
 import { timeIn } from "./job_headers.ts";
+import { LATE_KEY_BYTES, LateKeys, MAX_LATE_JOBS } from "./late_keys.ts";
 import type { Round } from "./round.ts";
 
 export interface DebouncerOptions {
@@ -74,10 +76,15 @@ export class Debouncer {
   private bytes = 0;
   /** The log time of the last round in which a worker has asked for jobs of this partition. */
   private requestedAtMs = -Infinity;
-  /** The time by which all forgotten bursts are due, or null before the first job with a key. */
+  /** The time by which the forgotten bursts of all but the late keys are due, or null at first. */
   private forgottenDueMs: number | null = null;
+  private readonly lateKeys: LateKeys;
+  /** The value of `forgottenDueMs` at which the late jobs were too many to be read. */
+  private unreadableDueMs = 0;
 
-  constructor(private readonly options: DebouncerOptions) {}
+  constructor(private readonly options: DebouncerOptions) {
+    this.lateKeys = new LateKeys(options.sharePartition);
+  }
 
   get hasBursts(): boolean {
     return this.bursts.size > 0;
@@ -92,11 +99,32 @@ export class Debouncer {
     this.requestedAtMs = nowMs;
   }
 
+  /** Whether forgotten bursts would make every key wait for longer than the current quiet time. */
+  needsLateKeys(round: Round): boolean {
+    const forgottenMs = this.dueTimeOfForgotten(round);
+    return forgottenMs > this.unreadableDueMs && forgottenMs > this.quietEndAt(round.nowMs);
+  }
+
+  /** No job may be admitted from the start of the round at `nowMs` until this call has ended. */
+  async readLateKeys(messages: MessageSource, nowMs: LogMs): Promise<void> {
+    const { latestQuietEndMs, limits } = this.options;
+    const dueAfterMs = this.quietEndAt(nowMs);
+    const isRead = await this.lateKeys.read(messages, {
+      dueAfterMs,
+      dueByMs: Math.max(this.forgottenDueMs!, latestQuietEndMs(nowMs)),
+      maxJobs: Math.min(MAX_LATE_JOBS, this.maxBytes / 2 / LATE_KEY_BYTES),
+      pageBytes: limits.scanBytes,
+    });
+    if (isRead) this.forgottenDueMs = dueAfterMs;
+    else this.unreadableDueMs = this.forgottenDueMs!;
+  }
+
   /** Returns the due time of a job that a round admits. `ownDueMs` is that without debouncing. */
   admit(record: BatchRecord, ownDueMs: LogMs, round: Round): LogMs {
     const setting = this.options.settings()?.debounce;
     if (record.key === null) return ownDueMs;
-    const forgottenMs = this.dueTimeOfForgotten(round);
+    const lateMs = this.lateKeys.dueTimeOf(record.key, round.nowMs);
+    const forgottenMs = Math.max(this.dueTimeOfForgotten(round), lateMs);
     if (!setting && !this.hasBursts) return Math.max(ownDueMs, forgottenMs);
     const key = hexOf(record.key);
     const previous = this.bursts.get(key);
@@ -149,12 +177,12 @@ export class Debouncer {
    * that a job that goes to a worker is running when the state machine comes to supersede it.
    */
   close({ changes, marks }: Round): void {
-    const { limits, sharePartition: { number } } = this.options;
+    const { number } = this.options.sharePartition;
     for (const [offset, successor] of this.successors) {
       changes.add(number, "supersede", offset, offset + 1, { successor });
     }
     this.successors.clear();
-    const maxBytes = Math.min(MAX_BURSTS_BYTES, limits.debouncedKeysBytes ?? Infinity);
+    const maxBytes = Math.max(0, this.maxBytes - this.lateKeys.bytes);
     if (this.bytes <= maxBytes) return;
     marks?.reach("debounced_key_forgotten");
     for (const burst of this.bursts.values()) {
@@ -201,6 +229,14 @@ export class Debouncer {
       bytes += bytesOf(burst);
     }
     assert(bytes === this.bytes, "the size of the bursts is their sum");
+  }
+
+  private get maxBytes(): number {
+    return Math.min(MAX_BURSTS_BYTES, this.options.limits.debouncedKeysBytes ?? Infinity);
+  }
+
+  private quietEndAt(nowMs: LogMs): number {
+    return roundedDueTime(nowMs, this.options.settings()?.debounce?.quietMs ?? 0);
   }
 
   /** A job with a schedule or a parent of its own is not the same work as the others of its key. */

@@ -116,6 +116,7 @@ export class PartitionScan {
   private startLookupDueMs = 0;
   private pausedUntilMs = -Infinity;
   private failedAtMs = -Infinity;
+  private keysPendingUntilMs: number | null = null;
   /** The log time at the start of the last read that reached the end of the partition. */
   private reachedEndAtMs = 0;
   /** The due time of the last job that was admitted without a delay. */
@@ -149,10 +150,16 @@ export class PartitionScan {
     return isNextRange(this.endOffset, this.lostRangesEnd) ? null : this.lostRanges;
   }
 
+  /** A page waits while the debouncer reads keys, and before such a read is repeated. */
+  private get mayUsePage(): boolean {
+    if (this.page === null || this.keysPendingUntilMs === null) return this.page !== null;
+    return this.options.clock.monotonicMs() >= this.keysPendingUntilMs;
+  }
+
   /** Whether {@link admit} would record any change. */
   get hasChanges(): boolean {
     const { table } = this.options.sharePartition;
-    if (this.startOffset > this.next || (this.page !== null && this.mayAdmit)) return true;
+    if (this.startOffset > this.next || (this.mayUsePage && this.mayAdmit)) return true;
     if (this.lostRanges.some(({ from, to }) => table.find(UNDELIVERED, from, to))) return true;
     return this.startOffset > table.first && table.find(UNDELIVERED, 0, this.startOffset) !== null;
   }
@@ -235,6 +242,7 @@ export class PartitionScan {
     this.admittedTo = this.next;
     if (table.isFull) round.marks?.reach("job_table_full");
     if (page === null || !this.mayAdmit) return this.skipTo(this.startOffset, round);
+    if (this.awaitsLateKeys(round)) return;
     // The difference between the two kinds converts the timestamps of messages into log time.
     const leadMs = nowMs - (round.time.toDate(nowMs, nowMs) as number);
     const results = this.options.resultTable();
@@ -275,6 +283,22 @@ export class PartitionScan {
     }
     this.skipTo(endOf(page.fetched), round);
     this.discardPage();
+  }
+
+  /** Starts the read of the keys that the debouncer lacks. Returns whether the page must wait. */
+  private awaitsLateKeys(round: Round): boolean {
+    const { clock, debouncer, messages, onRead, onFailed } = this.options;
+    if (!this.mayUsePage) return true;
+    if (!debouncer?.needsLateKeys(round)) return false;
+    this.keysPendingUntilMs = Infinity;
+    debouncer.readLateKeys(messages, round.nowMs).then(() => {
+      this.keysPendingUntilMs = null;
+      onRead();
+    }, (thrown) => {
+      this.keysPendingUntilMs = clock.monotonicMs() + READ_RETRY_DELAY_MS;
+      onFailed(thrown);
+    });
+    return true;
   }
 
   private discardPage(): void {
