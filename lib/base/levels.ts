@@ -202,6 +202,8 @@ export const OFFSET_RANGES_LEVEL = SIXTH_LEVEL;
 export const RESTORED_IDS_LEVEL = SIXTH_LEVEL;
 /** A new cluster may be closed to applications until a restore or an operator opens it. */
 export const CLOSED_CLUSTERS_LEVEL = SIXTH_LEVEL;
+/** A coordinator writes its rate counters to the log before it gives up its leadership. */
+export const PASSED_RATES_LEVEL = SIXTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;

@@ -21,6 +21,11 @@ import {
   BURST_BYTES,
   MAX_BURSTS_BYTES,
 } from "../../lib/queue/coordinator/work_groups/dispatch/debouncer.ts";
+import {
+  MAX_LATE_BYTES,
+  MAX_LATE_JOBS,
+} from "../../lib/queue/coordinator/work_groups/dispatch/late_keys.ts";
+import { MAX_PASSED_BYTES } from "../../lib/queue/coordinator/work_groups/limits/rate_handover.ts";
 import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failures/failure_batch.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
 import { MIN_LEASE_MS } from "../../lib/queue/coordinator/work_groups/limits/group_settings.ts";
@@ -251,6 +256,16 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Keys of the waiting jobs of one debounced partition",
       `${size(MAX_BURSTS_BYTES)}, at ${BURST_BYTES} bytes and twice its length for each key`,
       "The jobs that have waited longest are no longer superseded, and run.",
+    ],
+    [
+      "Jobs of one partition that wait for a former, longer quiet time",
+      `${count(MAX_LATE_JOBS)} or ${size(MAX_LATE_BYTES)}, and fewer with little memory`,
+      "After a restart or a failover, the new jobs of all keys wait until those are due.",
+    ],
+    [
+      "Rate counters that a coordinator passes to the next one",
+      `${size(MAX_PASSED_BYTES)}, or about 8,000 short keys with one recent start each`,
+      "The other keys start with a full allowance. Keys with jobs are passed first.",
     ],
     ["Stored error of an attempt", size(MAX_ERROR_BYTES), "The text is shortened."],
     [

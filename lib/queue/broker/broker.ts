@@ -394,12 +394,15 @@ export class Broker {
    */
   async stop(): Promise<void> {
     if (this.stopping) return;
+    this.coordinators.passRates();
     this.stopBackgroundTasks();
     // New replicas that cannot be synced are removed, and the next start creates them again.
     await this.hosting.startPending().catch(({ message: reason }: Error) => {
       this.options.logger.warn("cannot start new replicas before the shutdown", { reason });
     });
     await this.process.transferLeaderships(2_000);
+    // A sole voter transfers nothing, and finds the counters in its log when it starts again.
+    await this.coordinators.awaitPassedRates();
     for (const partition of this.hosting.served()) partition.wakeAll();
     this.process.host.stop();
     this.journaledDisk.closeAndRemove();

@@ -27,6 +27,7 @@ import { moveTask } from "../protocol/sqs/sqs.ts";
 import { stepsPage } from "../protocol/backups/step_backups.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/jobs/work.ts";
+import { passedGroup } from "./work_groups/limits/passed_rates.ts";
 import { servedReceive } from "./sqs_queues/recent_receives.ts";
 import { entryFailures } from "./work_groups/failures/failure_batch.ts";
 import { storedOrphans } from "./work_groups/failures/stored_orphans.ts";
@@ -302,6 +303,8 @@ const commandTypes = {
   }),
   /** Records the time against which the next leader checks its clock before it sends ticks. */
   record_clock: defineCommand(126, { trustedMs: t.whole, jumpedToMs: t.whole }),
+  /** Leaves the rate counters to the next leader. It requires feature level 6. */
+  pass_rates: defineCommand(187, { groups: t.list(passedGroup) }),
   /** Adds or updates a message move task of an SQS queue. It requires feature level 3. */
   set_move_task: defineCommand(140, { sharePartition: t.whole, task: moveTask }),
   /** Applies the outcomes of transactions in which this coordinator partition is a participant. */

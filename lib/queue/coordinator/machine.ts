@@ -20,6 +20,7 @@ import {
   levelOf,
   LOST_DELIVERIES_LEVEL,
   OFFSET_ORDER_LEVEL,
+  PASSED_RATES_LEVEL,
   RESCANNED_CHILDREN_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   SCHEDULES_LEVEL,
@@ -62,6 +63,7 @@ import {
   SNAPSHOT_VERSION,
   snapshotParts,
 } from "./snapshot_format.ts";
+import type { PassedRates } from "./work_groups/limits/passed_rates.ts";
 import { formerQuietEndOf } from "./work_groups/quiet_times.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 
@@ -108,6 +110,8 @@ export class GroupMachine implements StateMachine {
    * leader's periodic checks skip what cannot have changed while it stays the same.
    */
   revision = 0;
+  /** The counters of the last leader, until a round outdates them. Snapshots leave them out. */
+  passedRates: PassedRates | null = null;
   /** Called whenever the members of a group have changed. */
   onMembersChanged: () => void = () => {};
   onResult: (result: StoredResult, isStored: boolean) => void = () => {};
@@ -216,6 +220,7 @@ export class GroupMachine implements StateMachine {
       // introduced at level 2.
       const { term, command } = decodeCommand(bytes, Math.max(levelOf(context), COORDINATOR_LEVEL));
       if (term !== context.term) return false;
+      if (command.kind === "work") this.passedRates = null;
       const response = this.applyWithResponse(command, context);
       if (response !== null) return response;
       this.applyChange(command, context);
@@ -281,6 +286,7 @@ export class GroupMachine implements StateMachine {
     return () => {
       this.restoreState(state);
       Object.assign(this, tables);
+      this.passedRates = null;
       this.details.restart(
         this.results.withUnfinishedHistories().map(([name, one]) => [name, one.nextSequence]),
       );
@@ -402,6 +408,8 @@ export class GroupMachine implements StateMachine {
         if (levelOf(context) < JOB_STEPS_LEVEL) return false;
         restoreSteps(this, command.topic, command.page);
         return true;
+      case "pass_rates":
+        return this.keepRates(command, context);
       case "set_move_task":
         if (levelOf(context) < SQS_LEVEL) return false;
         if (this.sharePartitions.has(command.sharePartition)) {
@@ -413,6 +421,12 @@ export class GroupMachine implements StateMachine {
       default:
         return null;
     }
+  }
+
+  private keepRates({ groups }: CommandOf<"pass_rates">, context: ApplyContext): boolean {
+    if (levelOf(context) < PASSED_RATES_LEVEL) return false;
+    this.passedRates = { timeMs: context.timeMs, groups };
+    return true;
   }
 
   /**

@@ -15,7 +15,7 @@ for (const rateLimit of [1, 3, 10, 200, 1_000, 100_000]) {
     for (let nowMs = 0; nowMs < 10_000; nowMs += random.below(10)) {
       const name = `k${random.below(random.pick([2, 40]))}`;
       shared.expire(nowMs);
-      const counter = RateLimit.after(shared.startsOf(name), rate, nowMs);
+      const counter = RateLimit.after(shared.startsOf(name), rate.rateLimit, nowMs);
       const count = Math.min(counter.available(rate, nowMs), random.between(1, rateLimit));
       if (count > 0) counter.spend(rate, count, nowMs);
       shared.store(name, counter.starts, 2_000);

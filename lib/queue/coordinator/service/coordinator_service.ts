@@ -10,6 +10,7 @@ import { TrilogError } from "../../../base/errors.ts";
 import { ADDED_PARTITIONS_LEVEL, GROUP_TOPICS_LEVEL } from "../../../base/levels.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import { every } from "../../../base/async/periodic.ts";
+import { resolvesWithin } from "../../../base/async/retry.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { effectiveCall } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
@@ -38,6 +39,8 @@ import { WorkGroupService } from "./work_group_service.ts";
 const CHECK_INTERVAL_MS = 200;
 /** The interval between checks for partitions that work groups do not have yet. */
 const TOPIC_CHECK_INTERVAL_MS = 2_000;
+/** A slow disk delays a stop by at most this long for the rate counters. */
+const PASS_TIMEOUT_MS = 500;
 
 export class CoordinatorService {
   readonly offsets: CommittedOffsetService;
@@ -133,6 +136,17 @@ export class CoordinatorService {
   metricFamilies(): MetricFamily[] {
     const nowMs = this.options.clock.monotonicMs();
     return coordinatorFamilies(this.leaderships.all, this.jobMetrics, nowMs);
+  }
+
+  /** Proposes the rate counters for the next leaders. It must precede a clean {@link stop}. */
+  passRates(): void {
+    for (const partition of this.leaderships.all.keys()) this.leaderships.passRates(partition);
+  }
+
+  async awaitPassedRates(): Promise<void> {
+    const { passing } = this.leaderships;
+    if (passing.size === 0) return;
+    await resolvesWithin(this.options.clock, PASS_TIMEOUT_MS, Promise.all(passing.values()));
   }
 
   stop(): void {

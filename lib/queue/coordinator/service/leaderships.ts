@@ -78,6 +78,8 @@ export interface Leadership {
 
 export class Leaderships {
   readonly all = new Map<CoordinatorPartition, Leadership>();
+  /** The entries with rate counters that are being replicated. */
+  readonly passing = new Map<CoordinatorPartition, Promise<unknown>>();
   private readonly scanBudget: ScanBudget;
   private readonly tableLimits: TableLimits;
 
@@ -95,6 +97,8 @@ export class Leaderships {
     const { replica } = coordinatorPartition;
     const existing = this.all.get(coordinatorPartition);
     if (existing?.term === replica.raft.term) return existing;
+    // A broker that is stopping may start coordinators again, and they must inherit the counters.
+    if (this.passing.has(coordinatorPartition)) await this.passing.get(coordinatorPartition);
     await replica.readBarrier();
     coordinatorPartition.requireLeader("ask");
     const { term } = replica.raft;
@@ -103,6 +107,7 @@ export class Leaderships {
     if (current !== undefined) this.stopCoordinators(coordinatorPartition);
     const leadership = this.startCoordinators(coordinatorPartition, term);
     this.all.set(coordinatorPartition, leadership);
+    replica.beforeTransfer = () => this.passRates(coordinatorPartition);
     return leadership;
   }
 
@@ -111,6 +116,14 @@ export class Leaderships {
   ): Promise<WorkGroupCoordinator> {
     const leadership = await this.leadership(coordinatorPartition);
     return leadership.work ??= this.newWorkCoordinator(coordinatorPartition, leadership.term);
+  }
+
+  /** See {@link WorkGroupCoordinator.passRates}. */
+  passRates(partition: CoordinatorPartition): void {
+    const entry = this.all.get(partition)?.work?.passRates(partition.space.optionalRoomBytes());
+    if (!entry) return;
+    this.passing.set(partition, entry);
+    void entry.then(() => this.passing.get(partition) === entry && this.passing.delete(partition));
   }
 
   /** Returns the context that all coordinators of one term share. */
@@ -224,6 +237,7 @@ export class Leaderships {
   stopCoordinators(coordinatorPartition: CoordinatorPartition): void {
     const { work, groupCoordinator, transactions } = this.all.get(coordinatorPartition)!;
     this.all.delete(coordinatorPartition);
+    coordinatorPartition.replica.beforeTransfer = null;
     work?.stop();
     groupCoordinator.stop();
     transactions.stop();

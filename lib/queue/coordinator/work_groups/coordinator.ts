@@ -15,6 +15,7 @@ import {
   JOB_MANAGEMENT_LEVEL,
   JOB_SCAN_LEVEL,
   LOST_DELIVERIES_LEVEL,
+  PASSED_RATES_LEVEL,
 } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import {
@@ -69,6 +70,7 @@ import { Responses } from "./requests/responses.ts";
 import { mentionsJobs, WorkerReports } from "./requests/worker_reports.ts";
 import { isFair } from "./keys/fair_groups.ts";
 import { type CountedKeys, sampleKeys } from "./keys/key_list.ts";
+import { RateHandover } from "./limits/rate_handover.ts";
 import { TableBounds } from "./limits/table_bounds.ts";
 import { CheckTimer, RELAXED_CHECK_MS } from "./check_timer.ts";
 import { checkWakeUps } from "./invariants/wake_ups.ts";
@@ -174,6 +176,7 @@ export class WorkGroupCoordinator {
   private wereRequestsDisplaced = false;
   private readonly leaseExpiry: LeaseExpiry;
   private readonly limits: GroupLimits;
+  private readonly handover: RateHandover;
   private readonly backdated: BackdatedDueTimes;
   private readonly timeouts: JobTimeouts;
   private readonly bounds: TableBounds;
@@ -222,6 +225,8 @@ export class WorkGroupCoordinator {
     const supplyOptions = this.supplyOptions();
     this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
     const supply = this.thirdLevelSupply = new JobSupply(supplyOptions);
+    this.handover = new RateHandover({ ...options, limits, fairGroups: supply.fairGroups });
+    this.handover.inherit();
     this.sqs = new SqsDispatcher({ ...supplyOptions, supply, limits, results });
     this.deadLetters = new DeadLetters(shared);
     const history = this.history = new HistoryCopier(shared);
@@ -328,6 +333,17 @@ export class WorkGroupCoordinator {
       partitions,
     });
     return supply.checkLines() + checkTables(machine);
+  }
+
+  /**
+   * Proposes an entry with the rate counters for the next leader, or returns null if none is needed.
+   * A failure is ignored, because that leader then starts as after a failover.
+   */
+  passRates(roomBytes: number): Promise<unknown> | null {
+    const { level, isOver } = this.options;
+    if (this.stopped || isOver() || level() < PASSED_RATES_LEVEL) return null;
+    const groups = this.handover.collect(roomBytes);
+    return groups.length === 0 ? null : this.run({ kind: "pass_rates", groups }).catch(() => {});
   }
 
   /** Throws `not_leader` if this coordinator has stopped. */
@@ -505,6 +521,7 @@ export class WorkGroupCoordinator {
 
   private async run(command: CoordinatorCommand): Promise<number> {
     const { propose, term } = this.options;
+    if (command.kind === "work") this.handover.onRound();
     if (command.kind === "work") command = { ...command, bounds: this.bounds.forEntry() };
     return await this.early.observe(async () => {
       const { index, response } = await propose(encodeCommand(command, term));

@@ -102,7 +102,7 @@ export class JobSupply implements JobSource {
   private readonly suspectHolders = new Set<Worker>();
   private readonly reportedAsFull = new WeakSet<SharePartition>();
   private readonly progress: ChangeNotifier;
-  private readonly fairGroups: FairGroups;
+  readonly fairGroups: FairGroups;
   private scanWaiters = 0;
   private isInRound = false;
   private isStopped = false;

@@ -8,7 +8,7 @@ import { BinaryHeap } from "@std/data-structures/binary-heap";
 import type { Clock, Timer } from "../../../../base/time/clock.ts";
 import type { PerKeySetting } from "../../../protocol/jobs/work_features.ts";
 import type { OffsetMap } from "../dispatch/offset_map.ts";
-import { type Rate, RateLimit } from "../limits/rate_limit.ts";
+import { type Rate, RateLimit, type Starts } from "../limits/rate_limit.ts";
 import type { KeyName } from "./key_names.ts";
 import { KeyState, Line, type LineQueue, type Place } from "./line.ts";
 import { SharedCounters } from "./shared_counters.ts";
@@ -154,6 +154,26 @@ export class GroupKeys {
     this.recordCounter(key, nowMs);
   }
 
+  /** Yields the starts that count against each listed key. The keys that have jobs come first. */
+  *recentStarts(nowMs: number): Generator<[string, readonly Starts[]], void, void> {
+    for (const isIdle of [false, true]) {
+      for (const key of this.rated) {
+        if (this.idle.has(key) !== isIdle) continue;
+        this.tokensOf(key, nowMs);
+        if (key.rate!.starts.length > 0) yield [key.name!, key.rate!.starts];
+      }
+    }
+  }
+
+  /** Gives a key the rate counter that it had under the previous leader. */
+  inherit(setting: PerKeySetting, name: KeyName, counter: RateLimit): void {
+    this.prepare(setting);
+    const key = this.keyOf(name);
+    key.rate = counter;
+    this.recordCounter(key, this.options.clock.monotonicMs());
+    this.review(key);
+  }
+
   /** Keeps the slot of a cancelled job until the returned function is called. */
   hold(key: KeyState): () => void {
     key.running += 1;
@@ -238,7 +258,7 @@ export class GroupKeys {
     if (name === null || this.rate === null) return key;
     const starts = this.shared!.startsOf(name);
     if (starts.length === 0) return key;
-    key.rate = RateLimit.after(starts, this.rate, this.options.clock.monotonicMs());
+    key.rate = RateLimit.after(starts, this.rate.rateLimit, this.options.clock.monotonicMs());
     return key;
   }
 

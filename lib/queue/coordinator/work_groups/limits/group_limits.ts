@@ -1,7 +1,7 @@
 /**
  * This module enforces the concurrency limit, the rate limit and the pause of work groups. Running
  * jobs are counted from the replicated tables, so the concurrency limit survives a failover. Each
- * rate limit is a token bucket in memory, which a new coordinator starts empty.
+ * rate limit is a token bucket in memory, which starts empty after a failover.
  */
 
 import type { Timer } from "../../../../base/time/clock.ts";
@@ -31,7 +31,7 @@ export function mayPrefetch({ concurrency, rateLimit, perKey }: WorkSettings): b
 }
 
 export class GroupLimits {
-  private readonly rates = new Map<string, RateLimit>();
+  readonly rates = new Map<string, RateLimit>();
   private readonly rateTimers = new Map<string, Timer>();
   /** For each group, the number of deliveries of this round, which the tables do not show yet. */
   private readonly uncommitted = new Map<string, number>();

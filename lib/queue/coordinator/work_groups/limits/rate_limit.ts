@@ -24,11 +24,11 @@ export class RateLimit {
   private readonly slots: { readonly firstMs: number; lastMs: number; count: number }[] = [];
   private recentCount = 0;
 
-  constructor(private tokens: number, private refilledMs: number) {}
+  constructor(public tokens: number, private refilledMs: number) {}
 
-  /** Returns a counter with a full bucket that counts some earlier starts, which are oldest first. */
-  static after(starts: readonly Starts[], { rateLimit }: Rate, nowMs: number): RateLimit {
-    const counter = new RateLimit(rateLimit, nowMs);
+  /** Returns a counter that counts some earlier starts, which are oldest first. */
+  static after(starts: readonly Starts[], tokens: number, nowMs: number): RateLimit {
+    const counter = new RateLimit(tokens, nowMs);
     for (const { lastMs, count } of starts) {
       // A later start must not join this slot, because it would prolong all of its starts.
       counter.slots.push({ firstMs: -Infinity, lastMs, count });

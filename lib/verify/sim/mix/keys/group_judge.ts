@@ -5,6 +5,7 @@ import type {
   WorkGroupCoordinator,
   WorkGroupCoordinatorOptions,
 } from "../../../../queue/coordinator/work_groups/coordinator.ts";
+import type { PassedGroup } from "../../../../queue/coordinator/work_groups/limits/passed_rates.ts";
 import { requestedPartitions } from "../../../../queue/coordinator/work_groups/dispatch/job_supply.ts";
 import type { Round } from "../../../../queue/coordinator/work_groups/dispatch/round.ts";
 import type { History } from "../history.ts";
@@ -30,6 +31,7 @@ export interface JudgeContext {
 }
 
 export interface Leadership {
+  readonly inherited: readonly PassedGroup[];
   readonly coordinator: WorkGroupCoordinator;
   readonly options: WorkGroupCoordinatorOptions;
   /** Returns the last monotonic time at which a read of messages has been slow or has failed. */
@@ -62,6 +64,11 @@ export class GroupJudge {
     readonly view: GroupView,
   ) {
     this.limits = new KeyLimits(world.judge, leadership.coordinator, view);
+    for (
+      const { key } of leadership.inherited.find(({ group }) => group === view.name)?.keys ?? []
+    ) {
+      this.limits.recordInheritedCounter(new TextDecoder().decode(key), this.nowMs);
+    }
     this.turns = new Turns(world.judge);
     this.bursts = new Bursts(world.judge, view);
   }

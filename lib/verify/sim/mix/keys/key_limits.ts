@@ -35,6 +35,10 @@ export class KeyLimits {
     private readonly view: GroupView,
   ) {}
 
+  recordInheritedCounter(key: string, nowMs: number): void {
+    this.lastStartMs.set(key, nowMs);
+  }
+
   /** A counter need not outlast a change of its limit. */
   onSettingsChanged(): void {
     this.starts.clear();

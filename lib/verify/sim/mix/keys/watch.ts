@@ -86,7 +86,12 @@ export class KeyWatch {
     coordinator: WorkGroupCoordinator,
     options: WorkGroupCoordinatorOptions,
   ): RoundObserver {
-    const leadership: Leadership = { coordinator, options, lastSlowReadMs: this.tap(options) };
+    const leadership: Leadership = {
+      coordinator,
+      options,
+      inherited: options.machine.passedRates?.groups ?? [],
+      lastSlowReadMs: this.tap(options),
+    };
     const byGroup = new Map<string, GroupJudge>();
     const views = [...this.groups].map((name) =>
       new GroupView(options.machine, this.messages, name)
