@@ -1,15 +1,16 @@
-/** This module runs up to three `trilog server` processes. */
+/** This module runs `trilog server` processes. */
 
 import { join } from "@std/path";
 import { freeAddress, type Harness, type RunningProcess } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 export class Servers {
-  readonly addresses = [1, 2, 3].map(freeAddress);
+  readonly addresses: string[];
   /** Runs client commands against the servers. */
   readonly cluster: QueueCluster;
 
-  constructor(private readonly harness: Harness) {
+  constructor(private readonly harness: Harness, count = 3) {
+    this.addresses = Array.from({ length: count }, () => freeAddress());
     this.cluster = new QueueCluster(harness, { managers: 0, brokers: 0 });
     this.cluster.bootstrap = this.addresses[0];
   }
