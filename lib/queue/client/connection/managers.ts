@@ -50,7 +50,7 @@ export class Managers {
     private readonly caller: Caller,
     private readonly clock: Clock,
     random: Random,
-    private readonly bootstrap: readonly string[],
+    readonly bootstrap: readonly string[],
     private readonly succession: Succession | null = null,
   ) {
     this.tracker = new LeaderTracker(bootstrap, random, true);

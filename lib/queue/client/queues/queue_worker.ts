@@ -68,6 +68,7 @@ export function startWorker<Input, Output, Data, Result>(
     runnerOf(queue, handler, grace, client),
     prepare,
     (thrown) => setup.ownError(thrown, "run the jobs of"),
+    handler,
   );
 }
 

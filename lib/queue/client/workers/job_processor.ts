@@ -11,6 +11,7 @@ import { kubernetesGraceMs } from "./grace_period.ts";
 import type { FailureObserver, Job } from "./job.ts";
 import { asError, PermanentError } from "./job_errors.ts";
 import { RELEASE_UNSTARTED_AFTER_MS } from "./job_prefetcher.ts";
+import { watchForLeftovers } from "./leftover_workers.ts";
 import { integerOption, numberOption, requireKnownOptions } from "../options.ts";
 import { VALUE_OPTION_NAMES } from "../values/json_values.ts";
 import { environmentVariable } from "../system_environment.ts";
@@ -141,6 +142,7 @@ export class JobProcessor {
   private readonly running = new Map<Job, () => void>();
   private readonly connection = deferred<void>();
   private isConnected = false;
+  private hasFailed = false;
   private isReadyObserved = false;
   private readonly stopping = new AbortController();
   private readonly graceEnd = deferred<void>();
@@ -151,7 +153,7 @@ export class JobProcessor {
 
   /**
    * The worker requests no jobs until `prepare` has resolved. `ownError` makes the error that ends it
-   * name its queue.
+   * name its queue. `ownHandler` is the application's function that `handler` calls.
    *
    * @internal
    */
@@ -162,6 +164,7 @@ export class JobProcessor {
     handler: JobHandler,
     prepare?: (signal: AbortSignal) => Promise<void>,
     private readonly ownError: (thrown: unknown) => unknown = (thrown) => thrown,
+    ownHandler: unknown = handler,
   ) {
     requireProcessOptions(options);
     const concurrency = integerOption("concurrency", options.concurrency ?? 1, 1);
@@ -179,11 +182,14 @@ export class JobProcessor {
       ? handler
       : (job) => tracing.process(job, options.group, () => handler(job));
     const onConnected = () => {
+      if (!this.isConnected) warnOfLeftovers?.();
       this.isConnected = true;
       this.connection.resolve();
     };
     const prepareAgain = prepare && (() => this.untilStopped(prepare(this.stopping.signal)));
     this.worker = new Worker(access, topics, options, onConnected, prepareAgain);
+    const isStopped = () => this.hasFailed || this.stopping.signal.aborted || !!access.isClosed;
+    const warnOfLeftovers = watchForLeftovers(access, options, ownHandler, isStopped);
     this.observer = {
       onError: (error, job) => this.call("onError", options.onError, error, job),
       onDead: (error, job) => this.call("onDead", options.onDead, error, job),
@@ -239,6 +245,7 @@ export class JobProcessor {
       }
       for (const loop of loops) if (loop.status === "rejected") throw loop.reason;
     } catch (thrown) {
+      this.hasFailed = true;
       // A program that handles the rejection of `ready` must not crash because `finished` rejects too.
       if (this.isReadyObserved && !this.isConnected) this.finished.catch(() => {});
       const error = this.ownError(thrown);
