@@ -10,7 +10,8 @@
  * when it installs from the repository (see `package.json`).
  */
 
-import { copySync, existsSync } from "@std/fs";
+import { copySync, existsSync, walkSync } from "@std/fs";
+import { relative } from "@std/path";
 import { makeCommand } from "./package/command.ts";
 import { type Configuration, joinDeclarations, makeTypes } from "./package/declarations.ts";
 import {
@@ -74,6 +75,9 @@ function manifests(version: string): { full: Manifest; client: Manifest } {
   const { scripts: _scripts, files: _files, ...full } = JSON.parse(
     text.replaceAll("./dist/package/", "./"),
   );
+  // Trusted publishing requires that a package names the repository whose workflow uploads it.
+  const url = Deno.env.get("PACKAGE_REPOSITORY");
+  if (url) full.repository = { type: "git", url: `git+${url}.git` };
   const { bin: _bin, optionalDependencies: _runtime, ...library } = full;
   const description = "The client library of trilog, a replicated, durable message queue";
   return {
@@ -109,7 +113,11 @@ CommonJS programs use \`require("${name}")\`. The documentation is in \`client.d
 async function install(source: string, manifest: Manifest, target: string): Promise<void> {
   Deno.writeTextFileSync(`${source}/package/README.md`, readme(manifest));
   writeJson(`${source}/package/package.json`, manifest);
-  await run(source, "tar", "-czf", "archive.tgz", "package");
+  // npm's registry refuses an archive that has entries for directories.
+  const files = [...walkSync(`${source}/package`, { includeDirs: false })]
+    .map(({ path }) => `${relative(source, path)}\n`);
+  Deno.writeTextFileSync(`${source}/files.txt`, files.sort().join(""));
+  await run(source, "tar", "-czf", "archive.tgz", "-T", "files.txt");
   Deno.mkdirSync(target, { recursive: true });
   const archive = `${manifest.name}-${manifest.version}.tgz`;
   Deno.renameSync(`${source}/archive.tgz`, `${target}/${archive}`);

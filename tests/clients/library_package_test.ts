@@ -32,6 +32,10 @@ processes.test("a release has both packages, and the small one has no dependency
     assertEquals(small.peerDependenciesMeta[name], { optional: true });
   }
   assertLess(Deno.statSync(await clientArchive(harness)).size, 1_000_000);
+  for (const { name } of Deno.readDirSync(folder)) {
+    const entries = (await runOk(harness, folder, "tar", "-tvzf", name)).trim().split("\n");
+    assertEquals(entries.filter((entry) => !entry.startsWith("-")), [], "npm accepts only files");
+  }
 });
 
 skippedIf(!npm || !node).test(
