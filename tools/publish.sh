@@ -1,9 +1,11 @@
 #!/bin/sh
 # This script uploads files of a release to a registry. The release workflow runs it.
 #
-#   publish.sh wheels|npm|image FOLDER VERSION
+#   publish.sh pypi-client|pypi-server|npm|image FOLDER VERSION
 #
-# SECRET           the registry's token or password; without it, nothing is published
+# For PyPI and npm it tries trusted publishing first, if the workflow may request an identity token.
+#
+# SECRET           the registry's token or password
 # CONTAINER_IMAGE  the name of the image, as REGISTRY/OWNER/NAME
 # CONTAINER_USER   the user at that registry
 set -eu
@@ -11,7 +13,10 @@ target=$1 version=$3
 root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$2"
 
-if [ -z "${SECRET:-}" ]; then
+export SECRET="${SECRET:-}"
+identity=${ACTIONS_ID_TOKEN_REQUEST_URL:-}
+[ "$target" != image ] || identity=
+if [ -z "$SECRET$identity" ]; then
   echo "The target $target is not published, because its secret is not set"
   exit
 fi
@@ -20,18 +25,37 @@ sha256sum --check --ignore-missing --quiet SHA256SUMS
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+require_token() {
+  [ -z "$SECRET" ] || return 0
+  echo "Cannot publish $target: trusted publishing has failed, and no token is set." \
+    "Set up either as CONTRIBUTING.md says" >&2
+  exit 1
+}
+
+# Without a password, twine uses trusted publishing.
+upload_wheel() {
+  pipx run --spec twine==7.0.0 twine upload --non-interactive --skip-existing \
+    "trilog_${target#pypi-}-$version-py3-none-any.whl"
+}
+
 case $target in
-  wheels)
-    TWINE_USERNAME=__token__ TWINE_PASSWORD=$SECRET pipx run twine upload --non-interactive \
-      --skip-existing "trilog-$version-py3-none-any.whl" "trilog_server-$version-py3-none-any.whl"
+  pypi-client | pypi-server)
+    if [ -n "$identity" ] && upload_wheel; then exit; fi
+    require_token
+    export TWINE_USERNAME=__token__ TWINE_PASSWORD="$SECRET"
+    upload_wheel
     ;;
   npm)
     registry=$(npm config get registry)
-    # npm replaces the variable, so the token is never written to a file.
+    # npm prefers trusted publishing. It replaces the variable, so no file ever holds the token.
     echo "${registry#*:}:_authToken=\${SECRET}" >"$work/npmrc"
     for package in trilog-client trilog; do
       [ -z "$(npm view "$package@$version" version 2>/dev/null)" ] || continue
-      npm publish --userconfig "$work/npmrc" "./$package-$version.tgz"
+      npm publish --userconfig "$work/npmrc" "./$package-$version.tgz" && continue
+      require_token
+      # A token that may not bypass two-factor authentication can only stage a version.
+      npm stage publish --userconfig "$work/npmrc" "./$package-$version.tgz"
+      echo "::warning::$package $version is only staged. Publish it with npm stage approve"
     done
     ;;
   image)
@@ -44,7 +68,7 @@ case $target in
     docker push "$image"
     ;;
   *)
-    echo "Cannot publish $target: the targets are wheels, npm and image" >&2
+    echo "Cannot publish $target: the targets are pypi-client, pypi-server, npm and image" >&2
     exit 2
     ;;
 esac

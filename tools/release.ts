@@ -3,7 +3,7 @@
  * run by hand. It uses the folder dist/release.
  *
  *     build [--tag TAG] [--form FORM] [TARGET...]
- *         builds a binary for each target (default: all), both npm packages, both wheels and their
+ *         builds a binary for each target (default: all), both npm packages, the wheels and their
  *         checksums. The tag must name the version. All binaries have the form of the first, or the
  *         build fails. The wheels need Python with pip.
  *     try
@@ -11,7 +11,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { existsSync } from "@std/fs";
+import { copySync, existsSync } from "@std/fs";
 import { basename, join } from "@std/path";
 import { createHash } from "node:crypto";
 import { VERSION } from "../lib/base/version.ts";
@@ -109,9 +109,25 @@ export async function build(
   console.log(`All binaries have the ${await buildBinaries(folder, targets, form)} form.`);
   await run(Deno.execPath(), "run", "--quiet", "-A", "--no-check", "tools/package_client.ts");
   copyPackages(join(ROOT, "dist"), folder);
-  const projects = ["./python", "./python/server"];
-  await run("python3", "-m", "pip", "wheel", "-q", "--no-deps", "--wheel-dir", folder, ...projects);
+  await buildWheels(folder);
   writeChecksums(folder);
+}
+
+/** The library is also built as trilog-client, because another project has its name on PyPI. */
+export async function buildWheels(folder: string): Promise<void> {
+  const renamed = Deno.makeTempDirSync();
+  try {
+    for (const name of ["src", "README.md", "LICENSE"]) {
+      copySync(join(ROOT, "python", name), join(renamed, name));
+    }
+    const manifest = Deno.readTextFileSync(join(ROOT, "python", "pyproject.toml"))
+      .replace('[project]\nname = "trilog"', '[project]\nname = "trilog-client"');
+    Deno.writeTextFileSync(join(renamed, "pyproject.toml"), manifest);
+    const flags = ["-q", "--no-deps", "--wheel-dir", folder];
+    await run("python3", "-m", "pip", "wheel", ...flags, "./python", renamed, "./python/server");
+  } finally {
+    Deno.removeSync(renamed, { recursive: true });
+  }
 }
 
 export function copyPackages(dist: string, folder: string): void {

@@ -1,7 +1,7 @@
-# This workflow builds the binaries, both npm packages, both wheels and their checksums, and tries
+# This workflow builds the binaries, both npm packages, the wheels and their checksums, and tries
 # each binary on its own platform. For a tag such as v1.2.3 it also drafts a release with all these
-# files. When a maintainer publishes that draft, it uploads them to each registry whose secret is
-# set. tools/release.ts and tools/publish.sh do the work.
+# files. When a maintainer publishes that draft, it uploads them to the registries, which must
+# trust this file by its name. tools/release.ts and tools/publish.sh do the work.
 name: release
 
 on:
@@ -32,6 +32,7 @@ jobs:
       - run: npx -y deno@2.9.6 task release build ${TAG:+--tag "$TAG"}
         env:
           TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
+          PACKAGE_REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
       - uses: actions/upload-artifact@v5
         with:
           name: release
@@ -85,15 +86,29 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { target: wheels, secret: PYPI_TOKEN }
+          - { target: pypi-client, secret: PYPI_TOKEN }
+          - { target: pypi-server, secret: PYPI_TOKEN }
           - { target: npm, secret: NPM_TOKEN }
           - { target: image, secret: CONTAINER_PASSWORD }
+    # PyPI refuses two pending publishers with the same workflow and environment.
+    environment: ${{ matrix.target }}
+    permissions:
+      contents: read
+      id-token: write
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      # Trusted publishing needs Node.js 22.14 and npm 11.5.1, and staging needs npm 11.15.
+      - if: matrix.target == 'npm'
+        uses: actions/setup-node@v6
+        with:
+          node-version: 24
+          package-manager-cache: false
+      - if: matrix.target == 'npm'
+        run: npm install --global npm@11.19.1
       - run: gh release download "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --dir release
         env:
           GH_TOKEN: ${{ github.token }}

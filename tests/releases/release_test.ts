@@ -17,6 +17,7 @@ import { partsOf, readPage } from "../clients/docs/page.ts";
 import { type Harness, onLinux, processes, ROOT } from "../e2e/harness.ts";
 import { execute } from "../support/programs.ts";
 
+const IDENTITY = "ACTIONS_ID_TOKEN_REQUEST_URL";
 const NAME = binaryName(Deno.build.target);
 
 /** Returns a folder that holds this build as a download would, without the permission to run it. */
@@ -73,7 +74,7 @@ processes.test("all binaries of a release get the form of this machine's, or the
   await assertRejects(all, Error, "all binaries must have the self-extracting form");
 });
 
-onLinux.test("a registry gets the released files only if its secret is set", async (harness) => {
+onLinux.test("without an identity, a registry gets the released files only if its secret is set", async (harness) => {
   const [folder, programs] = [harness.temporaryDirectory(), harness.temporaryDirectory()];
   const fake = `#!/bin/sh\n[ "$1" = view ] || echo "\${0##*/} $*"\n[ "$1" != login ] || cat`;
   for (const name of ["pipx", "npm", "docker"]) {
@@ -85,10 +86,11 @@ onLinux.test("a registry gets the released files only if its secret is set", asy
   const variables = { CONTAINER_IMAGE: "registry.invalid/a/trilog", CONTAINER_USER: "ann" };
   const publish = (target: string, SECRET: string) =>
     execute(["sh", join(ROOT, "tools/publish.sh"), target, folder, "1.2.3"], {
-      env: { PATH: `${programs}:/usr/bin:/bin`, SECRET, ...variables },
+      env: { PATH: `${programs}:/usr/bin:/bin`, SECRET, [IDENTITY]: "", ...variables },
     });
   const uploads = {
-    wheels: "trilog-1.2.3-py3-none-any.whl trilog_server-1.2.3-py3-none-any.whl",
+    "pypi-client": "--skip-existing trilog_client-1.2.3-py3-none-any.whl\n",
+    "pypi-server": "--skip-existing trilog_server-1.2.3-py3-none-any.whl\n",
     npm: " ./trilog-1.2.3.tgz",
     image: "registry.invalid\nsecretdocker push registry.invalid/a/trilog:1.2.3",
   };
@@ -99,4 +101,33 @@ onLinux.test("a registry gets the released files only if its secret is set", asy
   }
   Deno.writeTextFileSync(binary, "another binary");
   assertEquals((await publish("image", "secret")).success, false);
+});
+
+onLinux.test("trusted publishing comes first, and a token is the fallback", async (harness) => {
+  const folder = harness.temporaryDirectory();
+  const ways = { pipx: "${TWINE_PASSWORD:-trust}", npm: "$1" };
+  for (const [name, way] of Object.entries(ways)) {
+    const fake =
+      `#!/bin/sh\ncase $1 in view|config) exit; esac\necho ${way}; [ ${way} = $ACCEPTED ]`;
+    Deno.writeTextFileSync(join(folder, name), fake, { mode: 0o755 });
+  }
+  writeChecksums(folder);
+  const cases = [
+    ["pypi-client", "", "trust", "trust", true],
+    ["pypi-client", "token", "trust", "trust", true],
+    ["pypi-client", "token", "token", "trust token", true],
+    ["pypi-client", "", "token", "trust", false],
+    ["pypi-client", "token", "nothing", "trust token", false],
+    ["npm", "", "publish", "publish publish", true],
+    ["npm", "", "nothing", "publish", false],
+    ["npm", "token", "stage", "publish stage publish stage", true],
+    ["npm", "token", "nothing", "publish stage", false],
+    ["image", "", "nothing", undefined, true],
+  ] as const;
+  for (const [target, SECRET, ACCEPTED, ...expected] of cases) {
+    const env = { PATH: `${folder}:/usr/bin:/bin`, [IDENTITY]: "set", SECRET, ACCEPTED };
+    const words = ["sh", join(ROOT, "tools/publish.sh"), target, folder, "1.2.3"];
+    const { stdout, success } = await execute(words, { env });
+    assertEquals([stdout.match(/^\w+$/gm)?.join(" "), success], expected);
+  }
 });

@@ -2,11 +2,13 @@
  * This script (`deno task suite python-install`) installs both Python distributions into new
  * environments without Node.js and Deno: from wheels, as docs/jobs/python.md says, and from the git
  * URL of this repository's last commit, as docs/operations/install.md says. It then follows
- * docs/jobs/python-production.md. It also installs what docs/example/README.md needs.
+ * docs/jobs/python-production.md. It also installs what docs/example/README.md needs, and
+ * the wheels that a release uploads.
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
+import { buildWheels } from "../../../tools/release.ts";
 import { ROOT, withHarness } from "../../e2e/harness.ts";
 import { outputOf } from "../../support/programs.ts";
 import { partsOf, readPage } from "../docs/page.ts";
@@ -70,4 +72,14 @@ await withHarness(async (harness) => {
     '.venv/bin/python3 -B "$REPOSITORY/docs/example/reporter.py"',
   );
   console.log("example: installed, and has loaded its worker");
+
+  await buildWheels(join(wheels, "release"));
+  const released = await run(
+    wheels,
+    ".venv/bin/pip uninstall -qy trilog trilog-server",
+    ".venv/bin/pip install -q release/trilog_client-*.whl release/trilog_server-*.whl",
+    ".venv/bin/pytest -q",
+  );
+  assertStringIncludes(released, "1 passed");
+  console.log("trilog-client: installed, and the fixture's server has run a job");
 });
