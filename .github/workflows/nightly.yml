@@ -23,6 +23,8 @@ jobs:
           - suites/kafka
           - suites/kafka-differential
           - suites/sqs suites/localstack suites/openapi suites/relay
+          - suites/restic suites/tenants suites/node-frameworks
+          - suites/django suites/python-hosts python-install
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
@@ -33,5 +35,10 @@ jobs:
           persist-credentials: false
       # The outside suites run in namespaces, which Ubuntu denies to ordinary users by default.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      # The suites install restic, SeaweedFS and other versions of Python with micromamba.
+      - if: contains(matrix.part, 'restic') || contains(matrix.part, 'django')
+        run: |
+          conda create -qy -p "$RUNNER_TEMP/mamba" --override-channels -c conda-forge micromamba
+          sudo ln -s "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/micromamba
       - run: .ci/with-programs .ci/install
       - run: .ci/with-programs npx -y deno@2.9.6 task nightly ${{ matrix.part }}

@@ -124,6 +124,8 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
     "suites/tenants": ["task", "suite", "tenants"],
     "suites/restic": ["task", "suite", "restic"],
     "suites/django": ["task", "suite", "django"],
+    "suites/python-hosts": ["task", "suite", "python-hosts"],
+    "suites/node-frameworks": ["task", "suite", "node-frameworks"],
     "python-install": ["task", "suite", "python-install"],
   };
   return Object.entries(steps).map(([name, words]) => [name, words.map(String)]);

@@ -193,6 +193,16 @@ export const SUITES: Scripts = {
     description: "check /openapi.json with schemathesis, and run a producer and a worker from a " +
       "generated Python client; installs these tools in ~/.cache",
   },
+  "node-frameworks": {
+    script: "tests/clients/docs/node_frameworks.ts",
+    description: "run docs/jobs/node-frameworks.md under Next.js and Vite, with edits and a " +
+      "build; installs them with npm",
+  },
+  "python-hosts": {
+    script: "tests/clients/python/hosts.ts",
+    description: "run a Django application with TLS and users under gunicorn's worker classes, " +
+      "uvicorn and uWSGI, and print a table; installs them in ~/.cache",
+  },
   "python-install": {
     script: "tests/clients/python/install.ts",
     description: "install both Python distributions from wheels and from the git URL of this " +

@@ -1,0 +1,1 @@
+"""A Django application, and the program that runs it under each web server."""

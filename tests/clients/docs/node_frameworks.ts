@@ -1,0 +1,84 @@
+/**
+ * This script (`deno task suite node-frameworks`) runs the files of docs/jobs/node-frameworks.md
+ * under Next.js and Vite, with the installed package. Like a page, they have no outside network.
+ */
+
+import { clientArchive } from "../../e2e/npm_project.ts";
+import { withHarness } from "../../e2e/harness.ts";
+import { findProgram } from "../../support/programs.ts";
+import { projectWith } from "../bridges/project.ts";
+import { partsOf, readPage } from "./page.ts";
+import { runScript } from "./run.ts";
+import { scriptOf } from "./script.ts";
+
+const PACKAGES = ["next@16.5.3", "react@19.3.1", "react-dom@19.3.1", "vite@8.4.6"];
+const VITE_CONFIGURATION = `
+import { json } from "node:stream/consumers";
+export default { appType: "custom", plugins: [{ name: "mail", configureServer(vite) {
+  vite.middlewares.use("/mail", async (request, response) => {
+    const { POST } = await vite.ssrLoadModule("/app/mail/route.js");
+    response.end(await (await POST(Response.json(await json(request)))).text());
+  });
+} }] };`;
+/** Next.js would otherwise look for updates. */
+const OFFLINE = `globalThis.fetch = () => Promise.reject(new Error("offline"));`;
+const PRELUDE = `
+export PATH="$PWD/node_modules/.bin:$PATH" NEXT_TELEMETRY_DISABLED=1
+export NEXT_IGNORE_INCORRECT_LOCKFILE=1 NODE_OPTIONS="--require $PWD/offline.cjs"
+post() { curl -sf 127.0.0.1:3000/mail -d '{"to":"ann"}'; }
+answers() { address=$(post) && trilog job wait mail "$address" | grep "$1 to ann"; }
+edit() { sleep 1; sed -i -E "s/[a-z]+ to /$1 to /" embedded.mjs; eventually answers "$1"; }
+warnings() { printed 3000 | grep -c "An earlier worker of mail" || true; }`;
+const SERVER = `terminal "trilog server --data $HOME/data"`;
+
+/** The route imports the worker, so that each edit reloads it. */
+function editsUnder(command: string): string[] {
+  return [
+    `rm instrumentation.js; echo 'import "../../embedded.mjs";' >> app/mail/route.js`,
+    `${SERVER}; terminal '${command} 127.0.0.1 --port 3000'; eventually answers sent`,
+    "edit mailed; edit posted",
+    "for _job in 1 2 3 4 5 6; do answers posted; done",
+    'test "$(warnings)" = 0',
+    "sleep 1; sed -i '/stop()/d; s/posted/shipped/' embedded.mjs",
+    `eventually 'post && test "$(warnings)" != 0'`,
+  ];
+}
+
+const CASES = {
+  "Vite runs edited handlers, or warns": editsUnder("vite --host"),
+  "next dev runs edited handlers, or warns": editsUnder("next dev --hostname"),
+  "Next.js builds without a server, and then runs a job": [
+    `echo 'import "./first-page.mjs";' >> app/mail/route.js`,
+    "next build",
+    `${SERVER}; terminal 'next start --hostname 127.0.0.1 --port 3000'`,
+    "eventually answers sent",
+  ],
+};
+
+function filesOf(page: string): [string, string][] {
+  return partsOf(readPage(page)).flatMap((part) =>
+    part.kind === "block" && part.annotations.file ? [[part.annotations.file, part.text]] : []
+  );
+}
+
+const npm = findProgram("npm");
+if (npm === null) throw new Error("Cannot run the suite: it needs npm");
+await withHarness(async (harness) => {
+  const library = `trilog@file:${await clientArchive(harness)}`;
+  const project = await projectWith(harness, npm, "module", library, ...PACKAGES);
+  const [[, firstModule]] = filesOf("docs/jobs/README.md");
+  const files = [
+    ...filesOf("docs/jobs/node-frameworks.md"),
+    ["offline.cjs", OFFLINE],
+    ["vite.config.js", VITE_CONFIGURATION],
+    ["app/mail/first-page.mjs", firstModule.replace(/<.*>/, "")],
+  ];
+  Deno.mkdirSync(`${project}/app/mail`, { recursive: true });
+  for (const [name, steps] of Object.entries(CASES)) {
+    for (const [path, text] of files) Deno.writeTextFileSync(`${project}/${path}`, text);
+    const script = scriptOf(steps.map((step) => `<!-- run: ${step} -->\n`).join("\n"));
+    const failure = await runScript(`cd '${project}'${PRELUDE}\n${script}`);
+    console.log(`${name}: ${failure ?? "ok"}`);
+    if (failure !== null) Deno.exitCode = 1;
+  }
+});
