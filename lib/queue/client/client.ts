@@ -17,7 +17,11 @@ import { CLIENT_OPTIONS, type ClientOptions } from "./client_options.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./connection/access.ts";
 import { AppendWindows } from "./connection/append_window.ts";
 import { BrokerProbes } from "./connection/broker_probes.ts";
-import { type ClusterLink, REQUEST_TIMEOUT_MS } from "./connection/cluster_link.ts";
+import {
+  type ClusterLink,
+  type LinkedClient,
+  REQUEST_TIMEOUT_MS,
+} from "./connection/cluster_link.ts";
 import { ATTEMPT_TIMEOUT_MS } from "./connection/congestion.ts";
 import { createConnections } from "./connection/connections.ts";
 import type { Deadline } from "./connection/deadline.ts";
@@ -129,8 +133,7 @@ export class Client {
    * @internal
    */
   pinned!: this;
-  /** @internal */
-  link!: ClusterLink;
+  private link!: ClusterLink;
   /** Returns another client with the same options, for one cluster or for any. */
   private readonly duplicate: (clusterId: string | null) => Client;
   private expectedClusterId!: string | null;
@@ -169,6 +172,11 @@ export class Client {
     if (options.followsRestores ?? this.reword !== undefined) this.follow(options, clusterId);
     else this.attach(options, clusterId, null);
     this.kv = new StoreRequests(new ClusterStoreBackend(this), this);
+  }
+
+  /** `link` is private, because the package would otherwise have to declare all of its types. */
+  private get linked(): LinkedClient {
+    return this satisfies Omit<LinkedClient, "link" | "pinned"> as unknown as LinkedClient;
   }
 
   /** Creates everything that belongs to one cluster. With null, the first to respond is that one. */
@@ -586,19 +594,19 @@ export class Client {
   ): Promise<Result> {
     const { pinned } = this;
     const send = (given: RequestOptions) =>
-      retriedRequest(this, pinned, topic, partition, method, request, given);
+      retriedRequest(this.linked, pinned.linked, topic, partition, method, request, given);
     if (options.append === undefined || options.attempts !== undefined) return send(options);
     return this.appendWindows.of(topic, partition).send(options.append, options, send);
   }
 
   /** @internal */
   pinnedRoute(topic: string, partition: number, pin: PartitionPin | undefined): Promise<Route> {
-    return pinnedRoute(this, topic, partition, pin);
+    return pinnedRoute(this.linked, topic, partition, pin);
   }
 
   /** @internal */
   route(topic: string, partition: number): Promise<Route> {
-    return findRoute(this, topic, partition);
+    return findRoute(this.linked, topic, partition);
   }
 
   /** @internal */
@@ -608,7 +616,7 @@ export class Client {
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
   ): Promise<Result> {
-    return askLeader(this, route, method, request, deadlineMs);
+    return askLeader(this.linked, route, method, request, deadlineMs);
   }
 
   /**
@@ -627,6 +635,6 @@ export class Client {
 
   /** @internal */
   noteFailure(route: Route, error: TrilogError): number | null {
-    return noteFailure(this, route, error);
+    return noteFailure(this.linked, route, error);
   }
 }
