@@ -442,7 +442,7 @@ def test_a_wait_without_a_timeout_ends_when_its_queue_is_deleted(proxy, client, 
         client.queue(name).delete()
         return response
 
-    rule = f"GET job?address={name}%2F0%2F0"
+    rule = f"GET job?address={name}%2F0%2F0&wait_seconds=1"
     proxy.rules[rule] = delete_after_the_first_read
     with fails_with("no_such_job"):
         job.result(None)
