@@ -35,6 +35,7 @@ import {
   type PartitionCut,
   type PartitionRef,
   renewPinMethod,
+  type ResponseOf,
   resumeCommitsMethod,
   saveOffsetsMethod,
   type TopicMetadata,
@@ -49,7 +50,7 @@ import {
 } from "./backup_source.ts";
 import { StepViews } from "./backup_steps.ts";
 import { type StoreAtCut, viewOfStore } from "./backup_store.ts";
-import { mapConcurrently } from "./concurrency.ts";
+import { mapConcurrently, Pipeline, ReadAhead } from "./concurrency.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 
 const REQUEST_MS = 30_000;
@@ -61,11 +62,15 @@ const RELEASE_MS = 2_000;
 /** The time between two attempts at a cut, in which the application catches up. */
 const RETRY_DELAY_MS = 1_000;
 const CONCURRENT_REQUESTS = 256;
+/** With thousands of small partitions, the round trips would otherwise be most of a backup. */
+const PARTITIONS_READ_AHEAD = 16;
 const RENEWALS_PER_PIN = 5;
 const COORDINATOR_PARTITION_NUMBERS = Array.from(
   { length: COORDINATOR_PARTITIONS },
   (_, coordinatorPartition) => coordinatorPartition,
 );
+
+type Fetched = ResponseOf<typeof backupFetchMethod>;
 
 interface Cut {
   readonly metadata: ClusterMetadata;
@@ -84,6 +89,7 @@ export class ConsistentBackup {
   private readonly backupId: string;
   /** The pinned partitions, by Raft group id. */
   private readonly pinned = new Map<string, PartitionRef>();
+  private readonly releases = new Pipeline(CONCURRENT_REQUESTS);
   private readonly renewalTimer: Timer;
   private cutCount = 0;
   private hasOmittedIds = false;
@@ -125,6 +131,7 @@ export class ConsistentBackup {
     if (steps === null) return null;
     // A group that has gained steps since it was read is in a view too, which replaces it.
     const groups = new Map([...plainGroups, ...steps?.groups ?? []].map((one) => [one.group, one]));
+    const firstFetches = this.firstFetchesOf(cut);
     return {
       metadata,
       committedOffsets,
@@ -134,14 +141,14 @@ export class ConsistentBackup {
         ...workGroup,
         sharePartitions: sharePartitions.filter(({ partitionId }) => partitions.has(partitionId)),
       })),
-      copyTopic: (topic) => this.copyTopic(topic, partitions),
+      copyTopic: (topic) => this.copyTopic(topic, partitions, firstFetches),
     };
   }
 
   /** Releases the remaining pins. */
   async close(): Promise<void> {
     this.renewalTimer.cancel();
-    await this.renewAll(0);
+    await Promise.all([this.renewAll(0), this.releases.drain()]);
   }
 
   private async takeCut(groupsWithSteps: readonly string[]): Promise<Cut> {
@@ -279,38 +286,55 @@ export class ConsistentBackup {
     return cuts;
   }
 
+  private firstFetchesOf({ metadata, partitions }: Cut): ReadAhead<Fetched> {
+    const requests = metadata.topics.flatMap(topicPartitionsOf).flatMap((topicPartition) => {
+      const { startOffset, endOffset } = partitions.get(topicPartition.raftGroupId)!;
+      const start = () => this.fetch(topicPartition, startOffset);
+      return startOffset < endOffset ? [[topicPartition.raftGroupId, start] as const] : [];
+    });
+    return new ReadAhead(requests, PARTITIONS_READ_AHEAD);
+  }
+
+  private fetch(topicPartition: PartitionRef, offset: number): Promise<Fetched> {
+    const request = { backupId: this.backupId, offset, maxBytes: this.context.limits.fetchBytes };
+    return this.callPartition(topicPartition, backupFetchMethod, request, REQUEST_MS);
+  }
+
   /**
    * Copies a topic. If the topic is deleted during the copy, the backup keeps the part already
    * copied.
    */
-  private async copyTopic(topic: TopicMetadata, cuts: Cut["partitions"]): Promise<void> {
+  private async copyTopic(
+    topic: TopicMetadata,
+    cuts: Cut["partitions"],
+    firstFetches: ReadAhead<Fetched>,
+  ): Promise<void> {
     for (const topicPartition of topicPartitionsOf(topic)) {
-      if (
-        await unlessDeleted(
-          this.copyPartition(topicPartition, cuts.get(topicPartition.raftGroupId)!),
-        ) === null
-      ) {
+      const { raftGroupId } = topicPartition;
+      const copied = this.copyPartition(topicPartition, cuts.get(raftGroupId)!, firstFetches);
+      if (await unlessDeleted(copied) === null) {
         return this.context.warn(`topic ${topic.name} was deleted before it was copied completely`);
       }
-      if (this.pinned.delete(topicPartition.raftGroupId)) await this.renew(topicPartition, 0);
+      if (!this.pinned.delete(raftGroupId)) continue;
+      await this.releases.add(raftGroupId, () => this.renew(topicPartition, 0));
     }
   }
 
-  private async copyPartition(topicPartition: PartitionRef, cut: PartitionCut): Promise<void> {
-    const { writer, progress, warn, limits: { fetchBytes: maxBytes } } = this.context;
+  private async copyPartition(
+    topicPartition: PartitionRef,
+    cut: PartitionCut,
+    firstFetches: ReadAhead<Fetched>,
+  ): Promise<void> {
+    const { writer, progress, warn } = this.context;
     const { topic, partition } = topicPartition;
     const { endOffset } = cut;
     let { startOffset } = cut;
     // The ids are read first, because an id that is freed after the cut is missing from then on.
     const idPages = cut.hasIds ? await this.readIds(topicPartition, endOffset) : [];
-    for (let offset = startOffset; offset < endOffset;) {
-      const request = { backupId: this.backupId, offset, maxBytes };
-      const fetched = await this.callPartition(
-        topicPartition,
-        backupFetchMethod,
-        request,
-        REQUEST_MS,
-      );
+    for (let [offset, isFirst] = [startOffset, true]; offset < endOffset; isFirst = false) {
+      const fetched = isFirst
+        ? await firstFetches.take(topicPartition.raftGroupId)
+        : await this.fetch(topicPartition, offset);
       if (fetched.startOffset > offset) {
         startOffset = offset = Math.min(fetched.startOffset, endOffset);
       }

@@ -19,6 +19,7 @@ import { mapConcurrently } from "./concurrency.ts";
 
 const REQUEST_MS = 30_000;
 const CONCURRENT_REQUESTS = 8;
+export const CONCURRENT_GROUPS = 8;
 /**
  * The maximum number of attempts to read a partition's pages. Reading restarts if the group is
  * reset.
@@ -43,39 +44,47 @@ export interface PagedWork extends SavedWork {
 export async function readWorkGroups(
   context: BackupContext,
 ): Promise<{ plainGroups: PagedWork[]; groupsWithSteps: string[] }> {
+  const names = (await workGroups(context.client)).map(({ group }) => group);
+  const groups = await mapConcurrently(
+    names,
+    CONCURRENT_GROUPS,
+    (name) => readGroup(context, name),
+  );
+  return {
+    plainGroups: groups.filter((group) => typeof group !== "string"),
+    groupsWithSteps: names.filter((_, at) => groups[at] === "has_steps"),
+  };
+}
+
+async function readGroup(
+  context: BackupContext,
+  group: string,
+): Promise<PagedWork | "has_steps" | "deleted"> {
   const { client } = context;
-  const [plainGroups, groupsWithSteps]: [PagedWork[], string[]] = [[], []];
-  for (const { group } of await workGroups(client)) {
-    const described = callCoordinatorOf(client, group, describeWorkMethod, { group }, REQUEST_MS);
-    const description = await unlessDeleted(described);
-    if (description === null) continue;
-    // After a topic is deleted, a work group keeps its state for that topic's partitions for a
-    // while. If the topic was recreated, the same partition name can therefore appear twice in
-    // `lanes`, which lists the group's state in each partition.
-    const sharePartitionsByName = new Map(
-      description.lanes.map((
-        sharePartition,
-      ) => [`${sharePartition.topic}/${sharePartition.partition}`, sharePartition]),
-    );
-    const { settings } = description;
-    const sharePartitions = settings.steps ? null : await mapConcurrently(
-      [...sharePartitionsByName.values()],
-      CONCURRENT_REQUESTS,
-      ({ topic, partition }) => unlessDeleted(readPages(context, { group, topic, partition })),
-    ).catch((thrown) => {
-      // The group has gained steps since it was described.
-      if (toTrilogError(thrown).subcode !== "group_has_steps") throw thrown;
-      return null;
-    });
-    const read = sharePartitions?.filter((sharePartition) => sharePartition !== null);
-    if (read === undefined) groupsWithSteps.push(group);
-    else {
-      plainGroups.push(
-        await withErrorsAndResults(context, { group, settings, sharePartitions: read }),
-      );
-    }
-  }
-  return { plainGroups, groupsWithSteps };
+  const described = callCoordinatorOf(client, group, describeWorkMethod, { group }, REQUEST_MS);
+  const description = await unlessDeleted(described);
+  if (description === null) return "deleted";
+  // After a topic is deleted, a work group keeps its state for that topic's partitions for a
+  // while. If the topic was recreated, the same partition name can therefore appear twice in
+  // `lanes`, which lists the group's state in each partition.
+  const sharePartitionsByName = new Map(
+    description.lanes.map((
+      sharePartition,
+    ) => [`${sharePartition.topic}/${sharePartition.partition}`, sharePartition]),
+  );
+  const { settings } = description;
+  const sharePartitions = settings.steps ? null : await mapConcurrently(
+    [...sharePartitionsByName.values()],
+    CONCURRENT_REQUESTS,
+    ({ topic, partition }) => unlessDeleted(readPages(context, { group, topic, partition })),
+  ).catch((thrown) => {
+    // The group has gained steps since it was described.
+    if (toTrilogError(thrown).subcode !== "group_has_steps") throw thrown;
+    return null;
+  });
+  const read = sharePartitions?.filter((sharePartition) => sharePartition !== null);
+  if (read === undefined) return "has_steps";
+  return await withErrorsAndResults(context, { group, settings, sharePartitions: read });
 }
 
 /** Adds the errors and the results of its jobs to a group whose job states have been read. */

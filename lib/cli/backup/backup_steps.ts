@@ -20,9 +20,10 @@ import {
   type ViewPage,
   viewStepsMethod,
 } from "../../queue/protocol/mod.ts";
-import { type PagedWork, withErrorsAndResults } from "./backup_jobs.ts";
+import { CONCURRENT_GROUPS, type PagedWork, withErrorsAndResults } from "./backup_jobs.ts";
 import type { BackupContext } from "./backup_source.ts";
 import { type CoordinatorView, pagesOfViews } from "./backup_step_pages.ts";
+import { mapConcurrently } from "./concurrency.ts";
 
 const REQUEST_MS = 30_000;
 const COORDINATORS = Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => at);
@@ -81,10 +82,11 @@ export class StepViews {
   ): Promise<SavedSteps | null> {
     const views = await Promise.all(COORDINATORS.map((at) => this.readView(at)));
     if (!views.every((view) => view !== null)) return null;
-    const groups = [];
-    for (const group of views.flatMap(groupsIn)) {
-      groups.push(await withErrorsAndResults(this.context, group));
-    }
+    const groups = await mapConcurrently(
+      views.flatMap(groupsIn),
+      CONCURRENT_GROUPS,
+      (group) => withErrorsAndResults(this.context, group),
+    );
     return { groups, pages: pagesOfViews(this.context, views, topics, cuts) };
   }
 

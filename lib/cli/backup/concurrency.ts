@@ -1,5 +1,7 @@
 /** This module runs requests concurrently, up to a limit. */
 
+import { awaitedLater } from "../../base/async/deferred.ts";
+
 /**
  * Runs `run` for each item and returns the results in order. After a failure, no more items are
  * started.
@@ -16,6 +18,27 @@ export async function mapConcurrently<Item, Result>(
   }
   await pipeline.drain();
   return results;
+}
+
+/** Starts the requests for the next items of a list while its reader is busy with an earlier one. */
+export class ReadAhead<Result> {
+  private readonly started = new Map<string, Promise<Result>>();
+  private next = 0;
+
+  constructor(
+    private readonly requests: readonly (readonly [key: string, start: () => Promise<Result>])[],
+    private readonly limit: number,
+  ) {}
+
+  /** Returns an item's result. Items may be skipped, but must be taken in order and only once. */
+  take(key: string): Promise<Result> {
+    const { requests, started } = this;
+    while (requests[this.next][0] !== key) started.delete(requests[this.next++][0]);
+    for (const [ahead, start] of requests.slice(this.next, this.next + this.limit)) {
+      if (!started.has(ahead)) started.set(ahead, awaitedLater(start()));
+    }
+    return started.get(key)!;
+  }
 }
 
 /**
