@@ -18,8 +18,8 @@ type Subject = keyof typeof METRIC_SUBJECTS;
 const SECTIONS: Readonly<Record<Subject, readonly [title: string, ...text: string[]]>> = {
   servers: [
     "Servers",
-    "Every server reports these metrics about itself. A server that does not answer within a",
-    "second has `trilog_up` 0 and no other metrics.",
+    "Every server reports these metrics about itself. A server that does not answer within five",
+    "seconds has `trilog_up` 0 and no other metrics.",
   ],
   cluster: [
     "The cluster",

@@ -59,7 +59,6 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "GET /groups": { costly: true },
   "GET /brokers": { costly: true },
   "GET /managers": { costly: true },
-  "GET /metrics": { costly: true },
   "GET /health": { open: true },
   "GET /health/live": { open: true },
   "GET /health/ready": { open: true },

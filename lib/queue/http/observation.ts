@@ -33,7 +33,8 @@ export interface Observation {
 
 /** The readiness probe fails if no quorum responds within this time. */
 const READY_MS = 1_000;
-const SCRAPE_MS = 1_000;
+/** It allows for a busy server with many queues, and is half of Prometheus's default timeout. */
+const SCRAPE_MS = 5_000;
 /** Formatting this much text takes a few milliseconds. */
 const CHARACTERS_PER_TURN = 256 * 1024;
 const PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8";
@@ -44,15 +45,21 @@ export function observationHandlers(
   httpFamilies: () => MetricFamily[],
 ) {
   const { name: server, isRegistered } = observation;
+  const scrape = async (exchange: Exchange) => {
+    const metrics = await scrapeCluster(queue, observation, exchange);
+    const role = metrics.find((item) => item.server === server)?.role ?? "manager";
+    metrics.push({ role, server, families: httpFamilies() });
+    return await formatMetrics(metrics, queue.clock);
+  };
+  let running: Promise<string> | null = null;
   return {
     "GET /health": (exchange: Exchange) => health(observation, exchange),
     "GET /health/live": () => Promise.resolve(success({ manager: server, live: true })),
     "GET /health/ready": (exchange: Exchange) => health(observation, exchange, isRegistered),
     async "GET /metrics"(exchange: Exchange) {
-      const metrics = await scrapeCluster(queue, observation, exchange);
-      const role = metrics.find((item) => item.server === server)?.role ?? "manager";
-      metrics.push({ role, server, families: httpFamilies() });
-      return text(await formatMetrics(metrics, queue.clock), PROMETHEUS);
+      // A request that waited for its turn behind a silent server would have no time left.
+      running ??= scrape(exchange).finally(() => running = null);
+      return text(await running, PROMETHEUS);
     },
   };
 }

@@ -1,4 +1,4 @@
-/** These tests check that `/metrics` includes a server as soon as it has restarted. */
+/** These tests check that `/metrics` includes a server that is slow or has just restarted. */
 
 import { assertEquals } from "@std/assert";
 import { RestWorld } from "./rest_world.ts";
@@ -32,5 +32,19 @@ Deno.test("scrapes during an outage do not hide the server after its restart", a
     broker.start();
     await world.sleep(100);
     assertEquals(await missingServers(world), []);
+  });
+});
+
+Deno.test("a scrape waits for a slow server, and reports one that stays silent", async () => {
+  await RestWorld.run({}, async (world) => {
+    const [broker] = world.cluster.deployment.brokers;
+    broker.process.pause();
+    const resumed = world.sleep(2_000).then(() => broker.process.resume());
+    assertEquals(await missingServers(world), []);
+    await resumed;
+    broker.process.pause();
+    const concurrent = await Promise.all([missingServers(world), missingServers(world)]);
+    assertEquals(concurrent, [[broker.name], [broker.name]]);
+    broker.process.resume();
   });
 });
