@@ -204,6 +204,8 @@ export const RESTORED_IDS_LEVEL = SIXTH_LEVEL;
 export const CLOSED_CLUSTERS_LEVEL = SIXTH_LEVEL;
 /** A coordinator writes its rate counters to the log before it gives up its leadership. */
 export const PASSED_RATES_LEVEL = SIXTH_LEVEL;
+/** The managers can send only the topics that have changed since a version. */
+export const CHANGED_TOPICS_LEVEL = SIXTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;

@@ -61,7 +61,7 @@ export class HalfBrokenWorld {
   /** Returns whether every partition is led by its preferred leader. */
   isBalanced(): boolean {
     return this.cluster.deployment.brokers.every(({ broker, replicaId }) =>
-      broker.assignments.current.replicas.every(({ topic, partition, replicas }) =>
+      broker.assignments.replicas().every(({ topic, partition, replicas }) =>
         replicas[0] !== replicaId || broker.servedReplica(topic, partition)?.replica.isLeader
       )
     );

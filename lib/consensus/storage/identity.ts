@@ -62,8 +62,7 @@ import {
 } from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type HasFeatureLevel, HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
-import { unpack } from "../../base/encoding/msgpack.ts";
-import { packStandard } from "../../base/encoding/standard_msgpack.ts";
+import { pack, unpack } from "../../base/encoding/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { type Disk, type DiskLock, isDiskFull, tryWrite } from "./disk.ts";
 import {
@@ -507,7 +506,7 @@ export class DataDirectory {
 
   private store(identity: Identity): void {
     if (this.failure !== null) throw this.failure;
-    const payload = packStandard(identityCodec.encode(identity));
+    const payload = pack(identityCodec.encode(identity));
     try {
       const version = versionOfLevel(levelOf(identity));
       const bytes = encodeChecked(Magic.identity, 0, payload, version);

@@ -156,7 +156,12 @@ export class Broker {
       const checks = host.hasWoken ? null : this.reconciler.activity;
       return checks === null ? null : checks + host.commitNotices;
     };
-    this.reports = new ReplicaReports(hosting, clock, activity);
+    this.reports = new ReplicaReports(
+      hosting,
+      clock,
+      activity,
+      () => this.reconciler.takeRecentlyActive(),
+    );
     const runtime = { clock: calendar, random, ...newRequestId && { newRequestId } };
     const queue = this.queue = Client.unconnected({ bootstrap, caller, ...runtime });
     const { managers } = queue;
@@ -550,8 +555,9 @@ export class Broker {
     for (const id of assignments.superseded) {
       if (!directory.peerRecord(id).superseded) this.process.supersede(id);
     }
+    const hasSamePeers = this.assignments.changeOnlyTopics(assignments);
     this.reconciler.applyAssignments(assignments);
-    setPeerAddresses(this.process, this.hosting, this.assignments, assignments);
+    if (!hasSamePeers) setPeerAddresses(this.process, this.hosting, this.assignments, assignments);
   }
 
   private stopBackgroundTasks(): void {

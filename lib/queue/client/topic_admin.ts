@@ -74,7 +74,7 @@ export interface TopicAdminAccess {
 }
 
 /** The timeout allows for a new leader, and for the brokers of a new cluster to register. */
-const ADMIN_TIMEOUT_MS = 15_000;
+export const ADMIN_TIMEOUT_MS = 15_000;
 const ALTERABLE = [
   "partitions",
   "untilDone",

@@ -8,6 +8,7 @@
 import { ChangeNotifier } from "../../base/async/change_notifier.ts";
 import type { Timer } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { CHANGED_TOPICS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type {
   HeartbeatBrokerRequest,
@@ -65,14 +66,15 @@ export class BrokerService {
   }
 
   /**
-   * Answers the heartbeats that are waiting for a new placement, at a limited rate. Each response
-   * lists all partitions of a broker, which is expensive in a large cluster. The delay lets one
-   * response cover several new topics.
+   * Answers the heartbeats that are waiting for a new placement. Below feature level 6, each
+   * response lists all partitions of a broker, and a tombstone makes the broker consider them all.
+   * That is expensive in a large cluster, so a delay then lets one response cover several changes.
    */
   private scheduleResponses(): void {
     if (this.isResponseScheduled) return;
-    const { clock, machine } = this.options;
-    const delayMs = machine.state.partitionCount / ASSIGNED_PARTITIONS_PER_MS;
+    const { clock, machine, leadership } = this.options;
+    const isCheap = leadership.level >= CHANGED_TOPICS_LEVEL && machine.state.tombstones.size === 0;
+    const delayMs = isCheap ? 0 : machine.state.partitionCount / ASSIGNED_PARTITIONS_PER_MS;
     const waitMs = this.lastResponseMs + delayMs - clock.monotonicMs();
     const respond = () => {
       this.isResponseScheduled = false;
@@ -134,9 +136,10 @@ export class BrokerService {
     if (!isUnchanged()) await leadership.barrier(call);
     leadership.require("answer heartbeat");
     this.refuseUnknown(replicaId);
+    const knownVersion = request.acceptsChanges ? assignmentVersion : 0;
     return {
       intervalMs,
-      assignments: isUnchanged() ? null : assignmentsView(machine.state, replicaId),
+      assignments: isUnchanged() ? null : assignmentsView(machine.state, replicaId, knownVersion),
       level: leadership.level,
       resend: false,
     };
@@ -144,7 +147,7 @@ export class BrokerService {
 
   /**
    * Replicates the changes that heartbeats have reported, with at most one command in flight.
-   * Finding the changes requires a scan of all partitions, so in a large cluster one scan covers
+   * Finding the changes takes a scan of all busy partitions, so in a large cluster one scan covers
    * the heartbeats of many brokers.
    */
   reportChanges(): void {

@@ -40,16 +40,20 @@ export class ClusterViews {
     if (this.partitionsOf(request.topics) > MAX_CHEAP_PARTITIONS) {
       await this.options.responseThrottle.acquire(call);
     }
+    return this.metadataOf(request.topics, call);
+  }
+
+  private metadataOf(topics: readonly string[] | null, call?: Call): protocol.ClusterMetadata {
     const { state } = this.options.machine;
     // A client that knows no topic can reach no partition, no coordinator and no key.
-    if (state.isClosed && request.topics?.length !== 0 && isOfApplication(call)) {
+    if (state.isClosed && topics?.length !== 0 && isOfApplication(call)) {
       requireOpenCluster(state, "read topics");
     }
     const { leader, members } = this.options.node.status();
     return {
       clusterId: requireClusterId(state, "read metadata"),
       version: state.version,
-      topics: topicsView(state, request.topics),
+      topics: topicsView(state, topics),
       brokers: brokersView(state),
       managers: currentMembers(members).map(({ name, replicaId, address }) => ({
         id: name,
@@ -74,10 +78,17 @@ export class ClusterViews {
     request: protocol.MetadataUpdateRequest,
     call: Call,
   ): Promise<protocol.MetadataUpdate> {
-    const { topics, consistency, knownVersion } = request;
+    const { topics, consistency, knownVersion, changesSince } = request;
     await this.options.leadership.barrier(call, consistency);
-    if (this.options.machine.state.version <= knownVersion) return { metadata: null };
-    return { metadata: await this.metadata({ topics, consistency: "stale" }, call) };
+    const { machine, responseThrottle } = this.options;
+    if (machine.state.version <= knownVersion) return { metadata: null, changedTopics: null };
+    const changes = () => machine.state.topicChanges.since(changesSince);
+    if (this.partitionsOf(topics.concat(changes() ?? [])) > MAX_CHEAP_PARTITIONS) {
+      await responseThrottle.acquire(call);
+    }
+    // More topics may have changed during the wait.
+    const changedTopics = changes();
+    return { metadata: this.metadataOf(topics.concat(changedTopics ?? []), call), changedTopics };
   }
 
   /** Returns the cluster status for operators. It is complete only on the leader. */

@@ -12,6 +12,7 @@ import type { Call } from "../../consensus/net/rpc.ts";
 import { requireClusterId } from "../metadata/brokers.ts";
 import type { Command } from "../metadata/command.ts";
 import { addAssignedPartitions, createAssignedTopic } from "../metadata/replica_assignments.ts";
+import { existingTopics } from "../metadata/state.ts";
 import { configureTopic, createConfiguredTopic, deletedTopics } from "../metadata/topic_options.ts";
 import { alterTopic, createTopic, deleteTopic } from "../metadata/topics.ts";
 import * as protocol from "../protocol/mod.ts";
@@ -60,7 +61,9 @@ export class TopicService {
   }
 
   private async directory(
-    { consistency, knownVersion, maxWaitMs }: protocol.RequestOf<typeof topicDirectoryMethod>,
+    { consistency, knownVersion, maxWaitMs, acceptsChanges }: protocol.RequestOf<
+      typeof topicDirectoryMethod
+    >,
     call: Call,
   ): Promise<DirectoryUpdate> {
     const { machine, leadership, responseThrottle } = this.options;
@@ -68,16 +71,20 @@ export class TopicService {
     const isNew = () => machine.state.placementVersion > knownVersion;
     if (!isNew() && maxWaitMs > 0) await this.changes.wait(isNew, maxWaitMs, call.signal);
     await leadership.barrier(call, consistency);
-    if (isNew() && machine.state.topics.size > MAX_CHEAP_TOPICS) {
+    const changes = () => acceptsChanges ? machine.state.topicChanges.since(knownVersion) : null;
+    if (isNew() && (changes()?.length ?? machine.state.topics.size) > MAX_CHEAP_TOPICS) {
       await responseThrottle.acquire(call);
     }
     const { state } = machine;
     const clusterId = requireClusterId(state, "read topics");
+    const changedTopics = isNew() ? changes() : null;
     const topics = isNew()
-      ? state.sortedTopics().filter(({ name }) => name !== protocol.COORDINATOR_TOPIC)
+      ? existingTopics(state, changedTopics).filter(({ name }) =>
+        name !== protocol.COORDINATOR_TOPIC
+      )
         .map((topic) => topicEntryOf(topic, state.topicOptions.get(topic.name)))
       : null;
-    return { clusterId, version: state.version, topics, isClosed: state.isClosed };
+    return { clusterId, version: state.version, topics, isClosed: state.isClosed, changedTopics };
   }
 
   private serveCommand<Fields, Reply>(

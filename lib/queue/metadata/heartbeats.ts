@@ -19,7 +19,7 @@ import {
   withReplicaReport,
 } from "./reports.ts";
 import type { HeartbeatBrokerRequest, LedPartition } from "../protocol/cluster/membership.ts";
-import type { MetadataView, Partition } from "./state.ts";
+import { existingTopics, type MetadataView, type Partition, type Topic } from "./state.ts";
 
 /** A broker that reported in its last heartbeat that it leads a partition. */
 export interface Leader extends Pick<LedPartition, "epoch" | "term"> {
@@ -75,6 +75,8 @@ export class Heartbeats {
    * has brought changes since that check.
    */
   private upToDateVersion: number | null = null;
+  /** The topics that had obsolete replicas at a metadata version. */
+  private retiring = { version: 0, topics: new Set<string>() };
 
   reset(): void {
     this.brokers.clear();
@@ -193,9 +195,9 @@ export class Heartbeats {
     for (const replicaId of this.brokers.keys()) {
       if (state.brokerOf(replicaId) === undefined) this.brokers.delete(replicaId);
     }
-    if (nowMs - this.lastFullScanMs >= FULL_SCAN_INTERVAL_MS) this.markAllChanged(nowMs);
+    if (nowMs - this.lastFullScanMs >= FULL_SCAN_INTERVAL_MS) this.markAllChanged(state, nowMs);
     if (this.upToDateVersion === state.version) return null;
-    for (const raftGroupId of this.latest.keys()) {
+    for (const { raftGroupId } of state.tombstones.values()) {
       if (state.partitionOf(raftGroupId) === undefined) this.latest.delete(raftGroupId);
     }
     const fields = this.findChanges(state, nowMs);
@@ -223,8 +225,11 @@ export class Heartbeats {
     return { partitions: updates, retired, tombstones, replicas };
   }
 
-  /** Marks all heartbeat data for comparison with the metadata. */
-  private markAllChanged(nowMs: number): void {
+  /** Marks all heartbeat data for comparison with the metadata, and drops that of deleted topics. */
+  private markAllChanged(state: MetadataView, nowMs: number): void {
+    for (const raftGroupId of this.latest.keys()) {
+      if (state.partitionOf(raftGroupId) === undefined) this.latest.delete(raftGroupId);
+    }
     this.lastFullScanMs = nowMs;
     this.upToDateVersion = null;
     for (const broker of this.brokers.values()) {
@@ -281,9 +286,19 @@ export class Heartbeats {
     return updates;
   }
 
+  private topicsWithObsoleteReplicas(state: MetadataView): Topic[] {
+    const changed = state.topicChanges.since(this.retiring.version);
+    const candidates = changed && [...this.retiring.topics.union(new Set(changed))];
+    const topics = existingTopics(state, candidates).filter(({ partitions }) =>
+      partitions.some((one) => one.placed.some((id) => isObsoleteReplica(one, id)))
+    );
+    this.retiring = { version: state.version, topics: new Set(topics.map(({ name }) => name)) };
+    return topics;
+  }
+
   private retirements(state: MetadataView): Retirement[] {
     const pending: Retirement[] = [];
-    for (const topic of state.topics.values()) {
+    for (const topic of this.topicsWithObsoleteReplicas(state)) {
       for (const partition of topic.partitions) {
         const { raftGroupId, epoch, placedVersion } = partition;
         const obsoleteReplicas = partition.placed.filter((id) =>

@@ -225,6 +225,7 @@ export class MetadataMachine implements StateMachine {
     for (const { section, data, version } of sectionsOf(snapshot)) {
       section.load(state, data, version);
     }
+    state.topicChanges.forgetThrough(state.version);
     this.current = state;
     this.revision += 1;
     notify(this.placementListeners);

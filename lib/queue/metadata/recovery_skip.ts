@@ -31,6 +31,7 @@ export const skipVersions = change({
   ),
   apply(state, { purposes }) {
     state.version += SKIPPED_VERSIONS;
+    state.topicChanges.forgetThrough(state.version);
     state.touch(true);
     for (const purpose of new Set([...state.counters.keys(), ...purposes])) {
       state.counters.set(purpose, (state.counters.get(purpose) ?? 1) + SKIPPED_NUMBERS);

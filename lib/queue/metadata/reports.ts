@@ -121,8 +121,10 @@ function applyReport(state: MetadataState, update: PartitionReport): void {
   if (before === undefined || state.brokerOf(update.leader) === undefined) return;
   const after = withLeaderReport(before, update);
   if (after === before) return;
-  if (after.leaderTerm !== before.leaderTerm || after.voters !== before.voters) state.touch(false);
-  state.setPartition(after);
+  const hasOnlyNewOffsets = after.leaderTerm === before.leaderTerm &&
+    after.voters === before.voters;
+  if (!hasOnlyNewOffsets) state.touch(false);
+  state.setPartition(after, hasOnlyNewOffsets);
 }
 
 /**

@@ -94,6 +94,7 @@ export const openRestore = change({
       added.some(({ grants }) => grants.some(isClusterAdmin));
     if (added.length > 0 && !hasAdmin) throw refusal("none of its users administers the cluster");
     for (const topic of topics) state.restoredTopics.set(topic.topic, { ...topic, isOpen: true });
+    for (const { topic } of topics) state.topicChanges.record(topic, state.version);
     for (const user of added) state.users.set(user.name, user);
     if (added.length > 0) state.nextNumber(USERS);
     state.offsetRange = Math.max(state.offsetRange, offsetRange);

@@ -20,6 +20,7 @@ import { outlivesTopic, type TopicOption } from "../protocol/topics/topic_option
 import { type AuditEntry, type UserRecord, userRecord } from "../protocol/users.ts";
 import { LevelOneGroupState } from "./compat/level_1_group_state.ts";
 import { RequestResults } from "./requests.ts";
+import { TopicChanges } from "./topic_changes.ts";
 import { COORDINATOR_TOPIC } from "../protocol/jobs/work.ts";
 
 export const brokerCodec = t.record({
@@ -248,6 +249,7 @@ type ReadOnly<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<Key
   : Part extends Set<infer Item> ? ReadonlySet<Item>
   : Part extends (infer Item)[] ? readonly Item[]
   : Part extends SampleHistory ? Pick<SampleHistory, "list">
+  : Part extends TopicChanges ? Pick<TopicChanges, "since">
   : Part extends RequestResults ? Pick<RequestResults, "size" | "has" | "get" | "stored">
   : Part;
 
@@ -329,6 +331,8 @@ export class MetadataState extends LevelOneGroupState {
    * The total number of partitions. This field and those below are derived, and are never stored.
    */
   partitionCount = 0;
+  /** A command that changes what readers see of a topic, but not its record, must add it here. */
+  readonly topicChanges = new TopicChanges();
   /**
    * The load of each broker, by replica id. It is maintained incrementally, because recounting it
    * for each of a thousand new topics would block every manager.
@@ -375,6 +379,11 @@ export class MetadataState extends LevelOneGroupState {
   }
 
   setTopic(topic: Topic): void {
+    this.topicChanges.record(topic.name, this.version);
+    this.storeTopic(topic);
+  }
+
+  private storeTopic(topic: Topic): void {
     const before = this.topics.get(topic.name)?.partitions ?? [];
     this.partitionCount += topic.partitions.length - before.length;
     topic.partitions.forEach((partition, number) => {
@@ -387,6 +396,7 @@ export class MetadataState extends LevelOneGroupState {
   }
 
   removeTopic(topic: Topic): void {
+    this.topicChanges.record(topic.name, this.version);
     this.partitionCount -= topic.partitions.length;
     this.topics.delete(topic.name);
     this.topicNames.delete(topic.number);
@@ -417,12 +427,13 @@ export class MetadataState extends LevelOneGroupState {
     this.deletedTopics.delete(this.deletedTopics.keys().next().value!);
   }
 
-  /** Replaces the record of a partition that exists. */
-  setPartition(changed: Partition): void {
+  /** Replaces the record of a partition that exists. New offsets alone are no change of its topic. */
+  setPartition(changed: Partition, hasOnlyNewOffsets: boolean = false): void {
     const placed = this.partitionOf(changed.raftGroupId);
     assert(placed !== undefined, "a changed partition's topic exists");
     const { topic, partition } = placed;
-    this.setTopic({ ...topic, partitions: topic.partitions.with(partition, changed) });
+    if (!hasOnlyNewOffsets) this.topicChanges.record(topic.name, this.version);
+    this.storeTopic({ ...topic, partitions: topic.partitions.with(partition, changed) });
   }
 
   /**
@@ -490,6 +501,11 @@ export type PartitionKind = "messages" | "homes";
 
 export function kindOf({ name }: Pick<Topic, "name">): PartitionKind {
   return name === COORDINATOR_TOPIC ? "homes" : "messages";
+}
+
+/** Returns the existing topics among `names`, or all topics if it is null. */
+export function existingTopics(state: MetadataView, names: readonly string[] | null): Topic[] {
+  return names?.flatMap((name) => state.topics.get(name) ?? []) ?? [...state.topics.values()];
 }
 
 /** Returns the key of a tombstone, which sorts by broker and then by partition. */

@@ -15,7 +15,14 @@ import { isUntilDone } from "../protocol/topics/topic_options.ts";
 import { isProduceOption, raisedLimitOf } from "../protocol/topics/message_limit.ts";
 import { compactionOf } from "../protocol/topics/compaction.ts";
 import type { Leader } from "./heartbeats.ts";
-import { type Broker, kindOf, type MetadataView, type Partition, type Topic } from "./state.ts";
+import {
+  type Broker,
+  existingTopics,
+  kindOf,
+  type MetadataView,
+  type Partition,
+  type Topic,
+} from "./state.ts";
 
 /**
  * Returns the existing topics among `names`, sorted by name. If `names` is null, returns all topics
@@ -60,13 +67,19 @@ function brokerView({ id, replicaId, address, rack, alive }: Broker): BrokerMeta
 
 /**
  * Returns the replicas that one broker should host, the broker's tombstones (instructions to delete
- * replicas), and the addresses of its peers.
+ * replicas), and the addresses of its peers. With `knownVersion`, it may list the replicas of the
+ * changed topics only.
  */
-export function assignmentsView(state: MetadataView, replicaId: string): Assignments {
+export function assignmentsView(
+  state: MetadataView,
+  replicaId: string,
+  knownVersion: number = 0,
+): Assignments {
+  const changedTopics = state.topicChanges.since(knownVersion);
   const brokers = state.sortedBrokers();
   return {
     version: state.placementVersion,
-    replicas: [...state.topics.values()].flatMap((topic) =>
+    replicas: existingTopics(state, changedTopics).flatMap((topic) =>
       assignedReplicasOf(state, topic, replicaId)
     )
       .sort((left, right) => left.raftGroupId < right.raftGroupId ? -1 : 1),
@@ -83,6 +96,7 @@ export function assignmentsView(state: MetadataView, replicaId: string): Assignm
     ),
     superseded: [...brokers.flatMap((broker) => broker.superseded), ...state.removed],
     isClosed: state.isClosed,
+    changedTopics,
   };
 }
 

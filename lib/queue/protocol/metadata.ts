@@ -4,10 +4,15 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { DEFAULT_RETENTION_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
+import {
+  CHANGED_TOPICS_LEVEL,
+  DEFAULT_RETENTION_LEVEL,
+  PUBLIC_ADDRESSES_LEVEL,
+} from "../../base/levels.ts";
 import {
   changed,
   commandMethod,
+  omittingLaterFields,
   partitionFields,
   readMethod,
   type RequestOf,
@@ -159,17 +164,30 @@ export const metadataMethod = readMethod("manager.metadata", {
 }, clusterMetadata);
 export type MetadataRequest = RequestOf<typeof metadataMethod>;
 
+/**
+ * The topics that were created, changed or deleted since the caller's version, if a response is
+ * limited to them. A topic that is named here and missing from the response is gone.
+ */
+export const changedTopics: t.Codec<readonly string[] | null> = t.since(
+  CHANGED_TOPICS_LEVEL,
+  t.nullable(t.list(t.name)),
+  null,
+);
+
 /** Like {@link metadataMethod}, for clients that poll. Unchanged metadata is not sent again. */
-export const metadataUpdateMethod = readMethod("manager.metadata_update", {
+export const metadataUpdateMethod = omittingLaterFields(readMethod("manager.metadata_update", {
   /** The topics to return. Topics that do not exist are omitted from the response. */
   topics: t.list(t.name),
   consistency,
   /** The version at which the client has cached these topics, or 0 if it has not. */
   knownVersion: t.whole,
+  /** If it is not 0, the topics that have changed since this version are returned too, if known. */
+  changesSince: t.since(CHANGED_TOPICS_LEVEL, t.whole, 0),
 }, {
   /** The metadata, or null if it has not changed since the known version. */
   metadata: t.nullable(clusterMetadata),
-});
+  changedTopics,
+}));
 export type MetadataUpdateRequest = RequestOf<typeof metadataUpdateMethod>;
 export type MetadataUpdate = ResponseOf<typeof metadataUpdateMethod>;
 

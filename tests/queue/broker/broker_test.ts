@@ -61,7 +61,7 @@ Deno.test("requests without an epoch do not reach a replica of an obsolete epoch
   const { topic, partition } = cluster.partition("b1")!;
   assertEquals(broker.servedReplica(topic, partition)?.epoch, 1);
   const { current } = broker["assignments"];
-  const replicas = current.replicas.map((replica) => ({ ...replica, epoch: 2 }));
+  const replicas = broker["assignments"].replicas().map((replica) => ({ ...replica, epoch: 2 }));
   broker["assignments"].update({ ...current, version: current.version + 1, replicas });
   assertEquals(broker.servedReplica(topic, partition), undefined);
 });

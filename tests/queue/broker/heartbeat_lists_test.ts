@@ -59,3 +59,16 @@ Deno.test("managers track a broker's replicas although heartbeats are lost, dupl
   }
   assert(taken > 300 && refused > 300, `${taken} taken, ${refused} refused`);
 });
+
+Deno.test("partial lists leave the other replicas as they were reported", () => {
+  const lists = new HeartbeatLists(0);
+  const [a, b] = ["a", "b"].map((raftGroupId) => led({ raftGroupId }));
+  lists.next({ led: [a, b], hosted: [hosted("a"), hosted("b")] });
+  assertEquals(lists.next({ led: [], hosted: [hosted("b"), hosted("c")], isPartial: true }), {
+    led: [],
+    hosted: [hosted("c")],
+    updates: { number: 2, after: 1, gone: [], noLongerLed: ["b"] },
+  });
+  const all = lists.complete({ led: [], hosted: [], isPartial: true });
+  assertEquals([all.led, all.hosted.length], [[a], 3]);
+});

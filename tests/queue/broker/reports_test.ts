@@ -1,4 +1,4 @@
-/** This test checks when a broker reuses the replica lists of its previous heartbeat. */
+/** These tests check when a broker reuses the replica lists of its previous heartbeat. */
 
 import { assert, assertEquals } from "@std/assert";
 import type { Hosting } from "../../../lib/queue/broker/replicas/hosting.ts";
@@ -9,7 +9,12 @@ Deno.test("a heartbeat reuses the last lists while all partitions are quiescent,
   const clock = new VirtualClock();
   let activity: number | null = 1;
   const hosting = { closedCount: 0, size: 0, served: () => [], listed: () => [] };
-  const reports = new ReplicaReports(hosting as unknown as Hosting, clock, () => activity);
+  const reports = new ReplicaReports(
+    hosting as unknown as Hosting,
+    clock,
+    () => activity,
+    () => [],
+  );
   const first = reports.lists();
   assert(reports.lists() === first);
   activity = null;
@@ -22,4 +27,19 @@ Deno.test("a heartbeat reuses the last lists while all partitions are quiescent,
   const third = reports.lists();
   await clock.runTo(60_000);
   assert(reports.lists() !== third, "repairs begin while partitions rest");
+});
+
+Deno.test("a busy broker scans thousands of replicas about once a second, and after closing one", async () => {
+  const clock = new VirtualClock();
+  let scans = 0;
+  const hosting = { closedCount: 0, size: 3_000, served: () => (scans += 1, []), listed: () => [] };
+  const reports = new ReplicaReports(hosting as unknown as Hosting, clock, () => null, () => []);
+  for (let heartbeat = 0; heartbeat < 20; heartbeat += 1) {
+    reports.lists();
+    await clock.run(50);
+  }
+  assertEquals(scans, 2);
+  hosting.closedCount = 1;
+  reports.lists();
+  assertEquals(scans, 3);
 });

@@ -120,6 +120,7 @@ const samples: readonly Sample[] = [
       maxWaitMs: 900,
       commitMs: null,
       updates: { number: 8, after: 7, gone: ["p/3/0"], noLongerLed: [] },
+      acceptsChanges: true,
     },
     {
       intervalMs: 1000,
@@ -155,6 +156,7 @@ const samples: readonly Sample[] = [
         peers: [{ replicaId: "00ff", id: "b1", address: "127.0.0.1:9101" }],
         superseded: ["0bad"],
         isClosed: true,
+        changedTopics: ["logs"],
       },
       level: 2,
       resend: true,

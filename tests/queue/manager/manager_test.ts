@@ -249,8 +249,9 @@ Deno.test("a deleted topic's replicas get tombstones, which are removed once the
   assertEquals((await managers.status()).tombstones, 0);
 });
 
-Deno.test("attack 10: partitions beyond the cluster's limit are refused, and new assignments are batched", async () => {
+Deno.test("attack 10: partitions beyond the cluster's limit are refused, and complete assignments are batched", async () => {
   using managers = await managersWith(3);
+  managers.level = 5;
   const size = limits.topicPartitions;
   const topics = Math.floor(limits.defaultPartitions / size);
   for (let at = 1; at <= topics; at += 1) await managers.createTopic(`t${at}`, undefined, size);
@@ -267,6 +268,18 @@ Deno.test("attack 10: partitions beyond the cluster's limit are refused, and new
   const response = await managers.clock.settle(updates);
   const added = response.assignments!.replicas.length - assignments!.replicas.length;
   assertEquals(added, 5, "one answer for all that came within the pause");
+  managers.level = 6;
+  const latest = {
+    ...known,
+    assignmentVersion: response.assignments!.version,
+    acceptsChanges: true,
+  };
+  const changes = managers.call(heartbeatBrokerMethod, heartbeatRequest("b1", latest));
+  for (const name of ["first", "second"]) await managers.createTopic(name);
+  assertEquals((await managers.clock.settle(changes)).assignments!.changedTopics, [
+    "one5",
+    "first",
+  ]);
 });
 
 Deno.test("the request that used the last partitions can be retried like any other", async () => {

@@ -54,7 +54,7 @@ export class LinkWitnesses {
 
   private async followsAsLeader(witness: ReplicaId, peer: ReplicaId): Promise<boolean> {
     const { assignments, caller } = this;
-    const groups = assignments.current.replicas
+    const groups = assignments.replicas()
       .filter(({ replicas }) => replicas[0] === peer && replicas.includes(witness))
       .slice(0, MAX_QUERIED_GROUPS);
     const address = assignments.addressOf(witness);

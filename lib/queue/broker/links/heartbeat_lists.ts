@@ -7,20 +7,41 @@
 
 import type { HeartbeatBrokerRequest } from "../../protocol/mod.ts";
 
-export type ReplicaLists = Pick<HeartbeatBrokerRequest, "led" | "hosted">;
+export interface ReplicaLists extends Pick<HeartbeatBrokerRequest, "led" | "hosted"> {
+  /** Whether the replicas that are missing from `hosted` are unchanged, rather than gone. */
+  readonly isPartial?: boolean;
+}
 type Listed = ReplicaLists["led"][number] | ReplicaLists["hosted"][number];
 
 /** One of the lists as it was last reported. */
-interface Reported<Item> {
-  readonly items: readonly Item[];
-  readonly byGroup: ReadonlyMap<string, Item>;
+class Reported<Item extends Listed> {
+  private readonly byGroup = new Map<string, Item>();
+  private lastItems: readonly Item[] = [];
+
+  all(): Item[] {
+    return [...this.byGroup.values()];
+  }
+
+  /** Replaces the items of the Raft groups in `scope`, which are all by default. */
+  update(
+    items: readonly Item[],
+    scope: Iterable<string> = this.byGroup.keys(),
+  ): { changed: Item[]; gone: string[] } {
+    if (items === this.lastItems) return { changed: [], gone: [] };
+    this.lastItems = items;
+    const { byGroup } = this;
+    const listed = new Set(items.map(({ raftGroupId }) => raftGroupId));
+    const changed = items.filter((item) => !isSame(byGroup.get(item.raftGroupId), item));
+    const gone = [...scope].filter((id) => !listed.has(id) && byGroup.has(id));
+    for (const item of items) byGroup.set(item.raftGroupId, item);
+    for (const id of gone) byGroup.delete(id);
+    return { changed, gone };
+  }
 }
 
-const EMPTY_LIST = { items: [], byGroup: new Map() } as const;
-
 export class HeartbeatLists {
-  private led: Reported<ReplicaLists["led"][number]> = EMPTY_LIST;
-  private hosted: Reported<ReplicaLists["hosted"][number]> = EMPTY_LIST;
+  private readonly led = new Reported<ReplicaLists["led"][number]>();
+  private readonly hosted = new Reported<ReplicaLists["hosted"][number]>();
   private sendsAll = true;
 
   /**
@@ -38,24 +59,26 @@ export class HeartbeatLists {
   }
 
   next(current: ReplicaLists): ReplicaLists & Pick<HeartbeatBrokerRequest, "updates"> {
-    const led = compare(this.sendsAll ? EMPTY_LIST : this.led, current.led);
-    const hosted = compare(this.sendsAll ? EMPTY_LIST : this.hosted, current.hosted);
-    const after = this.sendsAll ? 0 : this.sequence;
-    this.sequence += 1;
-    this.led = led.now;
-    this.hosted = hosted.now;
-    this.sendsAll = false;
-    const updates = { number: this.sequence, after, gone: hosted.gone, noLongerLed: led.gone };
+    const scope = current.isPartial ? current.hosted.map((one) => one.raftGroupId) : undefined;
+    const led = this.led.update(current.led, scope);
+    const hosted = this.hosted.update(current.hosted, scope);
+    const number = this.sequence += 1;
+    if (this.sendsAll) {
+      this.sendsAll = false;
+      const updates = { number, after: 0, gone: [], noLongerLed: [] };
+      return { led: this.led.all(), hosted: this.hosted.all(), updates };
+    }
+    const updates = { number, after: number - 1, gone: hosted.gone, noLongerLed: led.gone };
     return { led: led.changed, hosted: hosted.changed, updates };
   }
-}
 
-function compare<Item extends Listed>(before: Reported<Item>, items: readonly Item[]) {
-  if (before.items === items) return { now: before, changed: [], gone: [] };
-  const byGroup = new Map(items.map((item) => [item.raftGroupId, item]));
-  const changed = items.filter((item) => !isSame(before.byGroup.get(item.raftGroupId), item));
-  const gone = [...before.byGroup.keys()].filter((raftGroupId) => !byGroup.has(raftGroupId));
-  return { now: { items, byGroup }, changed, gone };
+  /** Like {@link next}, for managers that may not know incremental heartbeats. */
+  complete(current: ReplicaLists): ReplicaLists & { readonly updates: null } {
+    this.resendAll();
+    const lists = this.next(current);
+    this.resendAll();
+    return { ...lists, updates: null };
+  }
 }
 
 function isSame<Item extends Listed>(before: Item | undefined, current: Item): boolean {

@@ -8,6 +8,7 @@
 import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { toTrilogError, type TrilogError } from "../../../base/errors.ts";
 import {
+  CHANGED_TOPICS_LEVEL,
   FIRST_LEVEL,
   INCREMENTAL_HEARTBEATS_LEVEL,
   isUnsupportedVersion,
@@ -16,7 +17,7 @@ import {
 import type { Logger } from "../../../base/logging/logger.ts";
 import type { Managers } from "../../client/connection/managers.ts";
 import { leaderFirst } from "../../client/connection/routing.ts";
-import { HeartbeatLists } from "./heartbeat_lists.ts";
+import { HeartbeatLists, type ReplicaLists } from "./heartbeat_lists.ts";
 import {
   type Assignments,
   heartbeatBrokerMethod,
@@ -29,7 +30,9 @@ import {
 } from "../../protocol/mod.ts";
 
 /** The information about the broker that a heartbeat carries. */
-export type Heartbeat = Omit<HeartbeatBrokerRequest, "maxWaitMs" | "updates">;
+export type Heartbeat =
+  & Omit<HeartbeatBrokerRequest, "maxWaitMs" | "updates" | "acceptsChanges">
+  & ReplicaLists;
 
 export interface ManagerLinkOptions {
   readonly managers: Managers;
@@ -178,9 +181,10 @@ export class ManagerLink {
     const { managers, heartbeat: report, onAssignments } = this.options;
     const content = report();
     const lists = this.level < INCREMENTAL_HEARTBEATS_LEVEL
-      ? { updates: null }
+      ? this.lists.complete(content)
       : this.lists.next(content);
-    const request = { ...content, ...lists, maxWaitMs };
+    const acceptsChanges = this.level >= CHANGED_TOPICS_LEVEL;
+    const request = { ...content, ...lists, maxWaitMs, acceptsChanges };
     // A manager holds a long poll for at most half of the request's timeout, so the timeout is
     // twice the wait.
     const attemptMs = maxWaitMs * 2 + GRACE_MS;

@@ -95,7 +95,7 @@ export class Hosting {
   private pendingStart: Promise<void> = Promise.resolve();
   /** The highest number that a group directory has had. */
   private lastNumber = 0;
-  /** The number of replicas that have been closed since the process started. */
+  /** The number of replicas that have been closed or found to be lost since the process started. */
   closedCount = 0;
   private readonly files: ReplicaFiles;
 
@@ -148,9 +148,9 @@ export class Hosting {
     }
   }
 
-  /** Returns all replicas in the form in which heartbeats report them. */
-  listed(): HeartbeatBrokerRequest["hosted"] {
-    return [...this.groups.values()].map(({ manifest, partition }) => ({
+  /** Returns replicas in the form in which heartbeats report them. */
+  listed(replicas: Iterable<HostedReplica> = this.all()): HeartbeatBrokerRequest["hosted"] {
+    return [...replicas].map(({ manifest, partition }) => ({
       raftGroupId: manifest.raftGroupId,
       epoch: manifest.epoch,
       quarantined: manifest.state === "quarantined",
@@ -451,6 +451,7 @@ export class Hosting {
     makeDurableDirectory(disk, hosted.directory);
     writeReplicaManifest(disk, hosted.directory, manifest);
     this.groups.set(lost.raftGroupId, hosted);
+    this.closedCount += 1;
     this.writeGroupList();
     logger.error(
       "a replica of this broker is missing from its disk and must be rebuilt",

@@ -8,9 +8,11 @@ import { formerName } from "../../../consensus/node/member_plan.ts";
 import type { NodeInfo, ReplicaId } from "../../../consensus/raft/types.ts";
 import type { AssignedReplica, Assignments, Peer } from "../../protocol/mod.ts";
 
-const NO_ASSIGNMENTS: Assignments = {
+/** The parts of assignments that are always complete. */
+type CompleteParts = Omit<Assignments, "replicas" | "changedTopics">;
+
+const NO_ASSIGNMENTS: CompleteParts = {
   version: 0,
-  replicas: [],
   tombstones: [],
   peers: [],
   superseded: [],
@@ -19,14 +21,25 @@ const NO_ASSIGNMENTS: Assignments = {
 
 export class LatestAssignments {
   /** The current assignments. Their version is 0 until the first ones arrive. */
-  current: Assignments = NO_ASSIGNMENTS;
+  current: CompleteParts = NO_ASSIGNMENTS;
   private peers = new Map<ReplicaId, Peer>();
-  private byRaftGroupId = new Map<string, AssignedReplica>();
+  private readonly byRaftGroupId = new Map<string, AssignedReplica>();
   /** The assigned replicas by topic and partition. */
-  private byTopic = new Map<string, Map<number, AssignedReplica>>();
+  private readonly byTopic = new Map<string, Map<number, AssignedReplica>>();
 
   get version(): number {
     return this.current.version;
+  }
+
+  replicas(): AssignedReplica[] {
+    return [...this.byRaftGroupId.values()];
+  }
+
+  /** Returns whether new assignments differ from the current ones only in the replicas they list. */
+  changeOnlyTopics({ changedTopics, tombstones, peers, superseded }: Assignments): boolean {
+    const { current } = this;
+    return changedTopics !== null && tombstones.length === 0 &&
+      JSON.stringify([peers, superseded]) === JSON.stringify([current.peers, current.superseded]);
   }
 
   /**
@@ -37,11 +50,12 @@ export class LatestAssignments {
     if (assignments.version <= this.version) return false;
     this.current = assignments;
     this.peers = new Map(assignments.peers.map((peer) => [peer.replicaId, peer]));
-    this.byRaftGroupId = new Map(
-      assignments.replicas.map((replica) => [replica.raftGroupId, replica]),
-    );
-    this.byTopic = new Map();
+    for (const topic of assignments.changedTopics ?? this.byTopic.keys()) {
+      this.byTopic.get(topic)?.forEach(({ raftGroupId }) => this.byRaftGroupId.delete(raftGroupId));
+      this.byTopic.delete(topic);
+    }
     for (const replica of assignments.replicas) {
+      this.byRaftGroupId.set(replica.raftGroupId, replica);
       const ofTopic = this.byTopic.get(replica.topic) ?? new Map<number, AssignedReplica>();
       this.byTopic.set(replica.topic, ofTopic.set(replica.partition, replica));
     }

@@ -106,11 +106,8 @@ export class Reconciler {
   private reconciledMs = -Infinity;
   /** The time of the next full reconciliation. */
   private fullPlanDueMs = -Infinity;
-  /**
-   * The version of the assignments for which no replica remains to be created or removed, or -1 if
-   * there is no such version.
-   */
-  private convergedVersion = -1;
+  /** The Raft groups whose assignment is new, or whose replica the last plan had yet to create. */
+  private readonly reassigned = new Set<string>();
   /** The number of closed replicas at the time of the last check. */
   private closedCount = 0;
   /** The number of leadership transfers that the current plan may still start. */
@@ -122,6 +119,8 @@ export class Reconciler {
    * not checked.
    */
   readonly active = new Set<ServedReplica>();
+  /** The partitions that have become idle since the last heartbeat. */
+  private readonly newlyIdle = new Set<ServedReplica>();
   private activeChecks = 0;
   /** For each quiescent partition, the start of its last active period, as of the last check. */
   private readonly activePeriodStartMs = new WeakMap<ServedReplica, number>();
@@ -158,9 +157,20 @@ export class Reconciler {
     return this.active.size > 0 ? null : this.activeChecks;
   }
 
+  /** Returns the partitions that have been active at any time since the last call. */
+  takeRecentlyActive(): ReadonlySet<ServedReplica> {
+    for (const partition of this.options.hosting.woken()) this.active.add(partition);
+    const partitions = this.active.union(this.newlyIdle);
+    this.newlyIdle.clear();
+    return partitions;
+  }
+
   /** Applies new assignments. Outdated ones are ignored. */
   applyAssignments(assignments: Assignments): void {
+    const isIncremental = this.options.assignments.changeOnlyTopics(assignments);
     if (!this.options.assignments.update(assignments)) return;
+    if (!isIncremental) this.fullPlanDueMs = -Infinity;
+    else for (const { raftGroupId } of assignments.replicas) this.reassigned.add(raftGroupId);
     this.refuseClients();
     this.reconcileSoon();
   }
@@ -188,13 +198,14 @@ export class Reconciler {
       const isOpen = hosting.get(partition.raftGroupId)?.partition === partition;
       if (!isOpen || this.isIdle(partition)) {
         this.active.delete(partition);
+        this.newlyIdle.add(partition);
         continue;
       }
       this.changed.add(partition);
       if (this.recordLeadershipChange(partition, nowMs)) this.hasUrgentChange = true;
     }
     // A replica that was closed may have to be rebuilt, so the next plan covers all partitions.
-    if (hosting.closedCount !== this.closedCount) this.convergedVersion = -1;
+    if (hosting.closedCount !== this.closedCount) this.fullPlanDueMs = -Infinity;
     this.closedCount = hosting.closedCount;
     if (this.reportChanges(nowMs) || nowMs - this.reconciledMs >= RECONCILE_MS) {
       this.reconcileSoon();
@@ -202,7 +213,7 @@ export class Reconciler {
   }
 
   /**
-   * Reports pending changes to the managers, and returns whether it did. Building a heartbeat scans
+   * Reports pending changes to the managers, and returns whether it did. A heartbeat may scan
    * all partitions, so a broker with thousands of them reports less often.
    */
   private reportChanges(nowMs: number): boolean {
@@ -282,7 +293,7 @@ export class Reconciler {
     for (let finished = false; !finished && !this.stopped;) {
       const { current: assignments } = this.options.assignments;
       const plannedMs = clock.monotonicMs();
-      const plan = this.plan(assignments, plannedMs);
+      const plan = this.plan(plannedMs);
       this.transfersLeft = MAX_TRANSFERS;
       for (const action of plan.filter(isQuick)) this.attempt(action);
       finished = true;
@@ -317,34 +328,36 @@ export class Reconciler {
         if (!finished || this.stopped) break;
       }
       await this.startPending();
+      finished &&= assignments === this.options.assignments.current;
     }
     this.foundDiskFull = false;
   }
 
   /**
-   * Returns the next actions. If the last full plan left no slow actions, only the changed
+   * Returns the next actions. Unless a full plan is due, only the changed and the reassigned
    * partitions are considered.
    */
-  private plan(assignments: Assignments, nowMs: number): readonly Action[] {
-    const { self, hosting } = this.options;
-    const changed = [...this.changed];
+  private plan(nowMs: number): readonly Action[] {
+    const { self, hosting, assignments } = this.options;
+    const isFull = nowMs >= this.fullPlanDueMs;
+    const changed = new Set(this.changed.values().map(({ raftGroupId }) => raftGroupId));
+    const ids = [...changed.union(this.reassigned)];
     this.changed.clear();
-    const isIncremental = this.convergedVersion === assignments.version &&
-      nowMs < this.fullPlanDueMs;
-    if (isIncremental) {
-      const hosted = changed.map(({ raftGroupId }) => hosting.get(raftGroupId))
-        .filter((replica) => replica !== undefined);
-      const replicas = hosted.map(({ manifest }) =>
-        this.options.assignments.replica(manifest.raftGroupId)
-      )
-        .filter((replica) => replica !== undefined);
-      return reconcile(self, { replicas, tombstones: [] }, this.hostedGroups(hosted, nowMs));
+    this.reassigned.clear();
+    const hosted = isFull ? [...hosting.all()] : ids.flatMap((id) => hosting.get(id) ?? []);
+    const desired = isFull
+      ? { replicas: assignments.replicas(), tombstones: this.tombstones() }
+      : { replicas: ids.flatMap((id) => assignments.replica(id) ?? []), tombstones: [] };
+    const plan = reconcile(self, desired, this.hostedGroups(hosted, nowMs));
+    if (isFull) this.fullPlanDueMs = nowMs + RECONCILE_CONVERGED_MS;
+    if (plan.length > 0) {
+      this.fullPlanDueMs = Math.min(this.fullPlanDueMs, nowMs + RECONCILE_ALL_MS);
     }
-    const desired = { replicas: assignments.replicas, tombstones: this.tombstones() };
-    const plan = reconcile(self, desired, this.hostedGroups([...hosting.all()], nowMs));
-    this.fullPlanDueMs = nowMs + (plan.length === 0 ? RECONCILE_CONVERGED_MS : RECONCILE_ALL_MS);
-    this.convergedVersion = plan.every(isQuick) ? assignments.version : -1;
-    this.closeObsolete();
+    for (const action of plan) {
+      if (action.kind === "create") this.reassigned.add(action.raftGroupId);
+      else if (!isQuick(action)) this.fullPlanDueMs = -Infinity;
+    }
+    this.closeObsolete(hosted);
     return plan;
   }
 
@@ -453,9 +466,9 @@ export class Reconciler {
   /**
    * Closes the replicas of obsolete epochs, which must not continue to serve. Their files are kept.
    */
-  private closeObsolete(): void {
+  private closeObsolete(replicas: readonly HostedReplica[]): void {
     const { hosting, assignments } = this.options;
-    for (const hosted of hosting.all()) {
+    for (const hosted of replicas) {
       const desired = assignments.replica(hosted.manifest.raftGroupId);
       if (desired !== undefined && desired.epoch > hosted.manifest.epoch) hosting.close(hosted);
     }

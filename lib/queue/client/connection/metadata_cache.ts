@@ -35,14 +35,22 @@ const MAX_STALE_READS = 2;
 const UPDATE_TIMEOUT_MS = 3_000;
 /** The interval between refreshes of the list of managers. */
 const MANAGERS_REFRESH_INTERVAL_MS = 5_000;
+/**
+ * A client that uses more topics than this asks for the cluster's changes, instead of naming its
+ * topics. With fewer, most of those changes would not concern it.
+ */
+const MAX_NAMED_TOPICS = 32;
+
+/** Whether a response was applied, had no newer version, or came after a newer one. */
+type Refresh = "applied" | "unchanged" | "outdated";
 
 export class MetadataCache {
   /** The topics in use, which are the topics that this client has looked up. */
   private readonly topicsInUse = new Set<string>();
   /** The number of pending lookups for each topic that is not cached yet. */
   private readonly lookups = new Map<string, number>();
-  /** Whether the cache holds all topics in use at the same version. */
-  private isComplete = true;
+  /** The topics in use that may be missing from the cache, or older than its version. */
+  private unfetched = new Set<string>();
   /** The latest refresh in flight. */
   private updating: Promise<void> | null = null;
   /** The consistency of the refresh in flight. */
@@ -84,7 +92,7 @@ export class MetadataCache {
       throw new TrilogError("invalid_topic", `Cannot use topic: ${NAME_RULE}`);
     }
     this.topicsInUse.add(name);
-    this.isComplete = false;
+    this.unfetched.add(name);
     this.lookups.set(name, (this.lookups.get(name) ?? 0) + 1);
     try {
       return await this.lookUp(name, deadlineMs);
@@ -94,7 +102,7 @@ export class MetadataCache {
       else this.lookups.delete(name);
       // Keep the topic in use while other lookups of it are pending, so that their requests still
       // include the topic.
-      if (remainingLookups === 0 && this.cached(name) === undefined) this.topicsInUse.delete(name);
+      if (remainingLookups === 0 && this.cached(name) === undefined) this.forget(name);
     }
   }
 
@@ -195,19 +203,14 @@ export class MetadataCache {
   }
 
   private async fetchUpdate(consistency: Consistency, deadlineMs: number): Promise<void> {
-    const topics = [...this.topicsInUse];
-    const knownVersion = this.isComplete ? this.routing.version : 0;
-    const request = { topics, consistency, knownVersion };
     try {
-      const { metadata } = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
+      const refresh = this.topicsInUse.size > MAX_NAMED_TOPICS && this.routing.version > 0
+        ? await this.fetchChanges(consistency, deadlineMs)
+        : await this.fetchTopicsInUse(consistency, deadlineMs);
       this.updatedAtMs = this.clock.monotonicMs();
       this.hasLastRefreshFailed = false;
-      if (metadata === null) this.refreshManagers().catch(() => {});
-      const changed = metadata !== null && this.applyMetadata(metadata, topics);
-      if (changed) this.forgetDeleted(topics);
-      // The set of topics in use may have changed in the meantime, even if its size has not.
-      const requested = new Set(topics);
-      if (changed) this.isComplete = [...this.topicsInUse].every((name) => requested.has(name));
+      if (refresh === "unchanged") this.refreshManagers().catch(() => {});
+      const changed = refresh === "applied";
       this.unchangedRefreshes = changed ? 0 : this.unchangedRefreshes + 1;
       if (changed) this.backoff.reset();
     } catch (thrown) {
@@ -219,6 +222,48 @@ export class MetadataCache {
     } finally {
       this.pausedUntilMs = this.clock.monotonicMs() + this.backoff.next();
     }
+  }
+
+  private async fetchTopicsInUse(consistency: Consistency, deadlineMs: number): Promise<Refresh> {
+    const topics = [...this.topicsInUse];
+    const request = { topics, consistency, knownVersion: this.knownVersion, changesSince: 0 };
+    const { metadata } = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
+    if (metadata === null) return "unchanged";
+    if (!this.applyMetadata(metadata, topics)) return "outdated";
+    this.forgetDeleted(topics);
+    // The set of topics in use may have changed in the meantime, even if its size has not.
+    const requested = new Set(topics);
+    this.unfetched = new Set([...this.topicsInUse].filter((name) => !requested.has(name)));
+    return "applied";
+  }
+
+  /** Falls back to {@link fetchTopicsInUse} if the manager does not know what has changed. */
+  private async fetchChanges(consistency: Consistency, deadlineMs: number): Promise<Refresh> {
+    const { clock, managers, routing, knownVersion } = this;
+    const endMs = clock.monotonicMs() + deadlineMs;
+    const topics = [...this.unfetched];
+    const request = { topics, consistency, knownVersion, changesSince: routing.version };
+    const { metadata, changedTopics } = await managers.request(
+      metadataUpdateMethod,
+      request,
+      deadlineMs,
+    );
+    if (metadata === null) return "unchanged";
+    if (changedTopics === null) {
+      return await this.fetchTopicsInUse(consistency, Math.max(1, endMs - clock.monotonicMs()));
+    }
+    const names = topics.concat(changedTopics);
+    const used = metadata.topics.filter(({ name }) => this.topicsInUse.has(name));
+    if (!routing.update({ ...metadata, topics: used }, names)) return "outdated";
+    managers.update(routing.managers);
+    this.forgetDeleted(names);
+    for (const name of names) this.unfetched.delete(name);
+    return "applied";
+  }
+
+  /** The version at which all topics in use are cached, or 0 if there is none. */
+  private get knownVersion(): number {
+    return this.unfetched.size === 0 ? this.routing.version : 0;
   }
 
   /** Refreshes the list of managers, which can change without a change of the metadata version. */
@@ -235,8 +280,13 @@ export class MetadataCache {
   private forgetDeleted(topics: readonly string[]): void {
     for (const name of topics) {
       const exists = this.routing.topic(name) !== undefined;
-      if (!exists && !this.lookups.has(name)) this.topicsInUse.delete(name);
+      if (!exists && !this.lookups.has(name)) this.forget(name);
     }
+  }
+
+  private forget(name: string): void {
+    this.topicsInUse.delete(name);
+    this.unfetched.delete(name);
   }
 
   /** Applies fetched metadata. Returns whether it was at least as new as the cached version. */

@@ -18,7 +18,7 @@ export async function pollTopics(
   deadlineMs: number,
 ): Promise<DirectoryUpdate | null> {
   if (knownVersion > 0) {
-    const request = { topics: [], consistency, knownVersion };
+    const request = { topics: [], consistency, knownVersion, changesSince: 0 };
     const { metadata } = await managers.request(metadataUpdateMethod, request, deadlineMs);
     if (metadata === null) return null;
   }
@@ -37,6 +37,7 @@ export async function pollTopics(
   return {
     clusterId: metadata.clusterId,
     isClosed: false,
+    changedTopics: null,
     // Two stale reads may come from different managers, so together they have no version.
     version: consistency === "stale" ? 0 : metadata.version,
     topics: metadata.topics.map((topic) => topicEntryOf(topic, options.get(topic.name))),

@@ -78,21 +78,24 @@ export class Routing {
    */
   update(metadata: ClusterMetadata, topics: readonly string[] | null = null): boolean {
     if (metadata.version < this.version) return false;
+    const hasSameBrokers =
+      JSON.stringify(metadata.brokers) === JSON.stringify(this.metadata?.brokers);
     this.metadata = metadata;
-    if (topics === null) this.topics.clear();
-    else for (const name of topics) this.topics.delete(name);
+    const replaced = (topics ?? this.topicNames).flatMap((name) => this.topics.get(name) ?? []);
+    for (const { name } of replaced) this.topics.delete(name);
     for (const topic of metadata.topics) this.topics.set(topic.name, topic);
     this.addresses = new Map(metadata.brokers.map((broker) => [broker.replicaId, broker.address]));
     const dead = new Set(
       metadata.brokers.filter(({ alive }) => !alive).map(({ replicaId }) => replicaId),
     );
-    for (const topic of metadata.topics) {
+    for (const topic of hasSameBrokers ? metadata.topics : this.topics.values()) {
       for (const partition of topic.partitions) this.updatePartition(topic.name, partition, dead);
     }
-    const partitions = [...this.topics.values()].flatMap(({ partitions }) => partitions);
-    const existing = new Set(partitions.map(({ raftGroupId }) => raftGroupId));
-    for (const raftGroupId of this.partitions.keys()) {
-      if (!existing.has(raftGroupId)) this.partitions.delete(raftGroupId);
+    for (const { name, partitions } of replaced) {
+      const current = this.topics.get(name)?.partitions;
+      for (const [at, { raftGroupId }] of partitions.entries()) {
+        if (current?.[at]?.raftGroupId !== raftGroupId) this.partitions.delete(raftGroupId);
+      }
     }
     return true;
   }

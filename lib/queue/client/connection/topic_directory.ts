@@ -26,7 +26,7 @@ const READ_MS = 4_000;
 const MAX_WAIT_MS = 500;
 /** The interval after a failure, and between polls of managers that have no long poll. */
 const RETRY_DELAY_MS = 1_000;
-/** Every change sends all topics, so a series of changes is fetched at an interval by their number. */
+/** Every change copies the map of all topics, so changes are fetched at an interval by their number. */
 const PAUSE_MS = { least: 50, perTopic: 0.2 };
 
 export class TopicDirectory {
@@ -119,7 +119,7 @@ export class TopicDirectory {
     const { clock, managers } = this;
     const startMs = clock.monotonicMs();
     const knownVersion = this.current?.version ?? 0;
-    const request = { consistency, knownVersion, maxWaitMs };
+    const request = { consistency, knownVersion, maxWaitMs, acceptsChanges: true };
     const timeoutMs = maxWaitMs + READ_MS;
     const update = await managers
       .request(topicDirectoryMethod, request, timeoutMs, maxWaitMs > 0 ? timeoutMs : undefined)
@@ -132,7 +132,9 @@ export class TopicDirectory {
         throw thrown;
       });
     if (update?.topics && update.version > (this.current?.version ?? -1)) {
-      const byName = new Map(update.topics.map((entry) => [entry.name, entry]));
+      const byName = new Map(update.changedTopics ? this.current!.byName : []);
+      for (const name of update.changedTopics ?? []) byName.delete(name);
+      for (const entry of update.topics) byName.set(entry.name, entry);
       const { clusterId, version, isClosed } = update;
       this.current = { clusterId, version, byName, isClosed };
     }

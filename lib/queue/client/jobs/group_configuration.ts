@@ -9,6 +9,7 @@ import {
   configureWorkMethod,
   type HistorySetting,
   metadataMethod,
+  type TopicMetadata,
   topicsOfHistory,
   type WorkSettings,
 } from "../../protocol/mod.ts";
@@ -21,7 +22,7 @@ import {
 } from "../connection/coordinators.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
 import { printWarning, type WarningAccess } from "../system_stderr.ts";
-import { TopicAdmin, type TopicAdminAccess } from "../topic_admin.ts";
+import { ADMIN_TIMEOUT_MS, TopicAdmin, type TopicAdminAccess } from "../topic_admin.ts";
 import { defaultHistoryTopic, defaultLogTopic, FEATURE_NAMES } from "./feature_options.ts";
 import { limitsForFourthLevel } from "./job_group_options.ts";
 
@@ -70,14 +71,13 @@ export async function sendConfiguration(
       return call(limitsForFourthLevel(limits));
     });
   if (!history) return void await send();
-  const admin = new TopicAdmin(client);
   await send().catch(async (thrown) => {
     const isMissing = underlyingRefusal(toTrilogError(thrown)).code === "no_such_topic";
-    if (!isMissing || !await hasOtherTopics(admin, request)) throw thrown;
-    await createHistory(admin, group, history);
+    if (!isMissing || !await hasOtherTopics(client, request)) throw thrown;
+    await createHistory(new TopicAdmin(client), group, history);
     await send();
   });
-  if (!request.ifMissing) await applyRetention(admin, history, onWarning);
+  if (!request.ifMissing) await applyRetention(client, history, onWarning);
 }
 
 /**
@@ -85,15 +85,15 @@ export async function sendConfiguration(
  * unless both topics have it, so that sending the settings back changes neither topic.
  */
 export async function withTopicRetention(
-  { managers }: Pick<TopicAdminAccess, "managers">,
+  client: Pick<TopicAdminAccess, "managers">,
   settings: WorkSettings,
 ): Promise<WorkSettings> {
   const { history } = settings;
   if (!history) return settings;
-  const request = { topics: topicsOfHistory(history), consistency: "linearizable" } as const;
   // A queue works without the managers, so it must be described without them too.
-  const { topics } = await managers.request(metadataMethod, request, RETENTION_TIMEOUT_MS)
-    .catch(() => ({ topics: [] }));
+  const topics = await readTopics(client, topicsOfHistory(history), RETENTION_TIMEOUT_MS).catch(
+    () => [],
+  );
   const common = (name: "retentionMs" | "retentionBytes") => {
     const [first, ...others] = new Set(topics.map((topic) => topic.settings[name]));
     return first > 0 && others.length === 0 ? first : null;
@@ -111,11 +111,21 @@ export function ownHistoryTopics(queue: string, history: HistorySetting | undefi
   return topicsOfHistory(history).filter((one) => one === topic || one === defaultLogTopic(topic));
 }
 
+/** Unlike a listing, this does not fetch the options of all topics of the cluster. */
+async function readTopics(
+  { managers }: Pick<TopicAdminAccess, "managers">,
+  topics: readonly string[],
+  deadlineMs: number = ADMIN_TIMEOUT_MS,
+): Promise<readonly TopicMetadata[]> {
+  const request = { topics, consistency: "linearizable" } as const;
+  return (await managers.request(metadataMethod, request, deadlineMs)).topics;
+}
+
 /** Returns whether all topics exist that a request names, apart from those of its history. */
-async function hasOtherTopics(admin: TopicAdmin, request: Configuration): Promise<boolean> {
+async function hasOtherTopics(client: TopicAdminAccess, request: Configuration): Promise<boolean> {
   const { topics, settings: { deadLetters }, limits: { outcomes } } = request;
   const names = new Set([...topics, deadLetters, outcomes].flatMap((name) => name || []));
-  return (await admin.list([...names])).length === names.size;
+  return (await readTopics(client, [...names])).length === names.size;
 }
 
 async function createHistory(admin: TopicAdmin, group: string, history: HistorySetting) {
@@ -143,20 +153,20 @@ async function createHistory(admin: TopicAdmin, group: string, history: HistoryS
 
 /** A failure is only a warning, because the group has its settings, and its workers must start. */
 async function applyRetention(
-  admin: TopicAdmin,
+  client: TopicAdminAccess,
   history: HistorySetting,
   onWarning: (warning: string) => void,
 ): Promise<void> {
   const { keepMs, keepBytes } = history;
   if (keepMs === null && keepBytes === null) return;
   try {
-    for (const topic of await admin.list(topicsOfHistory(history))) {
+    for (const { name, settings } of await readTopics(client, topicsOfHistory(history))) {
       const changes = {
-        ...keepMs !== null && keepMs !== topic.retentionMs && { retentionMs: keepMs },
-        ...keepBytes !== null && keepBytes !== topic.retentionBytes &&
+        ...keepMs !== null && keepMs !== settings.retentionMs && { retentionMs: keepMs },
+        ...keepBytes !== null && keepBytes !== settings.retentionBytes &&
           { retentionBytes: keepBytes },
       };
-      if (Object.keys(changes).length > 0) await admin.alter(topic.name, changes);
+      if (Object.keys(changes).length > 0) await new TopicAdmin(client).alter(name, changes);
     }
   } catch (thrown) {
     const reason = errorReason(toTrilogError(thrown));

@@ -301,7 +301,7 @@ export class MembershipService {
     const hasAllTopics = this.version > 0 &&
       requestedTopics.every((name) => members.topics.has(name));
     const knownVersion = hasAllTopics ? this.version : 0;
-    const request = { topics: names, consistency, knownVersion } as const;
+    const request = { topics: names, consistency, knownVersion, changesSince: 0 } as const;
     const { metadata } = await managers.request(metadataUpdateMethod, request, REQUEST_TIMEOUT_MS);
     this.lastManagerResponseMs = clock.monotonicMs();
     if (metadata === null) return;

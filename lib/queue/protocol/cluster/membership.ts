@@ -5,6 +5,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import {
+  CHANGED_TOPICS_LEVEL,
   CLOSED_CLUSTERS_LEVEL,
   COMBINED_SERVERS_LEVEL,
   COMPACTION_LEVEL,
@@ -27,7 +28,7 @@ import {
   withConclusive,
 } from "../method.ts";
 import { compactionSettings } from "../topics/compaction.ts";
-import { topicSettings } from "../metadata.ts";
+import { changedTopics, topicSettings } from "../metadata.ts";
 import { topicOptions } from "../topics/topic_options.ts";
 
 export const registerBrokerMethod = withConclusive(
@@ -166,6 +167,8 @@ const assignments = t.record({
   superseded: t.list(t.token),
   /** Whether the cluster refuses applications; see `closed_cluster.ts`. */
   isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
+  /** It limits only `replicas`. */
+  changedTopics,
 });
 export type Assignments = t.Decoded<typeof assignments>;
 
@@ -208,6 +211,8 @@ export const heartbeatBrokerMethod = withConclusive(
     commitMs: t.nullable(t.whole),
     /** The description of an incremental heartbeat, or null if the lists are complete. */
     updates: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.nullable(heartbeatDelta), null),
+    /** Whether the assignments may be limited to the changes since `assignmentVersion`. */
+    acceptsChanges: t.since(CHANGED_TOPICS_LEVEL, t.flag, false),
   }, {
     intervalMs: t.whole,
     /** The new assignments, or null if the broker already has the latest. */

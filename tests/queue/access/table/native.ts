@@ -107,7 +107,12 @@ const consumer = async (user: UserSession) => {
 
 const clusterRows: readonly Row[] = [
   row("login", protocol.metadataMethod, { topics: null, ...linearizable }),
-  row("login", protocol.metadataUpdateMethod, { topics: [], knownVersion: 0, ...linearizable }),
+  row("login", protocol.metadataUpdateMethod, {
+    topics: [],
+    knownVersion: 0,
+    changesSince: 0,
+    ...linearizable,
+  }),
   row("login", protocol.clusterStatusMethod, linearizable),
   row("login", protocol.topicOptionsMethod, linearizable),
   row("login", protocol.historyMethod, { afterMs: 0 }),
