@@ -90,6 +90,13 @@ export const BENCHMARKS: Scripts = {
     description: "judge throttled servers under surges, and slow disks, beside an earlier build " +
       "([FOLDER] --only PART,...); writes docs/figures/overload.md",
   },
+  queues: {
+    script: "tools/bench/many_queues.ts",
+    needsBinary: true,
+    description:
+      "compare a creation, a scrape, a backup and a restart with 100 and 1,000 queues, " +
+      "beside an earlier build ([FOLDER]); writes docs/figures.md",
+  },
   "small-machine": {
     script: "tools/bench/small_machine.ts",
     needsBinary: true,
