@@ -10,6 +10,7 @@ from dataclasses import dataclass, make_dataclass
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Annotated, Any, Literal, NamedTuple, NewType
 
 import pytest
@@ -30,6 +31,7 @@ from typing_extensions import NotRequired, TypeAliasType, TypedDict
 
 import trilog
 from trilog import _json
+from trilog._worker.outcomes import input_of
 from trilog.testing import run_job
 
 _numbers = itertools.count()
@@ -281,6 +283,16 @@ def test_a_step_whose_value_has_another_type_runs_again(is_async, refused):
     ran = run_job(queue, None)
     assert (ran.result, [one.value for one in ran.messages]) == ([1, 2], [1])
     assert [error.code for error in ran.errors] == ["invalid_argument"]
+
+
+def test_a_field_type_that_is_not_imported_is_named_and_makes_no_input_invalid():
+    order = make_dataclass("Order", [("price", "Money")])
+    queue = queue_of(input=order)
+    with fails_with("invalid_argument", "Order: name 'Money' is not defined. Import"):
+        queue.child(order(1))
+    attempt = SimpleNamespace(job={"message": '{"price":1}'}, queue=queue._definition)
+    with fails_with("invalid_argument", "outside TYPE_CHECKING"):
+        input_of(attempt)
 
 
 def test_a_rate_has_no_room_for_an_unknown_field():

@@ -32,6 +32,15 @@ _JSON_KEYS = (str, int, float, type(None))
 _FROM_TEXT = (datetime, date, time, UUID, Decimal)
 
 
+class UnresolvedTypeError(TrilogError):
+    """The program is at fault, and not the value that was to be converted."""
+
+    def __init__(self, record: type, cause: NameError) -> None:
+        action = f"read the field types of {record.__module__}.{record.__qualname__}"
+        advice = "Import or define that type at the top level of the module, outside TYPE_CHECKING"
+        super().__init__("invalid_argument", f"Cannot {action}: {cause}. {advice}")
+
+
 def _plain(value: Any) -> Any:
     # A model is recognised by its methods, so that Pydantic need not be installed.
     if hasattr(value, "model_dump"):
@@ -160,7 +169,10 @@ def is_record(kind: Any) -> bool:
 def hints_of(kind: Any) -> dict[str, Any]:
     """Returns the types of a record's fields, with the arguments of it and its bases filled in."""
     origin = get_origin(kind) or kind
-    declared = get_type_hints(origin)
+    try:
+        declared = get_type_hints(origin)
+    except NameError as error:
+        raise UnresolvedTypeError(origin, error) from None
     hints = dict(declared)
     for base in filter(is_record, reversed(vars(origin).get("__orig_bases__", origin.__bases__))):
         for name, hint in get_type_hints(get_origin(base) or base).items():

@@ -11,7 +11,7 @@ from .._attempt import Attempt
 from .._clock import monotonic
 from .._errors import PermanentError, Release, Retry, TrilogError
 from .._job import BaseJob
-from .._json import convert
+from .._json import UnresolvedTypeError, convert
 from .._logs import escaped, label_of, log_fields_of
 from .._options import Fields
 from .._verdicts import verdict_of
@@ -40,6 +40,8 @@ def input_of(attempt: Attempt) -> Any:
         raise PermanentError(f"Cannot read the input of the job as JSON: {error}") from None
     try:
         return convert(attempt.queue.input, value, "use the input of the job")
+    except UnresolvedTypeError:
+        raise
     except TrilogError as error:
         raise attempt.queue.invalid_input.error_for(attempt.job, str(error)) from None
 
