@@ -40,9 +40,12 @@ TASKS = dict(default=dict(BACKEND=BACKEND, QUEUES=QUEUES, OPTIONS=dict(outbox="d
 import os
 from django.core import checks
 
-@checks.register
-def fail_in_handler_processes(**ignored):
-    return [checks.Error("no service")] if "TRILOG_WORKER_PROCESS" in os.environ else []
+def fail(**ignored):
+    raise ConnectionError("no service")
+
+# Checks run in any order, so this many make it likely that one precedes those of the URLs.
+for _ in range(200 if "TRILOG_WORKER_PROCESS" in os.environ else 0):
+    checks.register(lambda **ignored: fail())
 """,
     "project/tasks.py": f"""
 import decimal, os, project

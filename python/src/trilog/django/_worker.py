@@ -12,6 +12,7 @@ from typing import Any
 
 import django
 from django.apps import apps
+from django.core.checks import Tags
 from django.core.management.base import BaseCommand
 from django.db import connections
 from django.utils.module_loading import autodiscover_modules
@@ -63,7 +64,10 @@ def _run_checks() -> None:
     """The checks import the URLs and the views, and with them any receivers of signals."""
     try:
         # The supervisor has printed the warnings.
-        BaseCommand(stderr=io.StringIO()).check()
+        command = BaseCommand(stderr=io.StringIO())
+        # Checks run in any order, and one that raises prevents the rest.
+        command.check(tags=[Tags.urls])
+        command.check()
     except Exception as error:
         # A check may need a service that is down just when a process is replaced.
         text = "A handler process continues although its system checks have failed"
