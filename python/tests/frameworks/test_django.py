@@ -9,6 +9,7 @@ import re
 import signal
 import socket
 import sys
+import threading
 from datetime import datetime, timedelta
 from pathlib import Path
 from unittest import mock
@@ -447,13 +448,45 @@ def test_tasks_wait_while_their_database_is_down(tasks, work, name, postgres, ca
     assert outcomes == [("FAILED", 1)] + [("SUCCESSFUL", 1)] * 4
 
 
+def test_a_task_loses_no_attempt_while_connecting_hangs(tasks, work, name):
+    has_recovered, attempts, wrapper = threading.Event(), [], type(django.db.connections["default"])
+    connect = wrapper.get_new_connection
+
+    def fail_and_then_hang(self, parameters):
+        if len(attempts) == 1:
+            raise self.Database.OperationalError("refused")
+        has_recovered.wait()
+        return connect(self, parameters)
+
+    with backend_of(name), mock.patch.object(wrapper, "get_new_connection", fail_and_then_hang):
+        results = [tasks.increment.using(queue_name=name).enqueue(one) for one in range(2)]
+        task_queue(name).middleware(lambda job: contextlib.nullcontext(attempts.append(job)))
+        work(task_queue(name))
+        try:
+            eventually(lambda: len(attempts) > 2)
+        finally:
+            has_recovered.set()
+        outcomes = sorted((result.status, result.attempts) for result in map(finished, results))
+    assert outcomes == [("FAILED", 1), ("SUCCESSFUL", 1)]
+
+
+def test_a_coroutine_can_read_a_result_in_the_outbox_with_a_blocking_call(tasks, name):
+    async def read(result):
+        return result.task.get_result(result.id)
+
+    with backend_of(name, outbox="default"):
+        result = tasks.increment.using(queue_name=name).enqueue(1)
+        assert async_to_sync(read)(result) == result
+
+
 @pytest.mark.parametrize("has_zones", [True, False])
 def test_a_result_keeps_its_options_and_times_at_each_stage(tasks, work, name, has_zones):
     with backend_of(name, outbox="default"), override_settings(USE_TZ=has_zones):
         options = {"queue_name": name, "priority": 7, "run_after": timezone.now()}
         added = [tasks.idempotency_key, tasks.fail_with_time]
         added = [task.using(**options).enqueue() for task in added]
-        assert [one.task.get_result(one.id) for one in added] == added
+        with timezone.override("Asia/Tokyo"):
+            assert [one.task.get_result(one.id) for one in added] == added
         relay = outbox.Relay(lambda: connection, [task_queue(name)])
         relay.flush()
         relay.stop()
@@ -463,9 +496,8 @@ def test_a_result_keeps_its_options_and_times_at_each_stage(tasks, work, name, h
         done, failed = map(finished, added)
     assert [(one.task, one.enqueued_at) for one in (done, failed)] == expected
     assert done.enqueued_at <= done.started_at <= done.finished_at
-    raised_at = re.fullmatch(r"Traceback .*OutOfStock: (\S+)\n", failed.errors[0].traceback, re.S)[
-        1
-    ]
+    traceback = failed.errors[0].traceback
+    raised_at = re.fullmatch(r"Traceback .*OutOfStock: (\S+)\n", traceback, re.S)[1]
     assert failed.enqueued_at <= failed.started_at <= datetime.fromisoformat(raised_at)
 
 

@@ -6,12 +6,10 @@ import re
 import secrets
 import uuid
 from dataclasses import dataclass, field
-from datetime import datetime
-from datetime import timezone as fixed_zone
+from datetime import datetime, timezone
 from typing import Any
 
 from django.conf import settings
-from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
 from .._errors import invalid
@@ -131,7 +129,7 @@ class ResultId:
         return job_id_of(self.row_id)
 
     def call_without_arguments(self) -> Call | None:
-        """Names the task of a job whose input cannot be read, such as one in a long backlog."""
+        """Names the task of a job whose input cannot be read, because it is unscanned."""
         if self.digits[:8] not in _paths_by_hash:
             autodiscover_modules("tasks")
         path = _paths_by_hash.get(self.digits[:8])
@@ -149,11 +147,12 @@ def update(result: Any, **fields: object) -> None:
 
 
 def in_django_time(time: datetime | None) -> datetime | None:
-    return time if time is None or settings.USE_TZ else timezone.make_naive(time)
+    """Without `USE_TZ`, Django's times are local, whichever zone a request has activated."""
+    return time if time is None or settings.USE_TZ else time.astimezone().replace(tzinfo=None)
 
 
 def format_time(time: datetime) -> str:
-    return time.astimezone(fixed_zone.utc).isoformat()
+    return time.astimezone(timezone.utc).isoformat()
 
 
 def parse_time(text: object) -> datetime | None:
@@ -161,7 +160,7 @@ def parse_time(text: object) -> datetime | None:
     if not isinstance(text, str):
         return None
     try:
-        return in_django_time(time_of(text).astimezone(fixed_zone.utc))
+        return in_django_time(time_of(text).astimezone(timezone.utc))
     except (ValueError, OverflowError):
         return None
 

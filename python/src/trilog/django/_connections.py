@@ -3,6 +3,7 @@
 import contextlib
 import functools
 from collections.abc import AsyncIterator, Callable, Iterator
+from concurrent.futures import Future
 from typing import Any
 
 from asgiref.sync import ThreadSensitiveContext, sync_to_async
@@ -11,7 +12,9 @@ from django.db import close_old_connections, connections, reset_queries
 
 from .._definition import Definition
 from .._job import AsyncJob
+from .._requests import T
 from .._worker.thread_end import at_thread_end
+from .._worker.threads import in_thread
 from .._worker.wrappers import is_async
 
 # A connection is part of a reference cycle, so it would outlive its thread until a full collection.
@@ -36,6 +39,16 @@ def declare_clean_up(queue: Definition) -> None:
     if clean_connections not in queue.client_middleware:
         queue.client_middleware.insert(0, clean_connections)
     queue.hooks.update({name: _cleaning(hook) for name, hook in queue.hooks.items()})
+
+
+def with_own_connection(alias: str, use: Callable[[Any], T]) -> Future[T]:
+    """Calls the function in another thread, with a new connection that is then closed."""
+
+    def run() -> T:
+        with contextlib.closing(connections[alias]) as connection:
+            return use(connection)
+
+    return in_thread("trilog-database", run)
 
 
 @contextlib.contextmanager

@@ -2,7 +2,10 @@
 
 import logging
 import math
+import threading
 import time
+from concurrent.futures import Future, wait
+from typing import Any
 
 from django.db import Error, InterfaceError, OperationalError, connections
 
@@ -10,6 +13,7 @@ from .._attempt import Attempt
 from .._errors import Release
 from .._logs import escaped
 from .._verdicts import members_of
+from ._connections import with_own_connection
 
 log = logging.getLogger("trilog")
 
@@ -24,6 +28,9 @@ class DatabaseOutages:
     def __init__(self) -> None:
         #: The aliases that have failed a task, and have not accepted a connection since.
         self._suspects: set[str] = set()
+        #: Connecting can outlast a task's timeout, so the tasks share a probe in another thread.
+        self._probes: dict[str, Future[str | None]] = {}
+        self._lock = threading.Lock()
         self._warned_at = -math.inf
 
     def record_failure(self, error: BaseException) -> None:
@@ -33,15 +40,31 @@ class DatabaseOutages:
             self._suspects.update([one.alias for one in used if one.errors_occurred])
 
     def release_during_outage(self, attempt: Attempt) -> None:
+        pause = min(_PAUSE_SECONDS, (attempt.terms.get("timeout_seconds") or math.inf) / 4)
         for alias in self._suspects.copy():
-            if (reason := _why_unavailable(alias)) is not None:
+            if (reason := self._why_unavailable(alias, pause)) is not None:
                 self._warn(attempt.queue.label, alias, reason)
-                timeout = attempt.terms.get("timeout_seconds") or math.inf
-                attempt.aborted.wait(min(_PAUSE_SECONDS, timeout / 4))
+                attempt.aborted.wait(pause)
                 raise Release(delay=_PAUSE_SECONDS)
             self._suspects.discard(alias)
-            # Connecting may have taken longer than the task's timeout.
+            self._probes.pop(alias, None)
             attempt.require_running()
+
+    def _why_unavailable(self, alias: str, seconds: float) -> str | None:
+        own = connections[alias]
+        # No wait would repair the transaction of a test, and a database that has reached its limit
+        # of connections still serves the open ones.
+        if own.in_atomic_block or (own.connection is not None and own.is_usable()):
+            return None
+        with self._lock:
+            if (probe := self._probes.get(alias)) is None:
+                probe = self._probes[alias] = with_own_connection(alias, _probe)
+        if not wait([probe], seconds).done:
+            return "an attempt to connect has no response yet"
+        with self._lock:
+            if self._probes.get(alias) is probe:
+                self._probes.pop(alias, None)
+        return probe.result()
 
     def _warn(self, queue: str, alias: str, reason: str) -> None:
         if time.monotonic() - self._warned_at >= _WARNING_INTERVAL_SECONDS:
@@ -61,17 +84,11 @@ def _may_be_connection_error(error: BaseException | None) -> bool:
     return False
 
 
-def _why_unavailable(alias: str) -> str | None:
-    connection = connections[alias]
-    # A test may run the task inside its own transaction, which no wait would repair.
-    if connection.in_atomic_block:
-        return None
+def _probe(connection: Any) -> str | None:
+    """Returns why the database is unavailable, or None."""
     try:
         connection.cursor().close()
-        # A pool or a proxy may supply a connection although the database is down.
-        if connection.is_usable():
-            return None
-        connection.close()
     except Error as error:
         return str(error).strip().partition("\n")[0]
-    return "it does not answer queries"
+    # A pool or a proxy may supply a connection although the database is down.
+    return None if connection.is_usable() else "it does not answer queries"

@@ -4,6 +4,8 @@ import time
 from datetime import timedelta
 from typing import Any
 
+from django.core.exceptions import SynchronousOnlyOperation
+from django.db import connections
 from django.utils import timezone
 
 from .._errors import TrilogError
@@ -12,8 +14,10 @@ from .._options import Fields
 from .._queue import Queue
 from .._records import FailedAttempt, JobStatus
 from ..outbox._rows import Row
+from ..outbox._table import Table
 from ._api import exceptions
 from ._calls import Call, ResultId, in_django_time, update
+from ._connections import with_own_connection
 from ._failures import Failure, task_error
 
 #: A group reads a new job within moments, unless it has a long backlog.
@@ -24,6 +28,17 @@ _STATUSES = {"running": "RUNNING", "done": "SUCCESSFUL", "dead": "FAILED"}
 def missing(id: object, reason: str) -> Exception:
     error: Exception = exceptions.TaskResultDoesNotExist(f"Cannot find result {id}: {reason}")
     return error
+
+
+def find_row(outbox: str, id: ResultId) -> Row | None:
+    def find(connection: Any) -> Row | None:
+        return Table(connection).find(id.queue, id.row_id)
+
+    try:
+        return find(connections[outbox])
+    except SynchronousOnlyOperation:
+        # A coroutine may call `refresh` without an outbox, so that option must not break it.
+        return with_own_connection(outbox, find).result()
 
 
 def result_of_row(alias: str, id: ResultId, row: Row) -> Any:

@@ -45,11 +45,7 @@ def retry(
 
 def policy_of_option(option: object) -> Policy:
     """Exceptions may be import paths, because settings cannot import a module that has models."""
-    if not isinstance(option, Mapping) or not {"times"} <= set(option) <= {
-        "times",
-        "on",
-        "backoff",
-    }:
+    if not isinstance(option, Mapping) or set(option) - {"on", "backoff"} != {"times"}:
         reason = "it must be a dictionary with the key times, and optionally on and backoff"
         raise invalid("use option retry", reason)
     on = option.get("on", Exception)

@@ -25,7 +25,7 @@ from ._calls import QUEUE_NAME, Call, ResultId, remember_task
 from ._keys import key_of
 from ._options import Options, options_of
 from ._outages import DatabaseOutages
-from ._results import missing, result_of_job, result_of_row
+from ._results import find_row, missing, result_of_job, result_of_row
 from ._running import run_task
 
 _NAME_RULE = "a name has 1 to 30 letters, digits, dots, dashes or underscores"
@@ -115,7 +115,7 @@ class TrilogBackend(BaseTaskBackend):
             raise missing(repr(result_id), f"it is not an id of backend {self.alias}")
         # A relay deletes a row only after it has stored the job, so this order misses neither.
         outbox = self.declared.outbox
-        if outbox is not None and (row := Table(connections[outbox]).find(id.queue, id.row_id)):
+        if outbox is not None and (row := find_row(outbox, id)):
             return result_of_row(self.alias, id, row)
         return result_of_job(self.alias, id, self.queue(id.queue))
 
