@@ -212,7 +212,7 @@ export class LineEditor {
 
   private completeWord(): EditorAction {
     const before = this.before;
-    const word = before.slice(before.lastIndexOf(" ") + 1);
+    const word = before.slice(before.lastIndexOf(" ") + 1).toLowerCase();
     const words =
       this.options.complete?.(before).filter((candidate) => candidate.startsWith(word)) ?? [];
     if (words.length === 0) return NONE;

@@ -13,7 +13,7 @@ import { commonCommands, type CommonRequest, type HelpLine } from "./common.ts";
 
 /** The reason why a command had no effect, or why its outcome is unknown. */
 export interface Failure {
-  /** The command name as typed, even if there is no such command. */
+  /** The command's name, or the word as typed if there is no such command. */
   readonly op: string;
   readonly code: ErrorCode;
   readonly message: string;
@@ -87,7 +87,7 @@ export class Language<App extends AnyApplication, Style = undefined> {
 
   /** Returns the completions for `line`. Only the first word, the command name, is completed. */
   completionsOf(line: string): readonly string[] {
-    const typed = line.trimStart();
+    const typed = line.trimStart().toLowerCase();
     if (/[ \t]/.test(typed)) return [];
     return Object.keys(this.commands).filter((op) => op.startsWith(typed));
   }
@@ -99,7 +99,8 @@ export class Language<App extends AnyApplication, Style = undefined> {
   }
 
   private parse([first, ...rest]: readonly Word[]): Parsed<RequestOf<App> | CommonRequest> {
-    const op = first.text === "exit" ? "quit" : first.text;
+    const name = first.text.toLowerCase();
+    const op = name === "exit" ? "quit" : Object.hasOwn(this.commands, name) ? name : first.text;
     try {
       return { ok: true, request: this.read(op, rest) };
     } catch (thrown) {
@@ -111,7 +112,7 @@ export class Language<App extends AnyApplication, Style = undefined> {
   private read(op: string, words: readonly Word[]): RequestOf<App> {
     if (!Object.hasOwn(this.commands, op)) {
       const names = Object.keys(this.commands);
-      const hint = suggestion(op, names) || `; expected ${names.join(", ")}`;
+      const hint = suggestion(op.toLowerCase(), names) || `; expected ${names.join(", ")}`;
       const reason = `there is no such command${hint}`;
       throw new TrilogError("unknown_command", `Cannot run ${visible(op)}: ${reason}`);
     }

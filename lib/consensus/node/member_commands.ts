@@ -15,7 +15,8 @@ export const MEMBER_USAGE = "member add|replace|remove [OLD] NAME";
 
 /** Parses the words after `member`. Throws `unknown_command` if they are not a valid change. */
 export function parseMemberChange(words: readonly string[]): MemberChange {
-  const [action, ...operands] = words;
+  const [first = "", ...operands] = words;
+  const action = first.toLowerCase();
   const [, name, address] = /^([^=]*)=(.*)$/.exec(operands[operands.length - 1] ?? "") ?? [];
   const isValidMember = isValidName(name) && isAddress(address);
   if (action === "add" && operands.length === 1 && isValidMember) {

@@ -87,7 +87,7 @@ Deno.test("an unknown command is refused with a suggestion or the list of comman
   assertEquals([op, code], ["depsit", "unknown_command"]);
   assertStringIncludes(message, "there is no such command; did you mean deposit?");
   assertStringIncludes(failureOf("xyzzy").message, "expected deposit, withdraw, balance");
-  const lines = ["DEPOSIT alice 1", "__proto__", "constructor", "''", "-- deposit a 1", "/x"];
+  const lines = ["__proto__", "constructor", "''", "-- deposit a 1", "/x"];
   for (const line of lines) assertEquals(failureOf(line).code, "unknown_command");
   assertEquals(failureOf("balance 'alice").message, "Cannot run a command: a quote is not closed");
   assertEquals(failureOf("x".repeat(LINE_CHARACTERS + 1)).code, "unknown_command");
@@ -179,4 +179,10 @@ Deno.test("the first word is completed, later ones are not", () => {
   assertEquals(language.completionsOf("").length, 14);
   assertEquals(language.completionsOf("deposit a"), []);
   assertEquals(language.completionsOf("x"), []);
+});
+
+Deno.test("a command may have any letter case, and an account keeps its own", () => {
+  assertEquals(language.line("DEPOSIT Alice 1"), language.line("deposit Alice 1"));
+  assertStringIncludes(JSON.stringify(language.line("Balance Alice")), '"Alice"');
+  assertStringIncludes(failureOf("DEPSIT alice 1").message, "did you mean deposit?");
 });

@@ -108,3 +108,13 @@ Deno.test("the first word is completed, later ones are not", () => {
   assertEquals(language.completionsOf("").length, language.help().length);
   assertEquals(language.completionsOf("get a"), []);
 });
+
+Deno.test("a command may have any letter case, and keys and values keep their own", () => {
+  for (const name of [...Object.keys(language.commands), "exit"]) {
+    assertEquals(language.line(name.toUpperCase()), language.line(name));
+  }
+  const set = { op: "set", key: utf8("Key"), value: utf8("VALUE"), ttlMs: null, requestId: null };
+  assertEquals(requestOf("SET Key VALUE"), set as Request);
+  assertEquals(requestOf("Member REMOVE K1"), requestOf("member remove K1"));
+  assertEquals(language.completionsOf("DEL"), ["delete"]);
+});
