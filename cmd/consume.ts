@@ -10,7 +10,7 @@ export const command = defineCommand({
     "message that existed when it started, unless --follow is given. --json and\n" +
     "--with-metadata also show each message's partition and offset. With --json, a\n" +
     "message that is not UTF-8 is printed in base64 and marked with\n" +
-    '"encoding":"base64".\n' +
+    '"encoding":"base64". At a terminal, control characters are shown as escapes.\n' +
     "\n" +
     "With --group, it joins a consumer group and shares the partitions with the other\n" +
     "members. It resumes from the group's committed offsets, and commits the messages\n" +

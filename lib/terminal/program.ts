@@ -5,9 +5,11 @@
 
 import { type ErrorCode, toTrilogError, TrilogError } from "../base/errors.ts";
 import type { Command, Context, Interruption, Permission } from "./command.ts";
+import { withEscapedLines } from "./escaping.ts";
 import { commandHelp, type CommandPurposes, programHelp } from "./help.ts";
 import { hasFlag, parseCommand, resolveCommand, usageError } from "./parse.ts";
 import { suggestion } from "../base/text/suggest.ts";
+import { printableJson } from "../base/text/visible.ts";
 import { systemFailure } from "./system_errors.ts";
 import { OutputClosed, printError, type Terminal } from "./terminal.ts";
 
@@ -107,7 +109,8 @@ async function dispatch(words: readonly string[], options: ProgramOptions): Prom
   const interruption = command.interruption ?? "immediate";
   const signal = options.onStart(interruption);
   const commands = () => loadAll(options.commands);
-  const context = { ...parsed, terminal: options.terminal, signal, commands } as Context;
+  const terminal = withEscapedLines(options.terminal, parsed.json);
+  const context = { ...parsed, terminal, signal, commands } as Context;
   const status = await command.run(context);
   return signal.aborted && interruption === "graceful" ? interruptedStatus(signal) : status;
 }
@@ -143,7 +146,7 @@ export function reportError(terminal: Terminal, error: TrilogError, json: boolea
   if (error instanceof OutputClosed) return;
   const { code, message, retryable, leader } = error;
   if (json) {
-    printError(terminal, JSON.stringify({ ok: false, code, message, retryable, leader }));
+    printError(terminal, printableJson({ ok: false, code, message, retryable, leader }));
     return;
   }
   if (code === "internal" && error.cause instanceof Error && error.cause.stack !== undefined) {

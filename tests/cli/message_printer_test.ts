@@ -152,3 +152,25 @@ Deno.test("an invalid template is refused with the invalid part", () => {
     throwsWith("usage", () => parseTemplate(template), state);
   }
 });
+
+async function printed(isTerminal: boolean, form, record: BatchRecord) {
+  const terminal = new FakeTerminal({ isTerminal });
+  await printerOn(terminal, form).printer.print(0, [record]);
+  return terminal.stdout;
+}
+
+Deno.test("every format escapes control characters for a terminal, and for nothing else", async () => {
+  const text = "a\u202eb\u009bc\x1b\rd";
+  const record = recordOf(text, { key: utf8(text), headers: [{ key: text, value: utf8(text) }] });
+  for (const form of ["value", "metadata", "json", parseTemplate("%k %s %h %R\\n")]) {
+    assertEquals((await printed(true, form, record)).match(/(?![\n\t])\p{C}/gu), null);
+    assertEquals((await printed(false, form, record)).includes("a\u202eb\u009bc"), true);
+  }
+  assertEquals(JSON.parse(await printed(true, "json", record)).value, text);
+});
+
+Deno.test("a terminal keeps tabs, line endings and the colors of a template", async () => {
+  assertEquals(await printed(true, "value", recordOf("é\tb\nc\r")), "é\tb\nc\r\n");
+  const colored = await printed(true, parseTemplate("\\x1b[1m%S %s"), recordOf("\x1b"));
+  assertEquals(colored, "\x1b[1m1 \\u{1b}");
+});

@@ -184,3 +184,19 @@ Deno.test("a graceful command that was interrupted ends with 130, a server with 
   }
   assertEquals(statuses, { graceful: 130, server: 0 });
 });
+
+Deno.test("the lines of every command are escaped for a terminal, and exact for a pipe", async () => {
+  const commands = only(async ({ terminal }) => {
+    await terminal.print('"\u202e\u009b"');
+    return 0;
+  });
+  const printed = async (isTerminal: boolean, ...flags: string[]) => {
+    const terminal = new FakeTerminal({ isTerminal });
+    const onStart = () => new AbortController().signal;
+    await runProgram(["try", ...flags], { version: "1", commands, terminal, onStart });
+    return terminal.stdout;
+  };
+  assertEquals(await printed(true), '"\\u{202e}\\u{9b}"\n');
+  assertEquals(await printed(true, "--json"), '"\\u202e\\u009b"\n');
+  assertEquals(await printed(false), '"\u202e\u009b"\n');
+});

@@ -50,6 +50,17 @@ export function printable(text: string, allowedControl = ""): string {
   );
 }
 
+/** Like {@link printable}, but keeps tabs and line endings, including those of Windows. */
+export function printableLines(text: string): string {
+  return text.replace(
+    CONTROLS,
+    (control, at: number) =>
+      control === "\n" || control === "\t" || text.startsWith("\r\n", at)
+        ? control
+        : unicodeEscape(control),
+  );
+}
+
 /**
  * Returns a value as JSON without control characters. `JSON.stringify` alone escapes only those
  * below U+0020.

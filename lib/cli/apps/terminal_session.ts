@@ -9,6 +9,7 @@ import { printable } from "../../base/text/visible.ts";
 import type { Context } from "../../terminal/command.ts";
 import { HistoryFile, historyPath } from "../../terminal/deno_history_file.ts";
 import { type Layout, type Repl, serveRepl } from "../../terminal/repl.ts";
+import { escapedOutput } from "../../terminal/escaping.ts";
 import { LineReader } from "../../terminal/line_reader.ts";
 import { readTextLines, type TextLineOptions } from "../../terminal/lines.ts";
 import { exitStatus, exitStatusOf } from "../../terminal/program.ts";
@@ -81,10 +82,8 @@ export class TerminalSession {
     const { terminal } = this;
     const isText = typeof result === "string";
     if (terminal.stdoutIsTerminal) {
-      // An error may contain text from an unauthenticated server, so control characters are
-      // escaped.
       return terminal.print(
-        isText ? printable(result, "\n") : escapeControlCharacters(displayText(result)),
+        escapedOutput(isText ? result : displayText(result), this.context.json),
       );
     }
     return isText ? terminal.print(result) : terminal.write(concatBytes([result, NEWLINE]));
@@ -108,12 +107,4 @@ export class TerminalSession {
       this.interrupted = true;
     }
   }
-}
-
-/** Escapes the control characters in untrusted text, so that they cannot affect the terminal. */
-function escapeControlCharacters(text: string): string {
-  return text.replace(
-    /(?![\n\t])\p{Cc}/gu,
-    (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`,
-  );
 }

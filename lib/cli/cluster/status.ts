@@ -7,6 +7,7 @@ import { unlessAborted } from "../../base/async/abort.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { printable } from "../../base/text/visible.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { hasDesiredVoters, movePartitionMethod } from "../../queue/protocol/mod.ts";
@@ -32,7 +33,7 @@ import { waitForFaultTolerance } from "./status_wait.ts";
 
 /** `--watch` reports the managers as unresponsive if a poll takes longer than this. */
 const UNRESPONSIVE_AFTER_MS = 1_000;
-const CLEAR_SCREEN = "\x1b[H\x1b[2J";
+const CLEAR_SCREEN = utf8("\x1b[H\x1b[2J");
 /**
  * The timeout for each server's report on its followers. It is long because `--wait` needs every
  * report, and a server with many partitions is slow to produce one.
@@ -175,6 +176,7 @@ async function watchStatus(
     `TROUBLE: no manager has answered for ` +
     roundedDuration(systemClock.monotonicMs() - lastResponseMs);
   const show = async (text: string) => {
+    if (terminal.stdoutIsTerminal && !json) await terminal.write(CLEAR_SCREEN);
     await terminal.print(text);
     await terminal.flush();
   };
@@ -206,10 +208,7 @@ async function withTimeout<T>(limitMs: number, work: Promise<T>, signal: AbortSi
   return await unlessAborted(Promise.race([work, limit]), signal);
 }
 
-/**
- * Returns the text that clears the screen and shows as many lines as fit. If stdout is not a
- * terminal, it returns all lines.
- */
+/** Returns as many lines as fit on the screen, or all lines if stdout is not a terminal. */
 function screenText(lines: readonly string[], terminal: Terminal): string {
   if (!terminal.stdoutIsTerminal) return lines.join("\n");
   // The newline after the last line takes a row of its own.
@@ -219,5 +218,5 @@ function screenText(lines: readonly string[], terminal: Terminal): string {
     ...rows.slice(0, availableRows - 1),
     `... ${rows.length - availableRows + 1} more lines`,
   ];
-  return CLEAR_SCREEN + visibleRows.join("\n");
+  return visibleRows.join("\n");
 }

@@ -3,6 +3,7 @@
 import { printable } from "../../base/text/visible.ts";
 import { concatBytes, displayText, textOf, utf8 } from "../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
+import { escapedOutput } from "../../terminal/escaping.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
 import { isOpenLine, userHeaders } from "../../queue/client/producer/lines.ts";
@@ -97,13 +98,17 @@ export class MessagePrinter {
 
   /** Writes to stdout. On a terminal, the progress line is hidden while messages are written. */
   private async write(bytes: Uint8Array): Promise<void> {
-    const { terminal, progress } = this.options;
+    const { terminal, progress, form } = this.options;
     if (!terminal.stdoutIsTerminal) return await terminal.write(bytes);
+    // A template escapes only its fields, so that its own colors remain.
+    const shown = typeof form === "function"
+      ? bytes
+      : utf8(escapedOutput(displayText(bytes), form === "json"));
     progress.hide();
     this.printsInProgress += 1;
     try {
       this.lastByte = bytes.at(-1) ?? this.lastByte;
-      await terminal.write(bytes);
+      await terminal.write(shown);
       await terminal.flush();
     } finally {
       this.printsInProgress -= 1;
@@ -117,11 +122,11 @@ export class MessagePrinter {
   }
 
   private add(parts: Uint8Array[], partition: number, record: BatchRecord): void {
-    const { topic, form } = this.options;
+    const { topic, form, terminal } = this.options;
     if (form === "value") this.addLine(parts, record);
     else if (form === "metadata") parts.push(withMetadata(partition, record), NEWLINE);
     else if (form === "json") parts.push(utf8(jsonOf(partition, record)), NEWLINE);
-    else parts.push(form(topic, partition, record));
+    else parts.push(form(topic, partition, record, terminal.stdoutIsTerminal));
   }
 
   private addLine(parts: Uint8Array[], record: BatchRecord): void {

@@ -3,13 +3,19 @@
  * kcat.
  */
 
-import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
+import { concatBytes, displayText, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { printableLines } from "../../base/text/visible.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import { userHeaders } from "../../queue/client/producer/lines.ts";
 
-/** Renders one message as bytes. */
-export type Render = (topic: string, partition: number, record: BatchRecord) => Uint8Array;
+/** Renders one message as bytes. For a terminal, the control characters in its fields are escaped. */
+export type Render = (
+  topic: string,
+  partition: number,
+  record: BatchRecord,
+  forTerminal?: boolean,
+) => Uint8Array;
 
 const ABSENT_LENGTH = -1;
 
@@ -37,14 +43,21 @@ const PART = /%(.)|\\x([0-9a-fA-F]{2})|\\(.)|[^%\\]+|./gsu;
 /** Compiles a template into a render function. Throws `usage` if the template is invalid. */
 export function parseTemplate(template: string): Render {
   const parts = Array.from(template.matchAll(PART), ([whole, field, byte, escape]): Render => {
-    if (field !== undefined) return fieldOf(field);
+    if (field !== undefined) return escapedForTerminal(fieldOf(field));
     const bytes = byte !== undefined
       ? Uint8Array.of(parseInt(byte, 16))
       : utf8(escape !== undefined ? escaped(escape) : literal(whole));
     return () => bytes;
   });
-  return (topic, partition, record) =>
-    concatBytes(parts.map((part) => part(topic, partition, record)));
+  return (topic, partition, record, forTerminal) =>
+    concatBytes(parts.map((part) => part(topic, partition, record, forTerminal)));
+}
+
+function escapedForTerminal(field: Render): Render {
+  return (topic, partition, record, forTerminal) => {
+    const bytes = field(topic, partition, record);
+    return forTerminal ? utf8(printableLines(displayText(bytes))) : bytes;
+  };
 }
 
 function fieldOf(letter: string): Render {
