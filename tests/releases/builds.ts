@@ -57,7 +57,7 @@ export function hasSources(commit: string): boolean {
   const git = findProgram("git");
   if (git === null) return false;
   const { success } = new Deno.Command(git, { args, ...options }).outputSync();
-  return !skipIf(!success, `this clone lacks the commit ${commit}`);
+  return !skipIf(!success, `commits that this clone lacks: ${commit}`);
 }
 
 /** A text in a source file and its replacement. */

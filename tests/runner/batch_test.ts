@@ -33,9 +33,22 @@ Deno.test("each file of a batch has its own results, reasons and processor time"
   if (Deno.build.os === "linux") assertGreater(files[0].duration!.processorSeconds, 0.15);
   assertStringIncludes(output, "the cause");
   const summary = summaryOf(files, 5);
-  assertStringIncludes(summary, `${paths[1]}: there is no tool\n    needs a tool\n`);
+  assertStringIncludes(summary, "\n  there is no tool (1 test)\n");
   assertMatch(summary, /\nThe errors begin with:\n {2}is wrong .*\n {2}error: Error: the cause\n/);
   assertMatch(summary, /\n2 passed, 1 failed, 1 skipped in 5 s$/);
+});
+
+Deno.test("the summary has one line for each kind of skipped test", () => {
+  const rest = { path: "x", passed: 0, failed: [], errors: "", duration: null };
+  const files = [
+    { ...rest, skipped: ["a", "b"], reasons: ["not installed: kcat", "not installed: jq"] },
+    { ...rest, skipped: [], reasons: ["not installed: kcat"] },
+    { ...rest, skipped: ["c"], reasons: [] },
+  ];
+  assertEquals(summaryOf(files, 1).split("\n").filter((line) => line.startsWith(" ")), [
+    "  not installed (2 tests and parts of 1 file): jq, kcat",
+    "  no reason given (1 test): x",
+  ]);
 });
 
 Deno.test("a test is counted although Deno reports that it takes long", async () => {

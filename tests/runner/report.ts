@@ -1,5 +1,6 @@
 /** This module writes the summary of a run: the slowest files, the skipped tests and the failures. */
 
+import { counted } from "../../lib/base/text/units.ts";
 import type { FileResult } from "./batch.ts";
 import { sumOf } from "./test_files.ts";
 
@@ -18,11 +19,29 @@ function slowest(results: readonly FileResult[]): string[] {
     .map((file) => `${column(file.wallSeconds)} ${column(file.processorSeconds)}  ${file.path}`);
 }
 
-function skippedIn({ path, skipped, reasons }: FileResult): string[] {
-  if (skipped.length === 0 && reasons.length === 0) return [];
-  const reason = reasons.join("; ") || "the file gives no reason (see tests/runner/skipping.ts)";
-  const names = skipped.length > 0 ? skipped : ["(the parts of its tests that need this)"];
-  return [`${path}: ${reason}`, ...names.map((name) => `  ${name}`)];
+/** Returns one line for each kind of reason. A file with reasons of two kinds counts for both. */
+function skippedByKind(results: readonly FileResult[]): string[] {
+  const reasons = results.flatMap((file) => {
+    const isUnexplained = file.skipped.length > 0 && file.reasons.length === 0;
+    return (isUnexplained ? [`no reason given: ${file.path}`] : file.reasons).map((reason) => {
+      const [kind, detail] = reason.split(/: (.*)/s);
+      return { file, kind, detail };
+    });
+  });
+  return [...Map.groupBy(reasons, ({ kind }) => kind)].map(([kind, group]) => {
+    const details = [...new Set(group.flatMap(({ detail }) => detail ?? []))].sort().join(", ");
+    const extent = extentOf([...new Set(group.map(({ file }) => file))]);
+    return `${kind} (${extent})${details && `: ${details}`}`;
+  });
+}
+
+function extentOf(files: readonly FileResult[]): string {
+  const tests = sumOf(files, ({ skipped }) => skipped.length);
+  const partial = files.filter(({ skipped }) => skipped.length === 0).length;
+  return [
+    ...tests > 0 ? [counted(tests, "test")] : [],
+    ...partial > 0 ? [`parts of ${counted(partial, "file")}`] : [],
+  ].join(" and ");
 }
 
 /** The last line has the form `12 passed, 0 failed, 1 skipped in 5 s`, which .ci/run reads. */
@@ -34,7 +53,7 @@ export function summaryOf(results: readonly FileResult[], seconds: number): stri
   const skipped = sumOf(results, (result) => result.skipped.length);
   return [
     ...section("The slowest files, with wall time and processor time:", slowest(results)),
-    ...section("Skipped:", results.flatMap(skippedIn)),
+    ...section("Skipped:", skippedByKind(results)),
     ...section("The errors begin with:", errors.slice(0, MAX_ERROR_LINES)),
     ...section("Failed:", failures),
     "",

@@ -1,11 +1,14 @@
 /** This module collects the reasons for which tests are skipped, so that the runner can list them. */
 
 import { existsSync } from "@std/fs";
-import { resolve } from "@std/path";
+import { relative } from "@std/path";
 
 const reasons = new Set<string>();
 
-/** Returns `condition`, for the option `ignore` of a test, and records the reason if it holds. */
+/**
+ * Returns `condition`, for the option `ignore` of a test, and records the reason if it holds. Reasons
+ * of the form `KIND: DETAIL` share one line of the summary.
+ */
 export function skipIf(condition: boolean, reason: string): boolean {
   if (condition) reasons.add(reason);
   return condition;
@@ -17,8 +20,9 @@ export function skipUnlessLinux(): boolean {
 
 /** Skips tests that read data of other projects, which is not part of this repository. */
 export function skipWithoutData(...paths: readonly string[]): boolean {
-  return paths.filter((path) => skipIf(!existsSync(path), `there is no ${resolve(path)}`)).length >
-    0;
+  const missing = paths.filter((path) => !existsSync(path));
+  for (const path of missing) reasons.add(`missing data of other projects: ${relative(".", path)}`);
+  return missing.length > 0;
 }
 
 /** Returns the reasons that have been recorded since the last call. */
