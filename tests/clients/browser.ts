@@ -2,9 +2,17 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import axe, { type AxeResults } from "axe-core";
-import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
 import { TIMEOUT_MS } from "../e2e/harness.ts";
+import {
+  type AxeResults,
+  type Browser,
+  type BrowserContext,
+  type Page,
+  requirePackage,
+} from "../support/packages.ts";
+
+const axe = requirePackage("axe-core");
+const { chromium } = requirePackage("playwright-core");
 
 /** An expression for the number of pixels by which a page is wider than its window. */
 export const HORIZONTAL_OVERFLOW =

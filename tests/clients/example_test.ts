@@ -9,7 +9,7 @@ import { assert, assertEquals } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
 import { Buffer } from "node:buffer";
-import type { Page } from "playwright-core";
+import type { Page } from "../support/packages.ts";
 import {
   eventually,
   freeAddress,

@@ -1,7 +1,7 @@
 /** This module uses a job history, the search and the keys in the dashboard of a running server. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import type { Page } from "playwright-core";
+import type { Page } from "../support/packages.ts";
 import { eventually } from "../e2e/harness.ts";
 import type { RetryingClient } from "../e2e/http_client.ts";
 

@@ -1,7 +1,7 @@
 /** These tests use the Jobs page and the overview of real servers in a real browser. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import type { Page } from "playwright-core";
+import type { Page } from "../support/packages.ts";
 import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "./browser.ts";
 import { useJobHistory } from "./job_history_page.ts";
 import { findChromium } from "../support/programs.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import type { Browser } from "playwright-core";
+import type { Browser } from "../support/packages.ts";
 import { simulate } from "../../lib/verify/sim/simulate.ts";
 import { LESSONS } from "../../lib/course/lab/engine/lessons.ts";
 import { bundlePage } from "../../lib/course/lab/deno_page.ts";

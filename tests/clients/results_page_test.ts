@@ -1,7 +1,7 @@
 /** These tests read results, progress, percentiles and timelines on the Jobs page, in a real browser. */
 
 import { assert, assertEquals } from "@std/assert";
-import type { Page } from "playwright-core";
+import type { Page } from "../support/packages.ts";
 import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "./browser.ts";
 import { findChromium } from "../support/programs.ts";
 import { eventually, type Harness, skippedIf } from "../e2e/harness.ts";

@@ -6,7 +6,7 @@
  */
 
 import { join } from "@std/path";
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Page } from "../support/packages.ts";
 import { launch } from "./browser.ts";
 import { startDemoOrder } from "./demo_order.ts";
 import { startDemoQueues } from "./demo_queues.ts";

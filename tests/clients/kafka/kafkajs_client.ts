@@ -3,16 +3,18 @@
  * clients print.
  */
 
-// @ts-types="kafkajs/types/index.d.ts"
-import kafkajs, {
+import { eventually, sleep } from "../../e2e/harness.ts";
+import { type Connection, type KafkaClient, KEYS } from "./client.ts";
+import {
   type Admin,
   type Kafka,
   type KafkaConfig,
   type Message,
   type ProducerRecord,
-} from "kafkajs/index.js";
-import { eventually, sleep } from "../../e2e/harness.ts";
-import { type Connection, type KafkaClient, KEYS } from "./client.ts";
+  requirePackage,
+} from "../../support/packages.ts";
+
+const kafkajs = requirePackage("kafkajs");
 
 const { CompressionTypes, logLevel, Partitioners } = kafkajs;
 const codecs = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP };

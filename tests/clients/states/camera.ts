@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Page } from "../../support/packages.ts";
 import { collectErrors, HORIZONTAL_OVERFLOW } from "../browser.ts";
 
 const SIZES = { wide: { width: 1440, height: 900 }, phone: { width: 390, height: 844 } } as const;

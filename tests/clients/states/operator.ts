@@ -5,7 +5,7 @@
 
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import type { Page } from "playwright-core";
+import type { Page } from "../../support/packages.ts";
 import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../e2e/harness.ts";
 import { numberedLines, QueueCluster } from "../../e2e/queue_cluster.ts";

@@ -9,13 +9,15 @@ import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.
 import { type Compression, compressionCodes } from "../../../lib/queue/batch/compression.ts";
 import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import { murmur2 } from "../../../lib/queue/batch/murmur2.ts";
-import decodeBatch from "kafkajs/src/protocol/recordBatch/v0/decoder.js";
-import encoding from "kafkajs/src/protocol/recordBatch/v0/index.js";
-import encodeRecord from "kafkajs/src/protocol/recordBatch/record/v0/index.js";
-import Decoder from "kafkajs/src/protocol/decoder.js";
-import kafkaCrc32c from "kafkajs/src/protocol/recordBatch/crc32C/index.js";
-import kafkaMurmur2 from "kafkajs/src/producer/partitioners/default/murmur2.js";
 import { batchWith, randomBytes, randomMessages } from "./support.ts";
+import { requirePackage } from "../../support/packages.ts";
+
+const decodeBatch = requirePackage("kafkajs", "src/protocol/recordBatch/v0/decoder.js");
+const encoding = requirePackage("kafkajs", "src/protocol/recordBatch/v0/index.js");
+const encodeRecord = requirePackage("kafkajs", "src/protocol/recordBatch/record/v0/index.js");
+const Decoder = requirePackage("kafkajs", "src/protocol/decoder.js");
+const kafkaCrc32c = requirePackage("kafkajs", "src/protocol/recordBatch/crc32C/index.js");
+const kafkaMurmur2 = requirePackage("kafkajs", "src/producer/partitioners/default/murmur2.js");
 
 /** A record as the decoder of kafkajs returns it; the package declares no types for it. */
 interface KafkaRecord {

@@ -7,7 +7,9 @@ import { Buffer } from "node:buffer";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { BATCH_HEADER_BYTES, writeBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { compress, type Compression } from "../../../lib/queue/batch/compression.ts";
-import encodeRecord from "kafkajs/src/protocol/recordBatch/record/v0/index.js";
+import { requirePackage } from "../../support/packages.ts";
+
+const encodeRecord = requirePackage("kafkajs", "src/protocol/recordBatch/record/v0/index.js");
 
 const FIRST_MS = 1_700_000_000_000;
 

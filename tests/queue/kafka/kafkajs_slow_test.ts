@@ -5,9 +5,10 @@
 
 import { assertEquals } from "@std/assert";
 import { eventually } from "../../support/real_time.ts";
-// @ts-types="kafkajs/types/index.d.ts"
-import kafkajs from "kafkajs/index.js";
 import { WholeCluster } from "../access/whole_cluster.ts";
+import { requirePackage } from "../../support/packages.ts";
+
+const kafkajs = requirePackage("kafkajs");
 
 const { Kafka, logLevel } = kafkajs;
 

@@ -1,11 +1,12 @@
 /** These tests run kafkajs against in-process brokers. */
 
 import { assertEquals } from "@std/assert";
-// @ts-types="kafkajs/types/index.d.ts"
-import kafkajs from "kafkajs/index.js";
 import { lineOf } from "../batch/large_batch.ts";
 import { REAL } from "../broker/cluster.ts";
 import { KafkaWorld } from "./world.ts";
+import { requirePackage } from "../../support/packages.ts";
+
+const kafkajs = requirePackage("kafkajs");
 
 const { CompressionTypes, Kafka, logLevel } = kafkajs;
 

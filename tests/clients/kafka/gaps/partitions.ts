@@ -1,8 +1,14 @@
 /** This module writes the partitions that every client reads, and records what they contain. */
 
-// @ts-types="kafkajs/types/index.d.ts"
-import kafkajs, { type Admin, type Kafka, type Producer } from "kafkajs/index.js";
 import { eventually } from "../../../e2e/harness.ts";
+import {
+  type Admin,
+  type Kafka,
+  type Producer,
+  requirePackage,
+} from "../../../support/packages.ts";
+
+const kafkajs = requirePackage("kafkajs");
 
 export const COMPACTED = "compacted";
 

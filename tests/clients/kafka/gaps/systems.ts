@@ -3,8 +3,7 @@
  * It fills them with the same partitions.
  */
 
-// @ts-types="kafkajs/types/index.d.ts"
-import type { Admin } from "kafkajs/index.js";
+import type { Admin } from "../../../support/packages.ts";
 import { eventually, type Harness } from "../../../e2e/harness.ts";
 import { startKafka, startTrilog } from "../differential/servers.ts";
 import { kafkaOf } from "../kafkajs_client.ts";
