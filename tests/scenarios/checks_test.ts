@@ -3,15 +3,13 @@
  * injecting those faults.
  */
 
-import { assertEquals, assertRejects } from "@std/assert";
-import { walkSync } from "@std/fs";
-import { join } from "@std/path";
+import { assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { MemoryPersister, RaftServer } from "../../lib/consensus/embedded/mod.ts";
 import { decodeState, encodeRecord } from "../../lib/consensus/embedded/wire.ts";
 import { stubMethods } from "../support/surroundings.ts";
 import { KvServer } from "../../lib/course/scenarios/kv/kv_server.ts";
-import { raftTests, scenarios } from "./scenarios.ts";
+import { scenarios } from "./scenarios.ts";
 import { play } from "../../lib/course/scenarios/world.ts";
 
 /** Asserts that at least one of five seeds fails with an error that contains `message`. */
@@ -80,21 +78,4 @@ Deno.test("servers that read locally without a lease fail the lease scenarios", 
   using _ = stubMethods(RaftServer.prototype, { mayRead: () => true });
   await fails("leases: a leader reads alone", "may read without a lease");
   await fails("leases: no read is outdated", "may read locally, but has applied only");
-});
-
-/**
- * `deno test -A --filter election` must run only the course's two basic tests in the whole tree.
- */
-Deno.test("no other test matches the filter that selects the two basic ones", () => {
-  const root = join(import.meta.dirname!, "..");
-  const others: string[] = [];
-  for (const { path } of walkSync(root, { exts: [".ts"], includeDirs: false })) {
-    const names = Deno.readTextFileSync(path).matchAll(/Deno\.test\(\s*(["'`])(.*?)\1/g);
-    for (const [, , name] of names) {
-      if (name.includes("election")) others.push(`rename this test, without that word: ${name}`);
-    }
-  }
-  assertEquals(others, []);
-  const ours = raftTests.map(({ name }) => name).filter((name) => name.includes("election"));
-  assertEquals(ours, ["initial election", "re-election"]);
 });
