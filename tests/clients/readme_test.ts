@@ -67,11 +67,15 @@ const isPortTaken = skipIf(!isFree(DEFAULT_PORT), `port ${DEFAULT_PORT} is in us
 const { test } = skippedIf(git === null || npx === null || isPortTaken);
 
 test("the README's commands build trilog and install its library in a clean copy", async (harness) => {
-  const [first, install, demo] = blocksOf("README.md");
+  const [first, install, underFaults] = blocksOf("README.md");
   const [serve, runTests] = first.split("\n");
-  // .ci/run runs the first of these commands, whose tests run the second.
+  // .ci/run runs this command, whose tests run the demo.
   assertMatch(runTests, /^npx -y deno@[\d.]+ task test +#/);
-  assertMatch(demo, /^npx -y deno@[\d.]+ task demo\n$/);
+  // tests/runner/basics_slow_test.ts and docs/chaos.md run short forms of the first two.
+  assertEquals(
+    [...underFaults.matchAll(/^npx -y deno@[\d.]+ (.*?) +#/gm)].map(([, words]) => words),
+    ["test -A", "test -A -- --chaos kill,partition", "task demo"],
+  );
   assertEquals(blocksOf("docs/operations/install.md")[0], install);
 
   const copy = await cleanCopy(harness);
@@ -89,4 +93,11 @@ test("the README's commands build trilog and install its library in a clean copy
     `${steps.join("\n")}test -f web.ts\nnpx --no trilog -- --version`,
   );
   assertMatch(packaged, /^trilog \d/m);
+});
+
+Deno.test("deno.lock, which every task downloads, has none of the tests' packages", () => {
+  const packagesOf = (path: string) => Object.keys(JSON.parse(readPage(path)).npm);
+  const ofTests = packagesOf("tests/support/packages.lock");
+  const shared = packagesOf("deno.lock").filter((name) => ofTests.includes(name));
+  assertEquals(shared, [], "restore deno.lock, and load these with tests/support/packages.ts");
 });
