@@ -76,7 +76,11 @@ export class FakeBackend implements Backend {
 
   changeMember(change: MemberChange, timeoutMs: number): Promise<MemberState> {
     if (change.action === "remove" && this.removed.has(change.name)) {
-      const error = new TrilogError("invalid_membership", "Cannot remove: no member has that name");
+      const error = new TrilogError(
+        "invalid_membership",
+        "Cannot remove: no member has that name",
+        { subcode: "member_absent" },
+      );
       return Promise.reject(error);
     }
     const outcome = this.commandOutcomes.shift() ?? "ok";
