@@ -23,7 +23,8 @@ Deno.test("the guarantees hold under the faults that the flags select", async ()
     ],
     stdin: "null",
   }).spawn().status;
-  // The report of a run that broke a guarantee is kept.
-  if (code !== 1) Deno.removeSync(directory, { recursive: true });
+  // The report is kept if a guarantee was broken, or if somebody asked for this run with flags.
+  const keepsReport = code === 1 || (code === 0 && Deno.args.length > 0);
+  if (!keepsReport) Deno.removeSync(directory, { recursive: true });
   assertEquals(code, 0, "trilog chaos has printed the reason above");
 });
