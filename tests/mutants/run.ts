@@ -6,6 +6,7 @@
  *     --only=a,b        runs only these mutants
  *     --from=NAME       starts at this mutant
  *     --named           tries only the test files and the seeds that a mutant names
+ *     --after-ci        does not repeat a failed test without the mutant, because CI has passed
  *     --shard=2/4       runs the second of four parts
  *     --jobs=N          tries N mutants at a time; the default is the number of cores
  *     --progress=FILE   adds each killed mutant to this file, and omits those that are in it
@@ -15,7 +16,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { parseShard, positiveNumber, refuse } from "../runner/arguments.ts";
 import { Progress } from "../runner/progress.ts";
 import { CORES } from "../runner/schedule.ts";
-import { allTestFiles } from "../runner/test_files.ts";
+import { allTestFiles, hasSweep } from "../runner/test_files.ts";
 import { enterWorkspace } from "../runner/workspace.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
 import { MUTANTS } from "./mutants.ts";
@@ -24,7 +25,7 @@ import { type Check, seedsCheck, testCheck, Trials } from "./trial.ts";
 
 const options = parseArgs(Deno.args, {
   string: ["only", "from", "shard", "jobs", "progress"],
-  boolean: ["named"],
+  boolean: ["named", "after-ci"],
   unknown: (word) => refuse(`${word} is unknown; see tests/mutants/run.ts`),
 });
 
@@ -50,8 +51,10 @@ function checksOf(mutant: Mutant): Check[] {
   const { file, killers, seeds } = mutant;
   const secondsOf = (path: string) =>
     testFiles.find((file) => file.path === path)?.processorSeconds ?? 0;
+  const checkOf = (path: string) => testCheck(path, secondsOf(path), mutant);
   const named = [
-    ...killers.map((path) => testCheck(path, secondsOf(path), mutant)),
+    ...killers.map((path) => ({ ...checkOf(path), isKnownToPass: options["after-ci"] })),
+    ...killers.filter(hasSweep).map((path) => ({ ...checkOf(path), isFullSweep: true })),
     ...(seeds ?? []).map(seedsCheck),
   ];
   if (options.named) return named;

@@ -6,7 +6,7 @@
 
 import { join } from "@std/path";
 import { execute } from "../support/programs.ts";
-import { SLOW_NOTICE } from "../runner/batch.ts";
+import { SLOW_NOTICE, V8_FLAGS } from "../runner/batch.ts";
 import { RUN_VARIABLE, Workspace } from "../runner/workspace.ts";
 import { FULL_SWEEPS_VARIABLE } from "../runner/sweeps.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
@@ -20,8 +20,11 @@ const MAY_BE_TIMEOUT =
 /** One run of deno that may detect a mutant. */
 export interface Check {
   readonly name: string;
-  /** These alone select the tests, because a run that has passed is remembered by them. */
   readonly args: readonly string[];
+  /** Whether sweeps run all their cases instead of the sample that CI runs. */
+  readonly isFullSweep?: boolean;
+  /** Whether the caller has seen the check pass without a mutant. */
+  readonly isKnownToPass?: boolean;
   readonly processorLimitSeconds: number;
 }
 
@@ -48,8 +51,8 @@ export function testCheck(
   const selection = pytest === undefined ? [] : ["--", `--pytest=${pytest}`];
   return {
     name: pytest ?? path,
-    args: ["test", "-A", "--no-check", "--fail-fast", ...flags, path, ...selection],
-    // The first run in a copy transpiles all modules, and sweeps run with all their seeds.
+    args: ["test", "-A", "--no-check", V8_FLAGS, "--fail-fast", ...flags, path, ...selection],
+    // The first run in a copy transpiles all modules, and sweeps may run with all their seeds.
     processorLimitSeconds: Math.ceil(30 + 5 * expectedSeconds),
   };
 }
@@ -94,8 +97,8 @@ export class Trials {
   /** Returns the reason why a failure does not count, as the end of a sentence, or null. */
   private async doubtAbout(run: Run, check: Check, repeat: () => Promise<Run>) {
     if (!run.isEvidence) return "";
-    const key = check.args.join(" ");
-    if (!this.passing.has(key)) {
+    const key = [...check.args, check.isFullSweep].join(" ");
+    if (!check.isKnownToPass && !this.passing.has(key)) {
       const { failure, printed } = await this.run(check);
       if (failure === null) this.passing.add(key);
       else if (!printed.includes(`\n${run.failure} ... ok `)) {
@@ -107,14 +110,18 @@ export class Trials {
     return (await repeat()).failure === run.failure ? null : ", but not when it is repeated";
   }
 
-  private async run({ args, processorLimitSeconds }: Check): Promise<Run> {
+  private async run({ args, isFullSweep, processorLimitSeconds }: Check): Promise<Run> {
     // A mutant may keep a test from stopping the processes that it has started.
     using workspace = new Workspace();
     const log = join(workspace.path, "output");
     const script = `ulimit -c 0; ulimit -t ${processorLimitSeconds}; "$@" >"$0" 2>&1; exit $?`;
-    // Builds must not be shared, because each mutant changes the sources.
-    const settings = { NO_COLOR: "1", [FULL_SWEEPS_VARIABLE]: "1", [RUN_VARIABLE]: workspace.path };
-    const env = { ...settings, ...workspace.env };
+    const env = {
+      NO_COLOR: "1",
+      [FULL_SWEEPS_VARIABLE]: isFullSweep ? "1" : "0",
+      // Builds must not be shared, because each mutant changes the sources.
+      [RUN_VARIABLE]: workspace.path,
+      ...workspace.env,
+    };
     const { success, code, timedOut } = await execute(
       ["sh", "-c", `exec >/dev/null 2>&1; ${script}`, log, Deno.execPath(), ...args],
       { cwd: this.copy, env, timeoutMs: WALL_LIMIT_MS },

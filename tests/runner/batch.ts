@@ -34,7 +34,7 @@ export function passedCompletely({ failed, skipped, reasons }: FileResult): bool
  * Tests allocate much and keep little. A larger heap saves them a fifth of their processor time, and
  * the collector's helper threads only cost time on busy cores. Child processes do not inherit this.
  */
-const V8_FLAGS =
+export const V8_FLAGS =
   "--v8-flags=--min-semi-space-size=16,--initial-old-space-size=256,--single-threaded-gc";
 
 const END_LINE = new RegExp(`^${END_OF_FILE}.* \\.\\.\\. ok .*\\n`, "gm");

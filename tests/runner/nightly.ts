@@ -26,7 +26,7 @@ import { parseShard, positiveNumber, refuse } from "./arguments.ts";
 import { ROOT } from "./durations.ts";
 import { isResumable, Progress, stepKey } from "./progress.ts";
 import { CORES } from "./schedule.ts";
-import { allTestFiles } from "./test_files.ts";
+import { allTestFiles, hasSweep } from "./test_files.ts";
 import { enterWorkspace } from "./workspace.ts";
 import { FULL_SWEEPS_VARIABLE } from "./sweeps.ts";
 
@@ -77,8 +77,7 @@ const jobs = positiveNumber("--jobs", options.jobs) ?? CORES;
 const shard = parseShard(options.shard);
 
 function sweepFiles(): string[] {
-  return allTestFiles().map(({ path }) => path)
-    .filter((path) => Deno.readTextFileSync(join(ROOT, path)).includes('/sweeps.ts"'));
+  return allTestFiles().map(({ path }) => path).filter(hasSweep);
 }
 
 /** Returns the arguments of deno for each step. A different `seed` gives different seeds. */

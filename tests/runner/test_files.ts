@@ -72,6 +72,10 @@ export function allTestFiles(): TestFile[] {
   return classify(paths.sort(), readDurations(COMMITTED_DURATIONS));
 }
 
+export function hasSweep(path: string): boolean {
+  return Deno.readTextFileSync(join(ROOT, path)).includes('/sweeps.ts"');
+}
+
 export function startsServers({ kind }: TestFile): boolean {
   return kind === "promises" || kind === "processes";
 }
