@@ -8,17 +8,17 @@ import { startsServers, sumOf, type TestFile } from "./test_files.ts";
 export type Batch = readonly TestFile[];
 
 /**
- * Loading the modules of a cluster takes about half a second of processor time, so fast files share
- * a process until they add up to this.
+ * Loading and optimizing the code of a cluster takes about three seconds of processor time, so files
+ * share a process until they add up to these seconds.
  */
-const BATCH_SECONDS = 12;
+const FAST_BATCH_SECONDS = 30;
+const SLOW_BATCH_SECONDS = 150;
 
-/**
- * Optimizing the code of a cluster takes about two more seconds. Slow files that need less processor
- * time than this therefore share processes as well.
- */
+/** Some files below this time measure their own cost, so they do not inherit a long file's heap. */
 const SHORT_SECONDS = 8;
-const SHORT_BATCH_SECONDS = 150;
+
+/** These files measure the memory of their process, or depend on its real timers and workers. */
+const NEEDS_OWN_PROCESS = /\/(verify\/year\/|course\/grade\/|storage\/large_|kafkajs_slow)/;
 
 export function secondsOf(batch: Batch): number {
   // A measurement of 0.0 stands for up to 0.05 seconds.
@@ -29,15 +29,16 @@ export function secondsOf(batch: Batch): number {
 export function batchesOf(files: readonly TestFile[]): Batch[] {
   // Files of one folder import the same modules, so they stay together.
   const sorted = files.toSorted((left, right) => left.path < right.path ? -1 : 1);
-  const single = sorted.filter((file) => file.kind !== "fast" && !isShort(file));
+  const long = sorted.filter((file) => file.kind !== "fast" && !isShort(file));
+  const isAlone = (file: TestFile) => startsServers(file) || NEEDS_OWN_PROCESS.test(file.path);
   return [
-    ...single.map((file) => [file]),
-    ...sharing(sorted.filter(isShort), SHORT_BATCH_SECONDS),
-    ...sharing(sorted.filter(({ kind }) => kind === "fast"), BATCH_SECONDS),
+    ...long.filter(isAlone).map((file) => [file]),
+    ...sharing(long.filter((file) => !isAlone(file)), SLOW_BATCH_SECONDS),
+    ...sharing(sorted.filter(isShort), SLOW_BATCH_SECONDS),
+    ...sharing(sorted.filter(({ kind }) => kind === "fast"), FAST_BATCH_SECONDS),
   ].sort((left, right) => secondsOf(right) - secondsOf(left));
 }
 
-/** A file with `_slow` in its name never counts as fast, so it may rely on a process of its own. */
 function isShort({ kind, path, processorSeconds }: TestFile): boolean {
   return kind === "slow" && processorSeconds < SHORT_SECONDS && !path.endsWith("_slow_test.ts");
 }

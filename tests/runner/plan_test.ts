@@ -44,27 +44,26 @@ Deno.test("fast files share a process, and the longest batch starts first", () =
   assertEquals(batches.map(pathsOf), [["d"], ["a", "c"], ["b"]]);
 });
 
-Deno.test("short slow files share a process, but not with long ones or with servers", () => {
+Deno.test("short slow files share a process, long ones another, and tests with servers none", () => {
   const seconds = { a: 6, b: 40, c: 7, d_slow_test: 5, "tests/e2e/e": 4 };
   const files = filesOf(seconds).map((file) => ({ ...file, path: `${file.path}.ts` }));
   assertEquals(batchesOf(files).map(pathsOf), [
-    ["b.ts"],
+    ["b.ts", "d_slow_test.ts"],
     ["a.ts", "c.ts"],
-    ["d_slow_test.ts"],
     ["tests/e2e/e.ts"],
   ]);
 });
 
 Deno.test("tests that compute run beside those that wait for servers", () => {
-  const [a, b, servers] = batchesOf(filesOf({ a: 60, b: 50, "tests/e2e/servers": 40 }));
+  const [a, b, servers] = batchesOf(filesOf({ a: 160, b: 50, "tests/e2e/servers": 40 }));
   assertEquals(nextBatch([a, b, servers], [], 1), a);
   assertEquals(nextBatch([b, servers], [a], 1), servers);
   assertEquals(nextBatch([b], [a, servers], 1), b);
 });
 
 Deno.test("shards take equally long, and hold each file once", () => {
-  const shards = shardsOf(filesOf({ a: 10, b: 50, c: 20, d: 30, e: 10 }), 2);
-  assertEquals(shards.map(secondsOf), [60, 60]);
+  const shards = shardsOf(filesOf({ a: 200, b: 1_000, c: 400, d: 600, e: 200 }), 2);
+  assertEquals(shards.map(secondsOf), [1_200, 1_200]);
   assertEquals(pathsOf(shards.flat()).sort(), ["a", "b", "c", "d", "e"]);
 });
 
