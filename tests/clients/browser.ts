@@ -55,7 +55,7 @@ export async function assertAccessible(page: Page, what: string): Promise<void> 
   // Disable animations, because colours have too little contrast while they fade.
   await page.emulateMedia({ reducedMotion: "reduce" });
   // Scripts that the debugger evaluates are exempt from the page's content security policy.
-  await page.evaluate(axe.source);
+  if (!await page.evaluate("'axe' in globalThis")) await page.evaluate(axe.source);
   let findings = await seriousFindings(page);
   for (let attempt = 1; attempt < MAX_ATTEMPTS && findings.length > 0; attempt += 1) {
     await page.waitForSelector("main.lost", { state: "detached" });
@@ -65,7 +65,10 @@ export async function assertAccessible(page: Page, what: string): Promise<void> 
 }
 
 async function seriousFindings(page: Page): Promise<string[]> {
-  const { violations } = await page.evaluate<AxeResults>("axe.run(document)");
+  // Describing and transferring the elements that pass would cost more than checking them.
+  const violations = await page.evaluate<AxeResults["violations"]>(
+    "axe.run(document, { resultTypes: ['violations'] }).then(({ violations }) => violations)",
+  );
   return violations
     .filter(({ impact }) => impact === "serious" || impact === "critical")
     .flatMap(({ id, nodes }) => nodes.map(({ html }) => `${id}: ${html.slice(0, 160)}`));

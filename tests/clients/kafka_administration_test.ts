@@ -11,7 +11,7 @@ import { withoutDuplicates } from "./kafka/client.ts";
 import { kafkaClients } from "./kafka/present.ts";
 
 processes.test("Kafka clients read from a timestamp, and exchange messages with the command line and HTTP", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { http: true });
+  const cluster = await QueueCluster.started(harness, { managers: 1, http: true });
   const http = new RetryingClient(cluster.managers.map(({ http }) => http!));
   const servers = cluster.brokerAddresses;
   const clients = await kafkaClients(harness, { servers, login: null });

@@ -13,8 +13,8 @@ const PARTITIONS = 6;
 /** The time limit, which includes the session timeout after which a killed member is removed. */
 const TIMEOUT_MS = 90_000;
 
-async function started(harness: Harness, managers = 1) {
-  const cluster = await QueueCluster.withTopic(harness, PARTITIONS, { managers });
+async function withProducer(cluster: QueueCluster) {
+  await cluster.createTopic("t", PARTITIONS);
   const servers = cluster.brokerAddresses;
   let sent = 0;
   const produce = async (count: number) => {
@@ -32,7 +32,7 @@ async function started(harness: Harness, managers = 1) {
  */
 async function shareAndReplace(
   harness: Harness,
-  { cluster, servers, produce, sent }: Awaited<ReturnType<typeof started>>,
+  { cluster, servers, produce, sent }: Awaited<ReturnType<typeof withProducer>>,
   group: string,
   clients: readonly string[],
 ): Promise<void> {
@@ -59,7 +59,8 @@ const withSeveral = skippedIf(present.size < 2);
 const withConfluent = skippedIf(!confluent);
 
 withSeveral.test("members of three Kafka clients share a group; one that is killed is replaced", async (harness) => {
-  await shareAndReplace(harness, await started(harness), "g", [...present.keys()]);
+  const world = await withProducer(await QueueCluster.started(harness, { managers: 1 }));
+  await shareAndReplace(harness, world, "g", [...present.keys()]);
 });
 
 processes.test("three members of each Kafka client share a group; one that is killed is replaced", async (harness) => {
@@ -68,16 +69,16 @@ processes.test("three members of each Kafka client share a group; one that is ki
     [...present.keys(), "kafkajs"],
     (client) => client === "kafkajs",
   );
-  const world = await started(harness);
+  const world = await withProducer(await QueueCluster.oneServer(harness));
   for (const client of clients) {
     await shareAndReplace(harness, world, `group-of-${client}`, [client, client, client]);
   }
 });
 
 withConfluent.test("a group of fifty members assigns its partitions, and reassigns them when a member leaves", async (harness) => {
-  const { cluster, servers } = await started(harness);
+  const cluster = await QueueCluster.oneServer(harness);
   await cluster.createTopic("crowd", 50);
-  const connection = JSON.stringify({ servers, login: null });
+  const connection = JSON.stringify({ servers: cluster.bootstrap, login: null });
   const program = join(import.meta.dirname!, "kafka/confluent_client.py");
   const crowd = harness.startCommand(confluent!, program, "crowd", connection, "crowd", "50");
   const { text } = await crowd.line("stdout", /^50 members: /, { timeoutMs: TIMEOUT_MS });
@@ -85,7 +86,9 @@ withConfluent.test("a group of fifty members assigns its partitions, and reassig
 });
 
 processes.test("kafkajs resumes at the committed offsets, even while a broker and a manager are killed", async (harness) => {
-  const { cluster, servers, produce, sent } = await started(harness, 3);
+  const { cluster, servers, produce, sent } = await withProducer(
+    await QueueCluster.started(harness),
+  );
   await produce(200);
   const seen = new Set<string>();
   const kafka = kafkaOf(servers);

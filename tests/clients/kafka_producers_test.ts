@@ -13,11 +13,8 @@ import { sweepSize } from "../runner/sweeps.ts";
 /** The number of messages that each client sends, in total over all its compression codecs. */
 const MESSAGES = sweepSize({ sample: 10_000, full: 100_000 });
 
-/** Starts a cluster and finds the installed clients. */
-async function started(harness: Harness) {
-  const cluster = await QueueCluster.started(harness, { managers: 1 });
-  const servers = cluster.brokerAddresses;
-  return { cluster, clients: await kafkaClients(harness, { servers, login: null }) };
+function clientsOf(harness: Harness, cluster: QueueCluster) {
+  return kafkaClients(harness, { servers: cluster.brokerAddresses, login: null });
 }
 
 type ByKey = Partial<Record<string, string[]>>;
@@ -42,7 +39,8 @@ function byKey(lines: readonly string[]): ByKey {
 }
 
 processes.test("messages that Kafka clients write with any compression codec are read back unchanged", async (harness) => {
-  const { cluster, clients } = await started(harness);
+  const cluster = await QueueCluster.oneServer(harness);
+  const clients = await clientsOf(harness, cluster);
   for (const [topic, client] of clients) {
     const { codecs } = client;
     // Use multiples of 100, because the messages cycle through 100 keys.
@@ -57,7 +55,8 @@ processes.test("messages that Kafka clients write with any compression codec are
 });
 
 processes.test("Kafka producers continue when the leader's broker is killed with SIGKILL", async (harness) => {
-  const { cluster, clients } = await started(harness);
+  const cluster = await QueueCluster.started(harness, { managers: 1 });
+  const clients = await clientsOf(harness, cluster);
   const count = 20_000;
   const names = [...clients.keys()];
   for (const name of names) await cluster.createTopic(name);

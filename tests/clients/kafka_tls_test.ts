@@ -38,7 +38,7 @@ processes.test("Kafka clients log in over TLS with the token for clients, and so
     assertEquals(withoutDuplicates(client, await client.since(topic, 0)).length, 100, topic);
   }
 
-  const source = await QueueCluster.started(harness, { managers: 1 });
+  const source = await QueueCluster.oneServer(harness);
   await source.createTopic("copied");
   await source.runOk(["produce", "copied"], "one\ntwo\n");
   const to = ["--to", servers, "--to-user", "token", "--to-password-file", clientToken];

@@ -123,6 +123,7 @@ withPython.test("no transaction of librdkafka fails during a rolling restart wit
   const connection = JSON.stringify({ servers: cluster.bootstrap, login: null });
   const producers = harness.startCommand(python!, program, "commit", connection, "to", "8");
   for (const [at, server] of running.entries()) {
+    await producers.write("0\n");
     const before = producers.lines("stdout").length;
     await eventually(
       "more commits",
@@ -130,6 +131,8 @@ withPython.test("no transaction of librdkafka fails during a rolling restart wit
       START_MS,
     );
     assertEquals(await server.terminate(), 0);
+    // At full speed, the load would use a whole core while the test waits for the server.
+    await producers.write("0.3\n");
     await start(at).line("stderr", /registered/);
     await cluster.runOk(["cluster", "status", "--wait"]);
   }

@@ -17,7 +17,8 @@ async function groupOf(cluster: QueueCluster): Promise<string> {
 }
 
 async function source(harness: Harness): Promise<QueueCluster> {
-  const cluster = await QueueCluster.withTopic(harness, 3, { managers: 1 });
+  const cluster = await QueueCluster.oneServer(harness);
+  await cluster.createTopic("t", 3);
   const keyed = ["--key-separator", " ", "--header", "source=web"];
   const lines = numberedLines(0, 400).map((line) => `${line.replace(" ", "")} value\n`).join("");
   await cluster.runOk(["produce", "t", ...keyed, "--compression", "lz4"], lines);
@@ -25,21 +26,18 @@ async function source(harness: Harness): Promise<QueueCluster> {
   return cluster;
 }
 
-/**
- * Starts a source cluster, a target cluster, and a mirror that has already copied the source's
- * topic.
- */
-async function mirrored(harness: Harness) {
+/** Starts a source cluster, and a mirror that has already copied the source's topic to `to`. */
+async function mirrored(harness: Harness, to: QueueCluster) {
   const from = await source(harness);
-  const to = await QueueCluster.started(harness, { managers: 1 });
   const servers = to.brokerAddresses;
   const follower = from.start("mirror", "--to", servers, "--follow", "t");
   await eventually("the copy", async () => (await contents(to, "t")).length === 401);
-  return { from, to, servers, follower };
+  return { from, servers, follower };
 }
 
 processes.test("mirror copies topics to another cluster, and resumes after it is killed", async (harness) => {
-  const { from, to, servers, follower } = await mirrored(harness);
+  const to = await QueueCluster.started(harness, { managers: 1 });
+  const { from, servers, follower } = await mirrored(harness, to);
   assertEquals(await contents(to, "t"), await contents(from, "t"));
   // The mirror commits its offsets about once per second.
   await allCommitted(from, await eventually("its group", () => groupOf(from)));
@@ -63,7 +61,8 @@ processes.test("mirror copies topics to another cluster, and resumes after it is
 });
 
 processes.test("on SIGTERM, mirror commits its offsets and copies nothing twice, and it reports a partition that the target lacks", async (harness) => {
-  const { from, to, servers, follower } = await mirrored(harness);
+  const to = await QueueCluster.oneServer(harness);
+  const { from, servers, follower } = await mirrored(harness, to);
   assertEquals(await follower.terminate(), 143);
   assertEquals((await describeGroup(from, await groupOf(from))).members, []);
   await from.runOk(["mirror", "--to", servers, "t"]);

@@ -6,7 +6,8 @@
 
 import { assertEquals } from "@std/assert";
 import { Client } from "../../lib/queue/client/mod.ts";
-import { eventually, type Harness, type RunningProcess, sleep } from "../e2e/harness.ts";
+import { eventually, type Harness, type RunningProcess } from "../e2e/harness.ts";
+import { Pace } from "../e2e/pace.ts";
 import { Servers } from "../e2e/servers.ts";
 
 /** What a worker program must do. It prints the input of each job, a number, on a line of its own. */
@@ -26,7 +27,7 @@ export type StartWorker = (
 /** There are enough queues for every server to coordinate some. */
 const QUEUES = ["q0", "q1", "q2", "q3", "q4", "q5"];
 const SEND_PAUSE_MS = 30;
-const JOBS_BETWEEN_RESTARTS = 200;
+const JOBS_BETWEEN_RESTARTS = 100;
 /** The jobs of a lost response return after a lease, so a long one would only prolong the test. */
 const LEASE_MS = 15_000;
 const TIMEOUT_MS = 180_000;
@@ -57,9 +58,10 @@ export async function checkRestartsUnderLoad(
   for (const queue of queues) await eventually("a queue", () => queue.add(0), TIMEOUT_MS);
   const worker = await startWorker(harness, { bootstrap, queues: QUEUES, concurrency: 4 });
 
+  const pace = new Pace(10 * SEND_PAUSE_MS);
   let [sent, isSending] = [0, true];
   const senders = Promise.all(queues.map(async (queue) => {
-    for (; isSending; await sleep(SEND_PAUSE_MS)) {
+    for (; isSending; await pace.pause(SEND_PAUSE_MS)) {
       const number = sent += 1;
       await eventually(
         "a job to be added",
@@ -71,7 +73,7 @@ export async function checkRestartsUnderLoad(
   senders.catch(() => {});
   const waitForProgress = () => {
     const target = worker.lines("stdout").length + JOBS_BETWEEN_RESTARTS;
-    return eventually("jobs to run", () => worker.lines("stdout").length >= target, TIMEOUT_MS);
+    return pace.until("jobs to run", () => worker.lines("stdout").length >= target, TIMEOUT_MS);
   };
   try {
     for (let restart = 0; restart < 2 * restarts; restart += 1) {

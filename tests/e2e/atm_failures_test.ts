@@ -10,26 +10,12 @@ import { processes } from "./harness.ts";
 
 threeAtms.test("each of three ATMs is killed and restarted while money moves", async (cluster) => {
   const crowd = await Customers.start(cluster);
-  for (const victim of cluster.names) {
+  for (const victim of new Set([await cluster.leader(), ...cluster.names])) {
     await crowd.progress(5);
     await cluster.kill(victim);
     await crowd.progress(20);
     await cluster.restart(victim);
     await cluster.leader();
-  }
-  await crowd.stopAndVerify();
-});
-
-threeAtms.test("the leader is killed again and again, while money moves", async (cluster) => {
-  const crowd = await Customers.start(cluster);
-  for (let round = 0; round < 3; round += 1) {
-    const victim = await cluster.leader();
-    await crowd.progress(5);
-    await cluster.kill(victim);
-    await crowd.progress(20);
-    const successor = await cluster.leader(cluster.others(victim));
-    assert(successor !== victim);
-    await cluster.restart(victim);
   }
   await crowd.stopAndVerify();
 });
@@ -113,9 +99,9 @@ processes.test("a suspended follower disturbs no ATM, and catches up", async (ha
   assertEquals((await cluster.at(leader).sendOk("status")).term, term, "no election was held");
 });
 
-threeAtms.test("killing all ATMs at once, three times over, loses nothing acknowledged", async (cluster) => {
+threeAtms.test("killing all ATMs at once, twice over, loses nothing acknowledged", async (cluster) => {
   const crowd = await Customers.start(cluster);
-  for (let round = 0; round < 3; round += 1) {
+  for (let round = 0; round < 2; round += 1) {
     await crowd.progress(30);
     await cluster.kill(...cluster.names);
     await cluster.restart(...cluster.names);

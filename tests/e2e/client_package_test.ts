@@ -59,7 +59,7 @@ function programFor(bootstrap: string, group: string): string {
 Deno.test("a project in an empty folder uses the library as a module", async () => {
   await withHarness(async (harness) => {
     const module = join(await builtPackage(harness), "package", "client.js");
-    const cluster = await QueueCluster.started(harness, { managers: 1 });
+    const cluster = await QueueCluster.oneServer(harness);
     await cluster.createTopic("orders");
     const endsWell = ({ code, output }: Finished) => {
       assertEquals(code, 0, output);

@@ -16,9 +16,10 @@ import { sweepSize } from "../runner/sweeps.ts";
 
 const PARTITIONS = 12;
 
-/** Starts a cluster with producers and a consumer group. `flags` are passed to each member. */
+/** Starts a server with producers and a consumer group. `flags` are passed to each member. */
 async function startGroup(harness: Harness, ...flags: string[]) {
-  const cluster = await QueueCluster.withTopic(harness, PARTITIONS, { managers: 1 });
+  const cluster = await QueueCluster.oneServer(harness);
+  await cluster.createTopic("t", PARTITIONS);
   // These lists hold all members that ever joined, and the current members.
   const all: Member[] = [];
   const present: Member[] = [];

@@ -247,7 +247,10 @@ processes.test("a broker with --http is ready when it is registered, and one wit
     eventually(line, async () => (await sendRequest(http, line).catch(() => null))?.ready || null);
   await isWell(own, "GET /health/ready");
   const place = ["--listen", freeAddress(), "--data", harness.temporaryDirectory()];
-  harness.start("broker", "--id", "b1", ...place, "--managers", cluster.bootstrap, "--http", twins);
+  const flags = [...place, "--managers", cluster.bootstrap, "--http", twins];
+  const twin = harness.start("broker", "--id", "b1", ...flags);
+  await twin.line("stderr", /b1.*broker with that name is still sending heartbeats/);
   await isWell(twins, "GET /health");
   assertEquals((await sendRequest(twins, "GET /health/ready")).http, 503);
+  await isWell(own, "GET /health/ready");
 });

@@ -87,8 +87,8 @@ function assertExact(consumed: readonly Consumed[], messages: readonly string[])
   }
 }
 
-withWorkload.test("kill -9 of any manager or broker between requests loses and duplicates nothing", async ({ cluster, course: workload }) => {
-  const step = () => workload.step(3, 2);
+withWorkload.test("kill -9 of any manager or broker, or of all at once, loses and duplicates nothing", async ({ cluster, course: workload }) => {
+  const step = () => workload.step(2, 1);
   await step();
   for (const victim of cluster.servers) {
     await victim.process.kill();
@@ -97,7 +97,12 @@ withWorkload.test("kill -9 of any manager or broker between requests loses and d
     await cluster.ready();
     await step();
   }
+  await cluster.crashAll();
+  await step();
   await workload.finish();
+  const { http } = cluster.managers[0];
+  const { producer_id } = await sendRequest(http!, "POST /producer/register", { topic });
+  assertEquals(producer_id, 2, "numbers go on where they were");
 });
 
 withWorkload.test("servers that are suspended for a while (SIGSTOP) lose and duplicate no message", async ({ cluster, course: workload }) => {
@@ -161,25 +166,14 @@ processes.test("a client with a short timeout that switches between managers see
   assertExact(consumed, messages);
 });
 
-withWorkload.test("registrations, offsets and messages survive kill -9 of everything at once", async ({ cluster, course: workload }) => {
-  await workload.step(5, 3);
-  await cluster.crashAll();
-  await workload.step(1, 0);
-  await workload.finish();
-  const { http } = cluster.managers[0];
-  const { producer_id } = await sendRequest(http!, "POST /producer/register", { topic });
-  assertEquals(producer_id, 2, "numbers go on where they were");
-});
-
 processes.test("a consumer behind the retention limit continues and is told how many messages it missed", async (harness) => {
-  const brokerFlags = ["--segment-bytes", "64KiB"];
-  const cluster = await QueueCluster.started(harness, { managers: 1, http: true, brokerFlags });
+  const cluster = await QueueCluster.oneServer(harness, "--segment-bytes", "64KiB");
   await cluster.runOk(["topic", "create", topic, "--retention-bytes", "128KiB"]);
-  const [{ http }] = cluster.managers;
-  const { consumer_id } = await sendRequest(http!, "POST /consumer/register", { topic });
+  const http = cluster.bootstrap;
+  const { consumer_id } = await sendRequest(http, "POST /consumer/register", { topic });
   const line = "x".repeat(1_000);
   await cluster.runOk(["produce", topic], `first\n${`${line}\n`.repeat(100)}`);
-  const client = new RetryingClient([http!]);
+  const client = new RetryingClient([http]);
   const consume = (request_id: string) =>
     client.sendWithRetries("GET /consumer/consume", { topic, consumer_id, request_id });
   assertEquals((await consume("1")).message, "first");

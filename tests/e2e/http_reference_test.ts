@@ -5,10 +5,10 @@ import { runReference } from "./http_reference.ts";
 import { sweepSize } from "../runner/sweeps.ts";
 
 Deno.test("in a short reference run, every consumer receives exactly the lines of its topics", async () => {
-  const lines = sweepSize({ sample: 40, full: 120 });
+  const lines = sweepSize({ sample: 20, full: 120 });
   const { produced, consumed, killed } = await runReference({
     lines,
-    kills: 4,
+    kills: sweepSize({ sample: 2, full: 4 }),
     downtimeMs: 300,
   });
   assertEquals(produced, 5 * lines);

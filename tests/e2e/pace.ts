@@ -15,11 +15,11 @@ export class Pace {
   constructor(private readonly slowPauseMs = 50) {}
 
   /** Runs the load at full speed until a condition holds. */
-  async until(what: string, condition: () => boolean): Promise<void> {
+  async until(what: string, condition: () => boolean, timeoutMs?: number): Promise<void> {
     await eventually(what, () => {
       this.fastUntilMs = nowMs() + FAST_MS;
       return condition();
-    });
+    }, timeoutMs);
   }
 
   /** Waits between two requests. At full speed, the pause is `fastMs`. */

@@ -17,7 +17,7 @@ import {
 const START_MS = 120_000;
 
 export interface Server {
-  readonly role: "manager" | "broker";
+  readonly role: "manager" | "broker" | "server";
   readonly id: string;
   readonly address: string;
   /** The address of a manager's HTTP API, or null if it has none. */
@@ -69,6 +69,16 @@ export class QueueCluster {
   static async started(harness: Harness, options: ClusterOptions = {}): Promise<QueueCluster> {
     const cluster = new QueueCluster(harness, options);
     await cluster.ready();
+    return cluster;
+  }
+
+  /** Starts one `trilog server`, for tests in which no server fails. It is listed as the broker. */
+  static async oneServer(harness: Harness, ...flags: string[]): Promise<QueueCluster> {
+    const cluster = new QueueCluster(harness, { managers: 0, brokers: 0 });
+    cluster.bootstrap = freeAddress();
+    const server = cluster.launch("server", "s1", cluster.bootstrap, flags);
+    cluster.brokers.push(server);
+    await server.process.line("stderr", /registered/, { timeoutMs: START_MS });
     return cluster;
   }
 

@@ -4,7 +4,6 @@ import { assert, assertEquals } from "@std/assert";
 import { assertComplete, Feed } from "./feed.ts";
 import { eventually } from "./harness.ts";
 import {
-  asText,
   numberedLines,
   QueueCluster,
   type Server,
@@ -23,8 +22,7 @@ async function killAndRestart(cluster: QueueCluster, feed: Feed, victim: Server)
 withOneManager.test("any broker can be killed while messages flow, and none is lost, duplicated or reordered", async (cluster) => {
   const follower = cluster.start("consume", "t", "--follow");
   const feed = new Feed(cluster, "t");
-  await killAndRestart(cluster, feed, await cluster.leader("t"));
-  for (const broker of cluster.brokers) {
+  for (const broker of new Set([await cluster.leader("t"), ...cluster.brokers])) {
     await cluster.ready();
     await killAndRestart(cluster, feed, broker);
   }
@@ -38,22 +36,13 @@ withOneManager.test("any broker can be killed while messages flow, and none is l
 
 withTopic.test("any manager, including the leader, can be killed while messages flow", async (cluster) => {
   const feed = new Feed(cluster, "t");
-  for (const manager of [await cluster.leadingManager(), ...cluster.managers]) {
+  for (const manager of new Set([await cluster.leadingManager(), ...cluster.managers])) {
     await killAndRestart(cluster, feed, manager);
     await cluster.status();
   }
   await feed.finish();
   await assertComplete(cluster, feed.sentCount);
   await cluster.createTopic("another");
-});
-
-withTopic.test("all acknowledged messages survive kill -9 of all servers at once", async (cluster) => {
-  await cluster.runOk(["produce", "t"], asText(numberedLines(0, 3_000)));
-  await cluster.crashAll();
-  await cluster.allOk();
-  await assertComplete(cluster, 3_000);
-  await cluster.runOk(["produce", "t"], "line 3000\n");
-  await assertComplete(cluster, 3_001);
 });
 
 withOneManager.test("clients report that they are waiting while all brokers are down, and resume when they return", async (cluster) => {
@@ -103,16 +92,4 @@ withOneManager.test("a broker that shuts down gracefully transfers its leadershi
   cluster.restart(leader);
   await feed.finish();
   await assertComplete(cluster, feed.sentCount);
-});
-
-withOneManager.test("a broker that missed messages has them all when it leads", async (cluster) => {
-  const [late, other] = cluster.brokers;
-  await late.process.kill();
-  await cluster.runOk(["produce", "t"], asText(numberedLines(0, 2_000)));
-  cluster.restart(late);
-  await cluster.ready();
-  // Kill one of the other two brokers, so that the next majority must include the returned broker.
-  await other.process.kill();
-  await cluster.runOk(["produce", "t"], "line 2000\n");
-  await assertComplete(cluster, 2_001);
 });

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
-import { assertFails, eventually, type Harness, processes } from "./harness.ts";
-import { asText, type ClusterOptions, numberedLines, QueueCluster } from "./queue_cluster.ts";
+import { assertFails, eventually, processes } from "./harness.ts";
+import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 import { Servers } from "./servers.ts";
 
 /** Returns all messages of a topic with their offsets, keys, timestamps, headers and values. */
@@ -17,12 +17,8 @@ async function settings(cluster: QueueCluster, topic: string): Promise<unknown> 
   return { ...rest, partitions: partitions.length };
 }
 
-function started(harness: Harness, shape: ClusterOptions = {}): Promise<QueueCluster> {
-  return QueueCluster.started(harness, { managers: 1, ...shape });
-}
-
 processes.test("topics, messages and offsets are the same in a cluster restored from a backup", async (harness) => {
-  const source = await started(harness);
+  const source = await QueueCluster.started(harness, { managers: 1 });
   const flags = ["--partitions", "2", "--retention-time", "7d", "--retention-bytes", "1GiB"];
   await source.runOk(["topic", "create", "orders", ...flags]);
   await source.runOk(["topic", "create", "empty"]);
@@ -38,7 +34,7 @@ processes.test("topics, messages and offsets are the same in a cluster restored 
   const printed = await source.runOk(["cluster", "backup", file, "--with-data"]);
   assertEquals(printed, "2 topics and 5,001 messages backed up\n");
 
-  const copy = await started(harness);
+  const copy = await QueueCluster.started(harness, { managers: 1 });
   const restored = await copy.runOk(["cluster", "restore", file, "--json"]);
   assertEquals(JSON.parse(restored), { file, topics: 2, messages: 5_001 });
   assertEquals(await allMessages(copy, "orders"), await allMessages(source, "orders"));
@@ -55,7 +51,7 @@ processes.test("topics, messages and offsets are the same in a cluster restored 
 });
 
 processes.test("a log that no longer starts at offset 0 keeps its offsets after a restore", async (harness) => {
-  const source = await started(harness, { brokerFlags: ["--segment-bytes", "64KiB"] });
+  const source = await QueueCluster.oneServer(harness, "--segment-bytes", "64KiB");
   await source.runOk(["topic", "create", "t", "--retention-bytes", "64KiB"]);
   for (let at = 0; at < 6; at += 1) {
     await source.runOk(["produce", "t"], asText(numberedLines(at * 2_000, 2_000)));
@@ -73,13 +69,13 @@ processes.test("a log that no longer starts at offset 0 keeps its offsets after 
     await source.runOk(["cluster", "backup", file, "--with-data"]);
     return (await allMessages(source, "t")).length === expected.length ? { file, expected } : null;
   });
-  const copy = await started(harness);
+  const copy = await QueueCluster.oneServer(harness);
   await copy.runOk(["cluster", "restore", file]);
   assertEquals(await allMessages(copy, "t"), expected);
 });
 
 processes.test("a backup without data restores only topics, and a damaged backup is refused entirely", async (harness) => {
-  const cluster = await started(harness);
+  const cluster = await QueueCluster.oneServer(harness);
   await cluster.createTopic("t", 3);
   await cluster.runOk(["produce", "t"], asText(numberedLines(0, 10)));
   const file = harness.temporaryPath("topics.backup");
@@ -111,7 +107,7 @@ processes.test("a backup without data restores only topics, and a damaged backup
 });
 
 processes.test("settings of topics and work groups are restored, and a cluster at a lower feature level refuses the backup", async (harness) => {
-  const source = await started(harness);
+  const source = await QueueCluster.oneServer(harness);
   await source.runOk(["topic", "create", "jobs", "--auto-create", "off"]);
   await source.runOk(["produce", "jobs"], asText(["a", "fails", "c"]));
   const work = (cluster: QueueCluster, jobs: number, script: string) => {
@@ -123,7 +119,7 @@ processes.test("settings of topics and work groups are restored, and a cluster a
   const file = harness.temporaryPath("work.backup");
   await source.runOk(["cluster", "backup", file, "--with-data"]);
 
-  const copy = await started(harness);
+  const copy = await QueueCluster.oneServer(harness);
   await copy.runOk(["cluster", "restore", file]);
   assertEquals(await settings(copy, "jobs"), await settings(source, "jobs"));
   const described = async (cluster: QueueCluster) => {
@@ -140,7 +136,8 @@ processes.test("settings of topics and work groups are restored, and a cluster a
   assertStringIncludes((await work(copy, 1, "cat")).stdout, "later");
 
   const first = ["--max-level", "1"];
-  const low = await started(harness, { brokerFlags: first, managerFlags: first });
+  const shape = { managers: 1, brokers: 1, brokerFlags: first, managerFlags: first };
+  const low = await QueueCluster.started(harness, shape);
   const refused = await low.run(["cluster", "restore", file]);
   assertFails(refused, 1, "its content needs feature level 3, but the cluster is at level 1");
   assertEquals(await low.runOk(["topic", "list"]), "");

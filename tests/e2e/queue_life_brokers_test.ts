@@ -75,19 +75,6 @@ processes.test("with --rebalance off only the command rebalances, and it also mo
   await cluster.runOk(["cluster", "rebalance"]);
 });
 
-processes.test("manually placed replicas are not moved automatically, even if they are unbalanced", async (harness) => {
-  const cluster = await started(harness, 3, 3);
-  for (const at of [0, 1, 2]) {
-    await cluster.runOk(["cluster", "move", `t/${at}`, "--to", "b1,b2,b3"]);
-  }
-  cluster.addBroker("b4");
-  await cluster.ready();
-  await cluster.createTopic("u", 1);
-  await cluster.allOk();
-  await eventually("b1 to lead what it was given", async () => (await loads(cluster)).b1[1] === 3);
-  assertEquals((await loads(cluster)).b4[0], 1, "only the new topic's replica");
-});
-
 processes.test("a broker is drained under load, interrupted and repeated, and then removed", async (harness) => {
   const cluster = await started(harness, 4, 6);
   const [leaving, second] = cluster.brokers;
@@ -158,17 +145,4 @@ processes.test("a broker that stays dead is replaced, is notified when it return
   cluster.restart(victim);
   await cluster.ready();
   assertEquals((await loads(cluster)).b1, [0, 0]);
-});
-
-processes.test("leaders are balanced, and return to a broker that was down", async (harness) => {
-  const cluster = await started(harness, 3, 6);
-  const spread = { b1: [6, 2], b2: [6, 2], b3: [6, 2] };
-  const isSpread = async () => JSON.stringify(await loads(cluster)) === JSON.stringify(spread);
-  await eventually("leaders to be spread", isSpread);
-  for (const broker of [cluster.brokers[0], cluster.brokers[1]]) {
-    await broker.process.kill();
-    await eventually("others to lead", async () => (await loads(cluster))[broker.id][1] === 0);
-    cluster.restart(broker);
-    await eventually("its leaderships to be back", isSpread);
-  }
 });

@@ -9,6 +9,7 @@ import { asText, numberedLines, QueueCluster, type Server } from "./queue_cluste
 
 /** Short timeouts that still tolerate a busy machine stalling a broker for a few seconds. */
 const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "6s"];
+const SHAPE = { managers: 1, managerFlags: QUICK };
 
 async function produce(cluster: QueueCluster, first: number, count: number): Promise<void> {
   await cluster.runOk(["produce", "t"], asText(numberedLines(first, count)));
@@ -41,7 +42,7 @@ function hasSetAside(cluster: QueueCluster, { id }: Server): boolean {
 }
 
 processes.test("a partition resumes from its surviving replica above all known offsets, and old replicas are set aside", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness, 1, { managerFlags: QUICK });
+  const cluster = await QueueCluster.withTopic(harness, 1, SHAPE);
   await cluster.createTopic("u", 2);
   // The coordinator partitions are recovered too, so they must be complete before brokers are lost.
   await cluster.waitForCoordinatorPartitions();
@@ -101,7 +102,7 @@ processes.test("a partition resumes from its surviving replica above all known o
 });
 
 processes.test("a consumer that had read the lost messages gets every message produced after the recovery", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness, 1, { managerFlags: QUICK });
+  const cluster = await QueueCluster.withTopic(harness, 1, SHAPE);
   await cluster.allOk();
   await produce(cluster, 0, 10);
   const leader = await cluster.leader("t");
@@ -133,7 +134,7 @@ processes.test("a consumer that had read the lost messages gets every message pr
 });
 
 processes.test("a recovered partition gets replicas on other brokers, and survives a crash right afterwards", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness, 1, { managerFlags: QUICK, brokers: 5 });
+  const cluster = await QueueCluster.withTopic(harness, 1, { ...SHAPE, brokers: 5 });
   await cluster.allOk();
   await produce(cluster, 0, 1_000);
   const survivor = await waitForEndOffset(cluster, 1_000);

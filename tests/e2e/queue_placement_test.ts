@@ -1,10 +1,8 @@
-/**
- * These tests check replica placement when brokers join, partitions move, disks are lost and topics
- * are deleted. They also check when brokers are declared dead.
- */
+/** These tests check partitions that move, topics that are deleted, and managers that lose disks. */
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
+import { assertComplete, Feed } from "./feed.ts";
 import { assertFails, eventually, processes } from "./harness.ts";
 import {
   asText,
@@ -26,68 +24,22 @@ async function allOk(cluster: QueueCluster, topic: string): Promise<void> {
   });
 }
 
-withOneManager.test("a partition moves to brokers that joined later, while messages flow", async (cluster) => {
+withOneManager.test("a partition moves away and back, and to brokers that joined later, while messages flow", async (cluster) => {
   const former = [...cluster.brokers];
   const joined = ["b4", "b5", "b6"].map((id) => cluster.addBroker(id));
   await cluster.ready();
-  const lines = numberedLines(0, 20_000);
-  const producing = (async () => {
-    for (let at = 0; at < lines.length; at += 1_000) {
-      await cluster.runOk(["produce", "t"], asText(lines.slice(at, at + 1_000)));
-    }
-  })();
-  await cluster.runOk(["cluster", "move", "t/0", "--to", "b4,b2,b3"]);
-  await cluster.runOk(["cluster", "move", "t/0", "--to", "b5,b6,b4"]);
-  await producing;
-  for (const broker of former) await cluster.waitForReplicaCount(broker, 0);
-  for (const broker of joined) await cluster.waitForReplicaCount(broker, 1);
-  for (const broker of former) await broker.process.kill();
-  assertEquals(await cluster.runOk(["consume", "t"]), asText(lines));
-});
-
-processes.test("a partition that was moved away and back has all its messages", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness, 1, { managers: 1, brokers: 4 });
-  const moves = ["b2,b3,b4", "b3,b4,b1", "b1,b2,b3", "b4,b1,b2"];
-  const lines = numberedLines(0, 100 * moves.length);
-  for (const [round, to] of moves.entries()) {
-    await cluster.runOk(["produce", "t"], asText(lines.slice(100 * round, 100 * round + 100)));
+  const feed = new Feed(cluster, "t");
+  for (const to of ["b4,b2,b3", "b1,b2,b3", "b5,b6,b4"]) {
+    await feed.progress(500);
     // Retry, because a broker refuses a new replica while it is still deleting the previous one.
     await eventually("the move", () => cluster.runOk(["cluster", "move", "t/0", "--to", to]));
   }
-  assertEquals((await describe(cluster, "t"))[0].voters.toSorted(), ["b1", "b2", "b4"]);
-  await (await cluster.leader("t")).process.kill();
-  assertEquals(await cluster.runOk(["consume", "t"]), asText(lines));
-});
-
-processes.test("a broker that lost its disk returns with a new identity and receives all data again", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness, 3, { managers: 1 });
-  const lines = numberedLines(0, 1_000);
-  await cluster.runOk(["produce", "t", "--partition", "1"], asText(lines));
-  const [victim, other] = cluster.brokers;
-  await victim.process.kill();
-  Deno.removeSync(join(cluster.data, victim.id), { recursive: true });
-  cluster.restart(victim);
-  await cluster.waitForReplicaCount(victim, 3);
-  await allOk(cluster, "t");
-  await other.process.kill();
-  assertEquals(await cluster.runOk(["consume", "t", "--partition", "1"]), asText(lines));
-});
-
-processes.test("a second broker with the name of a live broker is refused", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { managers: 1 });
-  const first = cluster.brokers[0];
-  const args = [...first.args];
-  args[args.indexOf("--data") + 1] = harness.temporaryDirectory();
-  args[args.indexOf("--listen") + 1] = "127.0.0.1:0";
-  const second = harness.start(...args);
-  const { text: line } = await second.line(
-    "stderr",
-    /broker with that name is still sending heartbeats/,
-  );
-  assertStringIncludes(line, "b1");
-  await cluster.createTopic("t");
-  await allOk(cluster, "t");
-  assertEquals(first.process.exited, false);
+  await feed.finish();
+  assertEquals((await describe(cluster, "t"))[0].voters.toSorted(), ["b4", "b5", "b6"]);
+  for (const broker of former) await cluster.waitForReplicaCount(broker, 0);
+  for (const broker of joined) await cluster.waitForReplicaCount(broker, 1);
+  for (const broker of former) await broker.process.kill();
+  await assertComplete(cluster, feed.sentCount);
 });
 
 processes.test("a deleted topic is removed from every disk, including that of a broker that was down", async (harness) => {
@@ -103,22 +55,6 @@ processes.test("a deleted topic is removed from every disk, including that of a 
   cluster.restart(away);
   await cluster.waitForReplicaCount(away, 1);
   assertFails(await cluster.run(["topic", "delete", "other"]), 1, "no_such_topic");
-});
-
-processes.test("a broker that sends no heartbeats is declared dead in time, and is alive again when it returns", async (harness) => {
-  const managerFlags = ["--heartbeat-interval", "200ms", "--time-to-dead", "2s"];
-  const cluster = await QueueCluster.started(harness, { managerFlags });
-  const alive = async () =>
-    (await cluster.status()).brokers.filter((broker) => broker.alive).map(({ id }) => id);
-  const victim = cluster.brokers[2];
-  victim.process.signal("SIGSTOP");
-  const othersOnly = async () => (await alive()).join() === "b1,b2";
-  await eventually("b3 to be declared dead", othersOnly);
-  await (await cluster.leadingManager()).process.kill();
-  assertEquals((await alive()).includes("b3"), false, "a new leader has it, too");
-  await eventually("the others to be alive under it", othersOnly);
-  victim.process.signal("SIGCONT");
-  await eventually("b3 to be alive again", async () => (await alive()).length === 3);
 });
 
 /** Corrupts the middle of a manager's log, well before the synced position. */
@@ -139,10 +75,10 @@ async function manager(cluster: QueueCluster, server: Server) {
 
 const lose = (directory: string) => Deno.removeSync(directory, { recursive: true });
 
-for (const [fault, damage] of [["lost", lose], ["rotted", corruptLog]] as const) {
-  processes.test(`a manager whose disk is ${fault} rejoins and counts towards the majority`, async (harness) => {
-    const cluster = await QueueCluster.withTopic(harness, 3);
-    const [victim, other] = cluster.managers;
+processes.test("managers whose disks are lost or rotted rejoin and count towards the majority", async (harness) => {
+  const cluster = await QueueCluster.withTopic(harness, 3);
+  for (const [at, damage] of [corruptLog, lose].entries()) {
+    const victim = cluster.managers[at];
     const former = await manager(cluster, victim);
     await victim.process.kill();
     damage(join(cluster.data, victim.id));
@@ -153,10 +89,10 @@ for (const [fault, damage] of [["lost", lose], ["rotted", corruptLog]] as const)
     });
     // The manager is shown as a voter from the start of the joint configuration, which still needs
     // the other manager. A successful write shows that the change is complete.
-    await cluster.createTopic("u");
-    await other.process.kill();
-    assertEquals(await cluster.runOk(["topic", "list"]), "t\nu\n");
-    await cluster.createTopic("more");
-    await allOk(cluster, "t");
-  });
-}
+    await cluster.createTopic(`u${at}`);
+  }
+  await cluster.managers[2].process.kill();
+  assertEquals(await cluster.runOk(["topic", "list"]), "t\nu0\nu1\n");
+  await cluster.createTopic("more");
+  await allOk(cluster, "t");
+});

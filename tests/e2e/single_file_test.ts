@@ -10,8 +10,11 @@ import { join } from "@std/path";
 import { isSelfExtracting } from "./forms.ts";
 import { binary, processes, skippedIf, sleep } from "./harness.ts";
 import { skipIf } from "../runner/skipping.ts";
+import { currentWorkspace } from "../runner/workspace.ts";
 
 const FILE = await binary();
+/** A first start costs seconds, so the tests that need no empty cache share this one. */
+const SHARED_CACHE = Deno.makeTempDirSync({ dir: currentWorkspace() });
 
 /** The id of an unprivileged user, for use when the test runs as root. */
 const UNPRIVILEGED = 65_534;
@@ -51,20 +54,18 @@ processes.test("six concurrent first starts all work, and leave one copy of each
   if (selfExtracting) assertEquals(unpacked(cache), ["deno-HASH", "trilog-HASH"]);
 });
 
-processes.test("the single file keeps exit statuses, streams and arguments with spaces", async (harness) => {
-  const cache = harness.temporaryDirectory();
-  const wrong = await run(cache, ["comple tions", "*"]);
+processes.test("the single file keeps exit statuses, streams and arguments with spaces", async () => {
+  const wrong = await run(SHARED_CACHE, ["comple tions", "*"]);
   assertEquals([wrong.code, wrong.stdout], [2, ""]);
   assertStringIncludes(wrong.stderr, "trilog comple tions: there is no such command");
-  const script = await run(cache, ["completions", "bash"]);
+  const script = await run(SHARED_CACHE, ["completions", "bash"]);
   assertEquals(script.code, 0);
   assertStringIncludes(script.stdout, "complete -F _trilog trilog");
 });
 
 processes.test("the single file contains the page of the lab", async (harness) => {
-  const cache = harness.temporaryDirectory();
-  const page = join(cache, "lab.html");
-  assertEquals((await run(cache, ["lab", "--export", page])).code, 0);
+  const page = harness.temporaryPath("lab.html");
+  assertEquals((await run(SHARED_CACHE, ["lab", "--export", page])).code, 0);
   assertStringIncludes(await Deno.readTextFile(page), "script-src 'sha256-");
 });
 
@@ -122,8 +123,8 @@ unpacking.test("a first start that is killed midway does not break a later start
   assertEquals(whole, ["deno-HASH", "trilog-HASH"]);
 });
 
-unpacking.test("a first start ignores the files of a container with the same process id", async (harness) => {
-  const cache = harness.temporaryDirectory();
+unpacking.test("a first start ignores the files of a container with the same process id", async () => {
+  const cache = SHARED_CACHE;
   assertEquals((await run(cache, ["--version"])).code, 0);
   const script = 'for p in "$XDG_CACHE_HOME"/trilog/trilog-*; do mv "$p" "$p.$$.tmp"; done; ' +
     'exec "$0" --version';

@@ -84,7 +84,14 @@ Deno.test("up prints how to start a server that died, or starts it itself", asyn
   });
   await withHarness(async (harness) => {
     const data = harness.temporaryDirectory();
-    const { running, processes, bootstrap } = await up(harness, data, base, "--restart");
+    const { running, processes, bootstrap } = await up(
+      harness,
+      data,
+      base,
+      "--restart",
+      "--managers=1",
+      "--brokers=2",
+    );
     const broker = processes.find(({ id }) => id === "b2")!;
     Deno.kill(broker.pid, "SIGKILL");
     await running.line("stderr", /^b2 has ended/);
@@ -102,7 +109,7 @@ Deno.test("up prints how to start a server that died, or starts it itself", asyn
 
 processes.test("up prints a table and the word ready, and a second up on the same ports names the server and address", async (harness) => {
   const data = harness.temporaryDirectory();
-  const base = ["--base-port", String(portBlock())];
+  const base = ["--base-port", String(portBlock()), "--managers=1"];
   const running = harness.start("up", "--data", data, ...base);
   await running.line("stdout", /^ready$/, { timeoutMs: 60_000 });
   const table = running.lines("stdout");
@@ -123,8 +130,8 @@ processes.test("up prints a table and the word ready, and a second up on the sam
 processes.test("after kill -9 of up, the next up names the leftover servers, and adds any additional managers", async (harness) => {
   const data = harness.temporaryDirectory();
   const base = portBlock();
-  const first = await up(harness, data, base);
-  const again = ["up", "--data", data, "--base-port", String(base)];
+  const first = await up(harness, data, base, "--brokers=1");
+  const again = ["up", "--data", data, "--base-port", String(base), "--brokers=1"];
   assertFails(await harness.run(again), 1, `process ${first.running.pid} has locked it`);
   await first.running.kill();
   const refused = await harness.run(again);
@@ -136,14 +143,14 @@ processes.test("after kill -9 of up, the next up names the leftover servers, and
   assertEquals(pids.sort(), first.processes.map(({ pid }) => pid).sort());
   for (const pid of pids) Deno.kill(pid, "SIGTERM");
   await eventually("its servers to end", () => pids.some(isRunning) ? null : true);
-  const { running, bootstrap } = await up(harness, data, base, "--managers", "4");
+  const { running, bootstrap } = await up(harness, data, base, "--managers=4", "--brokers=1");
   const { stdout } = await harness.run(["cluster", "status", "--json", "--bootstrap", bootstrap]);
   const ids = JSON.parse(stdout).managers.map(({ id }: { id: string }) => id);
   assertEquals(ids, ["m1", "m2", "m3", "m4"]);
   await harness.runOk(["cluster", "remove-manager", "m4", "--bootstrap", bootstrap]);
   assertEquals(await running.terminate(), 0);
   // A removed manager stays removed.
-  const last = await up(harness, data, base, "--managers", "4");
+  const last = await up(harness, data, base, "--managers=4", "--brokers=1");
   assertEquals(await last.running.terminate(), 0);
 });
 
@@ -164,7 +171,7 @@ function processWith(text: string): number | null {
 onLinux.test("up reports which server it is waiting for while that server does not start", async (harness) => {
   const base = portBlock();
   const flags = ["--data", harness.temporaryDirectory(), "--base-port", String(base)];
-  const running = harness.start("up", ...flags);
+  const running = harness.start("up", "--managers=1", ...flags);
   const b3 = `--id b3 --listen 127.0.0.1:${base + 103}`;
   const pid = await eventually("b3's process", () => processWith(b3));
   Deno.kill(pid, "SIGSTOP");

@@ -61,7 +61,7 @@ processes.test("every job is done while workers, brokers and managers are killed
 });
 
 processes.test("a job that fails is retried, and is then copied to the dead-letter topic", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { managers: 1 });
+  const cluster = await QueueCluster.oneServer(harness);
   for (const topic of ["t", "dead"]) await cluster.runOk(["topic", "create", topic]);
   await cluster.runOk(["produce", "t"], "good\nbad\nbusy\nhopeless\n");
   const { command, lines } = recordingCommand(harness);
@@ -93,12 +93,13 @@ processes.test("a job that fails is retried, and is then copied to the dead-lett
 });
 
 processes.test("over HTTP a job is taken, renewed and finished, and an unfinished job is redelivered", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness, 1, { managers: 1, http: true });
+  const cluster = await QueueCluster.oneServer(harness);
+  await cluster.createTopic("t");
   await cluster.runOk(["produce", "t"], "one\ntwo\n");
   const ask = async (act: string, fields: object) => {
     const body = JSON.stringify(fields);
     const headers = { "content-type": "application/json" };
-    const url = `http://${cluster.managers[0].http}/topics/t/groups/g/${act}`;
+    const url = `http://${cluster.bootstrap}/topics/t/groups/g/${act}`;
     const answer = await fetch(url, { method: "POST", headers, body });
     return await answer.json();
   };
@@ -114,7 +115,7 @@ processes.test("over HTTP a job is taken, renewed and finished, and an unfinishe
   assertEquals((await ask("retry", { job: jobs[1].job, pause_seconds: 0 })).status, "success");
   assertEquals((await ask("renew", { job: jobs[1].job })).code, "fenced");
   await eventually("metrics of the job that is open", async () => {
-    const text = await (await fetch(`http://${cluster.managers[0].http}/metrics`)).text();
+    const text = await (await fetch(`http://${cluster.bootstrap}/metrics`)).text();
     const isShown = /^trilog_work_open_jobs\{.*group="g".*\} 1$/m.test(text);
     return isShown && text.includes("trilog_work_oldest_seconds{");
   });

@@ -171,8 +171,12 @@ def move(connection):
 
 
 def commit(connection, topic, producers):
-    """Commits transactions until the input ends. Prints each one's value, or the first error."""
+    """Commits transactions until the input ends. Prints each one's value, or the first error.
+
+    Each line of the input sets the seconds for which transactions stay open.
+    """
     ended = threading.Event()
+    pause = 0.0
 
     def run(name):
         producer = Producer({**settings(connection), "transactional.id": name, "linger.ms": 0})
@@ -184,6 +188,7 @@ def commit(connection, topic, producers):
                 value = f"{name}-{number}"
                 producer.begin_transaction()
                 producer.produce(topic, value=value, key=value)
+                ended.wait(pause)
                 producer.commit_transaction()
                 sys.stdout.write(value + "\n")
                 sys.stdout.flush()
@@ -192,7 +197,8 @@ def commit(connection, topic, producers):
 
     for at in range(int(producers)):
         threading.Thread(target=run, args=(f"p{at}",)).start()
-    sys.stdin.read()
+    for line in sys.stdin:
+        pause = float(line)
     ended.set()
 
 
