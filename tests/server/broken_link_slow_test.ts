@@ -69,6 +69,7 @@ for (const [seed, [fault, description, endsOf]] of sampled) {
     const [a, b] = endsOf(world);
     await checkBrokenLink(world, fault, a, b);
     assertEquals([world.ledBy(a), world.ledBy(b)], [0, 0]);
+    world.slowDown();
     if (seed === 0) await checkRepair(world);
   });
 }

@@ -32,6 +32,7 @@ export class HalfBrokenWorld {
   /** For each activity, the time at which its last successful round began. */
   private readonly progressMs = new Map<string, number>();
   private readonly errors = new Map<string, unknown>();
+  private pauseMs = PAUSE_MS;
   private isIgnored = (_activity: string) => false;
 
   private constructor(readonly cluster: VirtualCluster) {}
@@ -101,6 +102,11 @@ export class HalfBrokenWorld {
     await cluster.until("the leaders have settled", () => this.isBalanced());
   }
 
+  /** Makes the activities rare, so that a long wait costs little processor time. */
+  slowDown(): void {
+    this.pauseMs = 10 * PAUSE_MS;
+  }
+
   /** Stops requiring progress of the activities whose names pass `test`. */
   ignore(test: (activity: string) => boolean): void {
     this.isIgnored = test;
@@ -127,7 +133,7 @@ export class HalfBrokenWorld {
   private repeat(name: string, round: () => Promise<unknown>): void {
     this.progressMs.set(name, -Infinity);
     void (async () => {
-      for (;; await sleep(this.cluster.program.clock, PAUSE_MS)) {
+      for (;; await sleep(this.cluster.program.clock, this.pauseMs)) {
         const { nowMs } = this.cluster;
         await round().then(
           () => this.progressMs.set(name, nowMs),

@@ -107,6 +107,7 @@ Deno.test("work continues while one disk is very slow, and its server leads noth
   const { findings, status } = await world.diagnose();
   assertEquals(findings.map(({ code, subject }) => [code, subject]), [["disk_slow", slow]]);
   assertEquals(status.state, "suspect");
+  world.slowDown();
   world.machine(slow).disk.setSlow(0);
   await cluster.until("the leaderships return", () => world.isBalanced());
 });

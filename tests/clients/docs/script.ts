@@ -33,6 +33,8 @@ function quoted(text: string): string {
 /** Returns whether bash would run the text without asking for another line. */
 function isComplete(text: string): boolean {
   if (text.endsWith("\\")) return false;
+  // Most commands are plain, and need no process to show it.
+  if (/^trilog [\w ./:=,-]*( #.*)?$/.test(text)) return true;
   const check = new Deno.Command("bash", { args: ["-nc", text], stdin: "null" }).outputSync();
   // An unfinished here-document is only a warning.
   return check.success && check.stderr.length === 0;

@@ -10,8 +10,11 @@ import { QueueCluster } from "../../e2e/queue_cluster.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 
 /** Starts a cluster with a topic `t` that has a leader, and connects a client. */
-async function started(harness: Harness): Promise<{ cluster: QueueCluster; client: Client }> {
-  const cluster = await QueueCluster.withTopic(harness);
+async function started(
+  harness: Harness,
+  managers = 1,
+): Promise<{ cluster: QueueCluster; client: Client }> {
+  const cluster = await QueueCluster.withTopic(harness, 1, { managers });
   await cluster.leader("t");
   const client = await Client.connect({ bootstrap: cluster.bootstrap.split(",") });
   harness.defer(() => client.close());
@@ -96,7 +99,7 @@ processes.test("a running client discovers added partitions and recreated topics
 });
 
 processes.test("without a manager quorum messages still flow, and operations that need one name the missing managers", async (harness) => {
-  const { cluster } = await started(harness);
+  const { cluster } = await started(harness, 3);
   await cluster.managers[0].process.kill();
   assertEquals((await cluster.run(["produce", "t"], "one\n")).code, 0);
   await cluster.managers[1].process.kill();
