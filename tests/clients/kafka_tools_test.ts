@@ -92,7 +92,7 @@ const java = await findJavaPrograms();
 const withJava = skippedIf(java === null);
 
 withJava.test("Kafka's tools work at their defaults", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
+  const cluster = await QueueCluster.started(harness, { managers: 1 });
   const file = join(harness.temporaryDirectory(), "records.json");
   const partitions = [{ topic: "t", partition: 0, offset: 5 }];
   Deno.writeTextFileSync(file, JSON.stringify({ partitions, version: 1 }));

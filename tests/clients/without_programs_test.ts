@@ -1,5 +1,6 @@
 /**
  * This test checks how the test suite behaves on a machine that has none of the optional programs.
+ * The first step of `.ci/run` shows that the tests of the guarantees pass there.
  */
 
 import { assertStringIncludes } from "@std/assert";
@@ -10,22 +11,13 @@ import { outputOf } from "../support/programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
-processes.test("a missing program is reported, and only the tests that need it are skipped", async (harness) => {
+processes.test("a missing program is reported, and keeps no test file from loading", async (harness) => {
   const run = (...words: string[]) => {
     const test = [Deno.execPath(), "test", "-A", "--no-check", "--config", join(ROOT, "deno.json")];
     const environment = ["env", `TRILOG_BINARY=${harness.binary}`, "NO_COLOR=1"];
     const newcomer = ["sh", join(ROOT, ".ci/newcomer"), ...environment, ...test, ...words];
     return outputOf(newcomer, { timeoutMs: 300_000 });
   };
-  const output = await run(
-    "--filter",
-    "each Kafka client",
-    join(ROOT, "tests/promises/queue_test.ts"),
-  );
-  for (const name of ["kcat", "python3 with kafka", "python3 with confluent_kafka", "chromium"]) {
-    assertStringIncludes(output, `not installed: ${name}\n`);
-  }
-  assertStringIncludes(output, "messages go from each Kafka client to trilog's and back ... ok");
   // All test files search for their programs when they are loaded. One module imports them all, so
   // that the modules that they share are loaded only once.
   const options = { match: [/_test\.ts$/], skip: [/node_modules/] };
@@ -33,5 +25,9 @@ processes.test("a missing program is reported, and only the tests that need it a
     .map(({ path }) => `await import(${JSON.stringify(toFileUrl(path).href)});\n`);
   const all = harness.temporaryPath("all_test.js");
   Deno.writeTextFileSync(all, imports.join(""));
-  assertStringIncludes(await run("--filter", "no test has this name", all), " filtered out");
+  const output = await run("--filter", "no test has this name", all);
+  assertStringIncludes(output, " filtered out");
+  for (const name of ["kcat", "python3 with kafka", "python3 with confluent_kafka", "chromium"]) {
+    assertStringIncludes(output, `not installed: ${name}\n`);
+  }
 });

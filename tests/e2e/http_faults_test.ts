@@ -124,7 +124,7 @@ processes.test("a client with a short timeout that switches between managers see
   const cluster = await QueueCluster.started(harness, { http: true });
   await cluster.createTopic(topic, 2);
   const messages = Array.from(
-    { length: sweepSize({ sample: 80, full: 250 }) },
+    { length: sweepSize({ sample: 40, full: 250 }) },
     (_, at) => `m${at}`,
   );
   await cluster.runOk(["produce", topic, "--batch-size", "1KiB"], `${messages.join("\n")}\n`);

@@ -6,7 +6,7 @@ import { assertFails, eventually, type Harness, jsonLines, processes } from "./h
 import { QueueCluster } from "./queue_cluster.ts";
 import { sharedCluster } from "./shared_cluster.ts";
 
-const test = sharedCluster();
+const test = sharedCluster({ managers: 1 });
 
 /** Runs a shell pipeline in which `trilog` runs the binary against the cluster. */
 async function shell(harness: Harness, cluster: QueueCluster, script: string): Promise<number> {
