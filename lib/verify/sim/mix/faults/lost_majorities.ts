@@ -138,8 +138,9 @@ function destroyAndRecover(
   const lostIds = lost.map(({ replicaId }) => replicaId);
   destroy(world, lost, stopped.group, forMs);
   const isNeedless = () => isLedWithout(world, stopped.group, lostIds);
-  const fromMs = stopped.atMs;
-  return recoverPartition(world, { stopped, excuse: "unclean_recovery", fromMs, isNeedless });
+  const intactIds = stopped.voters.flatMap((one) => lost.includes(one) ? [] : one.lastReplicaId!);
+  const recovery = { stopped, fromMs: stopped.atMs, intactIds, isNeedless };
+  return recoverPartition(world, { ...recovery, excuse: "unclean_recovery" });
 }
 
 const drawLoss = (random: Prng, setting: Setting) => ({

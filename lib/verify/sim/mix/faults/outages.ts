@@ -1,6 +1,7 @@
 /** This module declares the faults in which all servers stop at once, or the managers are away. */
 
 import { formatDuration } from "../../../../base/text/units.ts";
+import type { Machine } from "../../deployment/machine.ts";
 import { busiestCoordinator } from "../operator/placement.ts";
 import { useShortTopic } from "../operator/topics.ts";
 import { sharedAction } from "../workload.ts";
@@ -46,6 +47,16 @@ const outage = sharedAction({
   },
 });
 
+/** A machine that starts another process meanwhile must not keep the clock of the pause's end. */
+function block(world: MixWorld, { process }: Machine, forMs: number): void {
+  if (!process.alive) return;
+  process.block(forMs);
+  process.onKill(() => {
+    process.block(world.nowMs - process.nowMs);
+    world.clocks.synchronize();
+  });
+}
+
 /**
  * The pause begins when a broker next creates a directory, because a real pause can begin in the
  * middle of synchronous work, which a `sleep` never does. Code that takes elapsed time for the
@@ -68,7 +79,7 @@ const pauseAll = sharedAction({
     const begin = (operation: string) => {
       if (operation !== "make_directory" || !world.isApplicationRunning) return;
       disarm();
-      for (const { process } of machines) process.block(forMs + random.below(SPREAD_MS));
+      for (const machine of machines) block(world, machine, forMs + random.below(SPREAD_MS));
       // The broker reads its clock again within this event, at the end of the pause.
       world.clocks.synchronize();
       world.during("pause", "", forMs);

@@ -26,6 +26,8 @@ export interface Recovery {
   readonly excuse: "unclean_recovery" | "salvage";
   /** The surviving replica has all writes that took effect before this time. */
   readonly fromMs: number;
+  /** The voters whose disks still work. The manual has the operator start them first. */
+  readonly intactIds?: readonly string[];
   /** Returns whether the partition continues without a recovery after all. */
   isNeedless(): boolean;
   /** Narrows the loss to what the command has announced, once the partition continues. */
@@ -87,7 +89,7 @@ async function readAcrossGap(world: MixWorld, { stopped }: Recovery): Promise<vo
 
 async function attempt(
   world: MixWorld,
-  { stopped }: Recovery,
+  { stopped, intactIds = [] }: Recovery,
   announced: Assessment[],
 ): Promise<void> {
   const { client, clock } = world.operator;
@@ -101,6 +103,8 @@ async function attempt(
     return null;
   });
   if (assessment === null || raftGroupName(assessment.status) !== stopped.group) return;
+  const isAway = (id: string) => assessment.survivors.every(({ replicaId }) => replicaId !== id);
+  if (assessment.status.voters.some((id) => intactIds.includes(id) && isAway(id))) return;
   const request = (requestId: string) => requestRecovery(callManager, assessment, requestId);
   const { outcome } = await identifiedCall(world, "recover", stopped.topic, request);
   if (outcome !== "refused") announced.push(assessment);
