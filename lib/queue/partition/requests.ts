@@ -24,7 +24,7 @@ export interface RememberedRequest {
 const REQUEST_BYTES = 30;
 export const MAX_REQUESTS = maxRequestsOf(DEFAULT_LIMITS);
 
-function maxRequestsOf({ partitionRequestsBytes }: ServerLimits): number {
+export function maxRequestsOf({ partitionRequestsBytes }: ServerLimits): number {
   return Math.floor(partitionRequestsBytes / REQUEST_BYTES);
 }
 

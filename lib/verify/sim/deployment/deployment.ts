@@ -6,6 +6,7 @@
 import { checkBuffers } from "../../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
+import type { Broker } from "../../../queue/broker/broker.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
@@ -213,12 +214,14 @@ export class Deployment extends World<Machine> implements DeploymentContext {
     return newest;
   }
 
+  get runningBrokers(): Broker[] {
+    return this.brokers.filter(({ running }) => running).map(({ broker }) => broker!);
+  }
+
   /** Returns the highest start offset among the running replicas of a partition. */
   startOffset(raftGroupId: string): number {
-    const starts = this.brokers.filter(({ running }) => running)
-      .map(({ broker }) =>
-        broker?.hosting.get(raftGroupId)?.partition?.offsetRange.startOffset ?? 0
-      );
+    const starts = this.runningBrokers
+      .map(({ hosting }) => hosting.get(raftGroupId)?.partition?.offsetRange.startOffset ?? 0);
     return Math.max(0, ...starts);
   }
 

@@ -5,6 +5,8 @@
  */
 
 import type { TrilogError } from "../../../base/errors.ts";
+import { coordinatorPartitionOf } from "../../../queue/client/connection/coordinators.ts";
+import { COORDINATOR_TOPIC } from "../../../queue/protocol/mod.ts";
 import type { LostRange } from "../../../queue/protocol/topics/epoch_offsets.ts";
 import type { Permission } from "../../../queue/protocol/users.ts";
 import type { ExcuseName } from "./excuses.ts";
@@ -68,6 +70,12 @@ export interface Loss {
   readonly cause: Pick<Call, "startMs" | "effectUntilMs" | "outcome">;
 }
 
+/** Returns whether a loss concerns the topic of this name, or the group of this name. */
+export function hits({ topic, partition }: Loss, name: string): boolean {
+  if (topic !== COORDINATOR_TOPIC) return (topic ?? name) === name;
+  return partition === null || partition === coordinatorPartitionOf(name);
+}
+
 export class History {
   readonly calls: Call[] = [];
   readonly periods: Period[] = [];
@@ -94,6 +102,54 @@ export class History {
     return this.periods.filter((period) =>
       (kinds?.includes(period.kind) ?? true) && period.fromMs <= toMs && period.toMs >= fromMs
     );
+  }
+
+  /** Returns the periods between two times that concern the servers or the network. */
+  faultsBetween(fromMs: number, toMs: number): Period[] {
+    return this.periodsBetween(null, fromMs, toMs).filter(({ kind }) => !kind.endsWith("_program"));
+  }
+
+  /** Returns those writes of one setting whose values it may still have had at `atMs` or later. */
+  currentAmong(writes: readonly Call[], atMs: number): Call[] {
+    const done = writes.filter(({ outcome, endMs }) => outcome === "done" && endMs < atMs);
+    const replacedMs = Math.max(...done.map(({ startMs }) => startMs));
+    // A request that the library has repeated may still be on its way while a fault lasts.
+    return writes.filter(({ startMs, effectUntilMs }) =>
+      effectUntilMs >= replacedMs || this.periodsBetween(null, startMs, effectUntilMs).length > 0
+    );
+  }
+
+  /** Returns the first matching loss that had not ended at `sinceMs`. DeleteRecords undoes no state. */
+  lossSince(sinceMs: number, matches: (loss: Loss) => boolean = () => true): Loss | null {
+    return this.losses.find((loss) =>
+      loss.excuse !== "deleted_records" && loss.cause.outcome !== "refused" &&
+      loss.cause.effectUntilMs >= sinceMs && matches(loss)
+    ) ?? null;
+  }
+
+  /** Returns the reason why the state of some topics and groups may have vanished or gone back. */
+  excuseForState(names: readonly string[], sinceMs = 0): ExcuseName | null {
+    return this.lossSince(sinceMs, (loss) => names.some((name) => hits(loss, name)))?.excuse ??
+      null;
+  }
+
+  /**
+   * Returns the reason why a topic may not recognise at `toMs` an id that a call has stored, apart
+   * from its expiry. This holds for the ids of jobs, events, requests and SQS messages alike.
+   */
+  excuseForForgottenId(
+    topic: string,
+    { startMs, effectUntilMs }: Pick<Call, "startMs" | "effectUntilMs">,
+    toMs = Infinity,
+  ): ExcuseName | null {
+    // A client or a server may learn of an added partition long after the operator.
+    if (this.possibleCalls(["add_partition"], topic, 0, toMs).length > 0) return "added_partition";
+    if (this.possibleCalls(["purge"], topic, startMs, toMs).length > 0) return "purged_ids";
+    const forgets = (loss: Loss) =>
+      (loss.topic ?? topic) === topic && loss.cause.startMs <= toMs &&
+      !(loss.keepsIds && effectUntilMs < loss.fromMs);
+    const excuse = this.lossSince(startMs, forgets)?.excuse ?? null;
+    return excuse === "deleted_topic" ? "new_topic" : excuse;
   }
 
   /**

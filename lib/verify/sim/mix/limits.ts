@@ -2,6 +2,11 @@
 
 import type { Prng } from "../../../base/prng.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
+import { ServedPartition } from "../../../queue/broker/served_partition.ts";
+import { maxProducersOf } from "../../../queue/partition/producers.ts";
+import { maxRequestsOf } from "../../../queue/partition/requests.ts";
+import type { Deployment } from "../deployment/deployment.ts";
+import type { ExcuseName } from "./excuses.ts";
 
 const KIB = 1024;
 
@@ -80,4 +85,16 @@ function withRelations(drawn: ServerLimits): ServerLimits {
     tickHistories: Math.max(drawn.tickHistories, drawn.schedules),
     entriesPerFetchSession: Math.min(drawn.entriesPerFetchSession, drawn.entriesOfAllFetchSessions),
   };
+}
+
+/** Returns the excuse for slow work if a partition's table of producers or of requests is full. */
+export function excuseOfFullTables({ options, runningBrokers }: Deployment): ExcuseName | null {
+  const limits = { ...DEFAULT_LIMITS, ...options.limits };
+  for (const served of runningBrokers.flatMap(({ hosting }) => [...hosting.served()])) {
+    if (!(served instanceof ServedPartition)) continue;
+    const { producers, requests } = served.machine.senderCounts;
+    if (producers >= maxProducersOf(limits)) return "remembered_producers";
+    if (requests >= maxRequestsOf(limits)) return "remembered_requests";
+  }
+  return null;
 }

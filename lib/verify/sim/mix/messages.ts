@@ -120,6 +120,12 @@ export class MessageLedger {
     return mayRepeat ?? (mayHaveMoved() ? "sqs_move" : null);
   }
 
+  /** Returns the reason why a topic may lack messages that servers have sent to it since a time. */
+  excuseForGap(topic: string, sinceMs: number): ExcuseName | null {
+    return this.world.history.lossOf(topic, null, [sinceMs, Infinity])?.excuse ??
+      (this.mayHaveExpired(topic, sinceMs) ? "retention" : null);
+  }
+
   /** Returns whether a retention limit may have deleted a message that was sent at `sentAtMs`. */
   mayHaveExpired(topic: string, sentAtMs: number): boolean {
     const { clocks, nowMs } = this.world;

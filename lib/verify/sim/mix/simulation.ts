@@ -14,18 +14,16 @@ import { ACTIONS, workloadNamed } from "./catalog.ts";
 import type { Reach } from "./coverage.ts";
 import { featuresOf } from "./features.ts";
 import { readFindings } from "./findings.ts";
+import { excuseOfFullTables } from "./limits.ts";
 import { completeUpgrade } from "./operator/servers.ts";
 import { createTopic } from "./operator/topics.ts";
 import type { Plan, PlannedEvent } from "./plan.ts";
-import { RequestLimitWatch } from "./request_limit.ts";
 import type { Effect, RunningWorkload } from "./workload.ts";
 import { type LastingFault, MixWorld } from "./world.ts";
 import { exceededShares } from "./budgets.ts";
 
 /** The time within which work must continue under a lasting fault, and `explain` must name it. */
 const LASTING_FAULT_MS = 30_000;
-/** The additional time for a backlog of dead letters, if a partition takes few requests a minute. */
-const THROTTLED_BACKLOG_MS = 10 * limits.minRequestMemoryMs;
 /** The time within which a server gives up its leaderships once it knows of its fault. */
 const TRANSFERS_MS = 5_000;
 /** The time within which a leader has learned of a budget, and all replicas have evicted. */
@@ -46,7 +44,6 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   /** The number of events of each kind that found something to act on. */
   private readonly performed = new Counts();
   private readonly workloads: ReadonlyMap<string, RunningWorkload>;
-  private readonly requestLimit: RequestLimitWatch;
   /**
    * The events whose actions have not ended, each with a function that says whether its session may
    * have been killed since.
@@ -57,7 +54,6 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   constructor(plan: Plan, scheduler: Scheduler) {
     super(plan, plan.events, scheduler);
     const world = this.world = new MixWorld(plan, scheduler);
-    this.requestLimit = new RequestLimitWatch(world);
     this.workloads = new Map(
       plan.workloads.map((one) => [one.name, workloadNamed(one.name)!.start(world, one)]),
     );
@@ -265,48 +261,19 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   }
 
   private async requireProgress(when: string, withinMs: number): Promise<void> {
-    const startMs = this.world.nowMs;
     const probes = new Set(this.workloads.keys());
     for (const [name, workload] of this.workloads) {
       this.world.judge.watch(workload.probe().then(() => probes.delete(name)));
     }
     const promise = `New work progresses ${when}`;
-    const allowanceOf = (name: string) =>
-      (this.workloads.get(name)!.probeAllowanceMs?.() ?? 0) +
-      (this.hasMetProducerLimit() ? limits.minProducerMemoryMs : 0) +
-      (this.hasMetRequestLimit(startMs) ? limits.minRequestMemoryMs : 0);
+    const allowanceOf = (name: string) => this.workloads.get(name)!.probeAllowanceMs?.() ?? 0;
     const describe = (name: string) => `the probe of ${name} has not ended`;
     const prompt = () => [...probes].filter((name) => allowanceOf(name) === 0).map(describe);
     const waitedMs = await this.poll(promise, prompt, withinMs);
     const allowanceMs = Math.max(0, ...[...probes].map(allowanceOf));
     await this.poll(promise, () => [...probes].map(describe), withinMs + allowanceMs, waitedMs);
-    await this.requireEnd(`All work ends ${when}`, this.hasMetRequestLimit(startMs));
-  }
-
-  /** The time limit counts from the last dead letter that a full table of request ids has refused. */
-  private async requireEnd(promise: string, hasRefusedCall: boolean): Promise<void> {
-    const { world, requestLimit } = this;
-    const startMs = world.nowMs;
     const pending = () => [...this.workloads.values()].flatMap((workload) => workload.pending());
-    const backlogMs = () =>
-      hasRefusedCall
-        ? THROTTLED_BACKLOG_MS
-        : Math.min(THROTTLED_BACKLOG_MS, Math.max(0, requestLimit.letterRefusedMs - startMs));
-    const waitedMs = await this.poll(promise, pending, () => 2 * PROGRESS_MS + backlogMs());
-    if (waitedMs > 2 * PROGRESS_MS) world.judge.excuse("remembered_requests");
-  }
-
-  /** Returns whether a partition's table of request ids has been too full for a call since then. */
-  private hasMetRequestLimit(fromMs: number): boolean {
-    const isFull = this.requestLimit.hasRefusedCall(fromMs);
-    if (isFull) this.world.judge.excuse("remembered_requests");
-    return isFull;
-  }
-
-  private hasMetProducerLimit(): boolean {
-    const isFull = this.requestLimit.refusesProducers;
-    if (isFull) this.world.judge.excuse("remembered_producers");
-    return isFull;
+    await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS);
   }
 
   private async finish(
@@ -317,7 +284,9 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     let hasEnded = false;
     const end = () => hasEnded = true;
     task.then(end, end);
-    if (await this.scheduler.runUntil(this.scheduler.nowMs + withinMs, () => hasEnded)) {
+    const endsWithin = (forMs: number) =>
+      this.scheduler.runUntil(this.scheduler.nowMs + forMs, () => hasEnded);
+    if (await endsWithin(withinMs) || await endsWithin(this.allowanceMs())) {
       await task;
       if (this.world.judge.failure !== null) throw this.world.judge.failure;
     } else throw this.stalled(promise, withinMs, ["it had not happened"]);
@@ -327,16 +296,23 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
   private async poll(
     promise: string,
     missing: () => readonly string[],
-    withinMs: number | (() => number) = PROGRESS_MS,
+    withinMs = PROGRESS_MS,
     waitedMs = 0,
   ): Promise<number> {
-    for (;; waitedMs += POLL_MS) {
+    for (let limitMs = withinMs;; waitedMs += POLL_MS) {
       const reasons = missing();
       if (reasons.length === 0) return waitedMs;
-      const limitMs = typeof withinMs === "number" ? withinMs : Math.floor(withinMs());
+      if (waitedMs >= limitMs) limitMs = withinMs + this.allowanceMs();
       if (waitedMs >= limitMs) throw this.stalled(promise, limitMs, reasons);
       await this.pass(POLL_MS);
     }
+  }
+
+  /** A lowered table of senders that is full may delay any work, until its entries can be evicted. */
+  private allowanceMs(): number {
+    const excuse = excuseOfFullTables(this.world.deployment);
+    if (excuse !== null) this.world.judge.excuse(excuse);
+    return excuse === null ? 0 : limits.minProducerMemoryMs;
   }
 
   /** The state of all replicas goes to the trace, because it would hide the reasons. */

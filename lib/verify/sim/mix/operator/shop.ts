@@ -5,8 +5,9 @@
 
 import { toTrilogError } from "../../../../base/errors.ts";
 import type { Queue } from "../../../../queue/client/queues/queue.ts";
-import { COORDINATOR_TOPIC, restoredTopicsMethod } from "../../../../queue/protocol/mod.ts";
+import { restoredTopicsMethod } from "../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../excuses.ts";
+import { hits, type Loss } from "../history.ts";
 import { Session } from "../session.ts";
 import type { MixWorld } from "../world.ts";
 import { REQUEST_TIMEOUT_MS } from "./commands.ts";
@@ -141,9 +142,8 @@ export class Shop {
   }
 
   private lostGroups(): ExcuseName | null {
-    return this.world.history.losses
-      .find(({ topic, excuse }) => topic === COORDINATOR_TOPIC && excuse !== "restore")?.excuse ??
-      null;
+    const isRecovery = (loss: Loss) => loss.excuse !== "restore" && hits(loss, this.name);
+    return this.world.history.lossSince(0, isRecovery)?.excuse ?? null;
   }
 
   private queue(name = this.name): Queue<string> {

@@ -1,6 +1,5 @@
 /** This module records what the subscriptions of the workload `events` get, and judges it. */
 
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
@@ -98,17 +97,16 @@ export class SubscriptionLedger {
   }
 
   private excuseForLostState(): ExcuseName | null {
-    const lossOf = (topic: string) =>
-      this.world.history.lossOf(topic, null, [this.declaredMs, Infinity]);
-    return (lossOf(EVENT) ?? lossOf(COORDINATOR_TOPIC))?.excuse ?? null;
+    return this.world.history.excuseForState([EVENT, this.group], this.declaredMs);
   }
 }
 
 /** Returns the reason why the topic may have stored an event again when its id was repeated. */
-export function excuseForRepetition({ history }: MixWorld, { id }: Message): ExcuseName | null {
+export function excuseForRepetition(
+  { history }: MixWorld,
+  { id, call }: Message,
+): ExcuseName | null {
   const repetitions = history.possibleCalls(["publish_again"], EVENT);
   const isRepeated = repetitions.some(({ details }) => details!.id === id);
-  const loss = history.lossOf(EVENT, null, [0, Infinity]);
-  const hasGrown = history.possibleCalls(["add_partition"], EVENT).length > 0;
-  return loss?.excuse ?? (isRepeated && hasGrown ? "added_partition" : null);
+  return history.excuseForForgottenId(EVENT, call, isRepeated ? Infinity : call.effectUntilMs);
 }

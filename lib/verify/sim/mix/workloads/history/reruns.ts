@@ -52,17 +52,18 @@ export function isIdOfRerun(id: string | null, message: Message): boolean {
 export function auditReruns(world: MixWorld, entries: Iterable<HistoryEntry>): void {
   const { clocks, history, judge, messages, operations } = world;
   // A call that has failed may have added a part of its jobs.
-  if (!history.calls.some(({ kind }) => kind === "rerun_orders")) return;
+  const { startMs } = history.calls.find(({ kind }) => kind === "rerun_orders") ?? {};
+  if (startMs === undefined) return;
   for (const message of messages.sentTo(QUEUE)) message.mayRepeat ??= "rerun";
-  const mayHaveForgotten = history.losses.length > 0 ||
-    clocks.dateAt(world.nowMs) - clocks.dateAt(0) > UNIQUE_FOR_MS;
+  const excuse = history.excuseForForgottenId(QUEUE, { startMs, effectUntilMs: Infinity });
+  const mayHaveExpired = clocks.dateAt(world.nowMs) - clocks.dateAt(0) > UNIQUE_FOR_MS;
   const addresses = new Map<string, string>();
   for (const { summary } of entries) {
     if (!summary.id?.includes("~rerun-")) continue;
     const address = formatJobAddress(summary);
     const first = addresses.getOrInsert(summary.id, address);
     const evidence = () => `${summary.id} is at ${first} and at ${address}`;
-    judge.require(first === address || mayHaveForgotten, ONCE, evidence);
+    if (first !== address && !mayHaveExpired) judge.requireExcuse(excuse, ONCE, evidence);
   }
   operations.add("reruns", addresses.size);
 }

@@ -13,7 +13,6 @@ import type {
   JobSearchPage,
 } from "../../../../../queue/client/mod.ts";
 import { partialEntries } from "../../../../../queue/client/search/omissions.ts";
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
@@ -170,10 +169,7 @@ export class JudgedSearch {
 
   /** A loss may remove jobs, let them end again, or give their addresses to others. */
   private get excuse(): ExcuseName | null {
-    const topics = [null, QUEUE, HISTORY, COORDINATOR_TOPIC];
-    return this.world.history.losses
-      .find(({ topic, cause }) => topics.includes(topic) && cause.outcome !== "refused")?.excuse ??
-      null;
+    return this.world.history.excuseForState([QUEUE, HISTORY]);
   }
 
   private get label(): string {

@@ -29,8 +29,6 @@ interface Addition {
   /** Its own outcome, if the response has one. A duplicate is `refused`, because it stores nothing. */
   outcome: Call["outcome"] | null;
   duplicateOf: string | null;
-  /** The time at which the client's repetition of its request ended, or null if there was none. */
-  repeatedMs: number | null;
 }
 
 type ItemResult = Partial<Enqueued> & { readonly code?: string };
@@ -87,13 +85,14 @@ export class JobAdder {
   /** Checks the ids of all jobs, and tells the ledger which messages may be stored twice. */
   judge(): void {
     const { jobs, world } = this.ledger;
-    for (const { message, plan, duplicateOf, repeatedMs } of this.additions) {
+    for (const { message, plan, duplicateOf } of this.additions) {
       message.mayRepeat = this.excuseForRepetition(message);
       const copies = jobs.filter((job) => job.message === message);
       if (copies.length > 1) {
         const places = () => `${message.id} is at ${copies.map(({ address }) => address)}`;
+        // A new topic stores a repeated request again, but must itself hold only one copy.
         const excuse = world.messages.excuseForRepetition(message) ??
-          (copies.length === 2 ? this.excuseForNewTopic(message, repeatedMs) : null);
+          (copies.length === 2 ? this.excuseForForgottenId(message, message) : null);
         world.judge.requireExcuse(excuse, "A message is stored once", places);
       }
       if (plan.id === undefined) continue;
@@ -135,48 +134,22 @@ export class JobAdder {
         );
     };
     if (mayHaveLostId(job, other) || mayHaveLostId(other, job)) return;
-    const { history, judge } = this.ledger.world;
-    const { topic } = this.ledger.settings;
-    const { startMs, effectUntilMs } = job.message.call;
-    const toMs = Math.max(effectUntilMs, other.message.call.effectUntilMs);
-    const fromMs = Math.min(startMs, other.message.call.startMs);
-    const isGrown = history.possibleCalls(["add_partition"], topic, 0, toMs).length > 0;
-    const firstStoredMs = Math.min(effectUntilMs, other.message.call.effectUntilMs);
-    const loss = history.losses.find(({ cause, ...loss }) =>
-      (loss.topic ?? topic) === topic && !(loss.keepsIds && firstStoredMs < loss.fromMs) &&
-      cause.startMs <= toMs && cause.effectUntilMs >= fromMs
-    );
-    const isPurged = history.possibleCalls(["purge"], topic, fromMs, toMs).length > 0;
-    judge.requireExcuse(
-      isGrown ? "added_partition" : isPurged ? "purged_ids" : loss?.excuse ?? null,
+    this.ledger.world.judge.requireExcuse(
+      this.excuseForForgottenId(job.message, other.message) ??
+        this.excuseForForgottenId(other.message, job.message),
       "While a topic remembers a job's id, that id adds no second job",
       () => `${job.message.id} and ${other.message.id} both have the id ${job.plan!.id}`,
     );
   }
 
-  private excuseForRepetition({ topic, call }: Message): ExcuseName | null {
-    const { history } = this.ledger.world;
-    const { startMs, effectUntilMs } = call;
-    if (this.ledger.faultsBetween(startMs, effectUntilMs).length === 0) return null;
-    if (history.possibleCalls(["add_partition"], topic).length > 0) return "added_partition";
-    if (history.periodsBetween(["sleep"], startMs, effectUntilMs).length > 0) return "late_retry";
-    return history.lossOf(topic, null, [startMs, effectUntilMs])?.excuse ?? null;
+  private excuseForRepetition(message: Message): ExcuseName | null {
+    const faults = this.ledger.faultsBetween(message.call.startMs, message.call.effectUntilMs);
+    if (faults.some(({ kind }) => kind === "sleep")) return "late_retry";
+    return faults.length === 0 ? null : this.excuseForForgottenId(message, message);
   }
 
-  /**
-   * A deletion needs no fault to make a client repeat its request, which the new topic does not know.
-   * This stays out of `mayRepeat`, because the new topic itself must hold only one copy.
-   */
-  private excuseForNewTopic(
-    { topic, call }: Message,
-    repeatedMs: number | null,
-  ): ExcuseName | null {
-    if (repeatedMs === null) return null;
-    const isReplaced = this.ledger.world.history.losses.some(({ excuse, cause, ...loss }) =>
-      excuse === "deleted_topic" && loss.topic === topic && cause.outcome !== "refused" &&
-      cause.startMs <= repeatedMs && cause.effectUntilMs >= call.startMs
-    );
-    return isReplaced ? "new_topic" : null;
+  private excuseForForgottenId({ topic, call }: Message, later: Message): ExcuseName | null {
+    return this.ledger.world.history.excuseForForgottenId(topic, call, later.call.effectUntilMs);
   }
 
   private create(call: Call, plan: JobPlan): Addition {
@@ -191,13 +164,7 @@ export class JobAdder {
       },
     };
     const message = world.messages.create(settings.topic, part, { key: plan.key ?? null });
-    const addition: Addition = {
-      message,
-      plan,
-      outcome: null,
-      duplicateOf: null,
-      repeatedMs: null,
-    };
+    const addition: Addition = { message, plan, outcome: null, duplicateOf: null };
     plans.set(message, plan);
     this.additions.push(addition);
     return addition;
@@ -267,9 +234,6 @@ export class JobAdder {
         } else if (isCertain(result.code) && !isRepeated) additions[at].outcome = "refused";
       }
       const response = isRepeated ? await send().catch(() => null) : null;
-      if (isRepeated) {
-        for (const addition of additions) addition.repeatedMs = this.ledger.world.nowMs;
-      }
       // The first request may still take effect, so the call as a whole stays unknown.
       for (
         const [at, result] of (response === null ? [] : response.results ?? [response]).entries()

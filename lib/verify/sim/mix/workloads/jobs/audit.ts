@@ -192,9 +192,7 @@ class JobAudit {
   }
 
   private lostLetter({ message: { call: { startMs } } }: Job): ExcuseName | null {
-    const { history, messages } = this.ledger.world;
-    return history.lossOf(DEAD_LETTERS, null, [startMs, Infinity])?.excuse ??
-      (messages.mayHaveExpired(DEAD_LETTERS, startMs) ? "retention" : null);
+    return this.ledger.world.messages.excuseForGap(DEAD_LETTERS, startMs);
   }
 
   private judgeLetters(job: Job, letters: readonly Letter[], isListed: boolean): void {

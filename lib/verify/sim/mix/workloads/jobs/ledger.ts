@@ -204,10 +204,8 @@ export class JobLedger {
     throw new TrilogError("connection_closed", "Cannot get jobs: the connection was reset");
   }
 
-  /** Returns the faults of servers and of the network that overlap two times. */
   faultsBetween(fromMs: number, toMs: number): Period[] {
-    return this.world.history.periodsBetween(null, fromMs, toMs)
-      .filter(({ kind }) => !kind.endsWith("_program"));
+    return this.world.history.faultsBetween(fromMs, toMs);
   }
 
   /** Returns the values that a setting may have had between two times. */
@@ -221,16 +219,9 @@ export class JobLedger {
       name in details! && outcome !== "refused" && startMs <= toMs
     );
     const isLost = this.groupLosses().some(({ cause }) => cause.startMs <= toMs);
-    const replacedMs = Math.max(
-      ...changes.filter(({ outcome, endMs }) => outcome === "done" && endMs < fromMs)
-        .map(({ startMs }) => startMs),
-    );
-    // A request that the library has repeated may still be on its way while a fault lasts.
-    const isCurrent = ({ startMs, effectUntilMs }: Call) =>
-      isLost || effectUntilMs >= replacedMs ||
-      this.faultsBetween(startMs, effectUntilMs).length > 0;
+    const current = isLost ? changes : this.world.history.currentAmong(changes, fromMs);
     const values = [
-      ...changes.filter(isCurrent).map(({ details }) => details![name]),
+      ...current.map(({ details }) => details![name]),
       // The worker of a queue applies its settings again whenever it starts.
       ...group === topic && name in declared ? [declared[name]] : [],
       ...isLost || changes.length === 0 ? [DEFAULTS[name]] : [],

@@ -109,23 +109,19 @@ export class RunningRelays implements RunningWorkload {
   }
 
   private excuseForRepetition({ sends, sending }: Row): ExcuseName | null {
-    const { history } = this.world;
-    if (history.possibleCalls(["add_partition"], QUEUE).length > 0) return "added_partition";
-    const loss = history.lossOf(QUEUE, null, [sending.startMs, Infinity]);
-    if (loss !== null) return loss.excuse;
     const forgottenMs = (sends.at(0)?.call.startMs ?? 0) + this.plan.settings.uniqueForMs;
     const isLate = sends.some(({ call, readMs }) =>
       call.startMs - readMs <= MAX_READ_AGE_MS &&
       this.lastArrivalMs(call) >= forgottenMs - TOLERANCE_MS
     );
-    return isLate ? "late_row" : null;
+    return isLate ? "late_row" : this.world.history.excuseForForgottenId(QUEUE, sending);
   }
 
   /** A fault may deliver the first attempt of a request after its retry has succeeded. */
   private lastArrivalMs({ startMs, effectUntilMs }: Call): number {
     const { history } = this.world;
-    const endsMs = history.periodsBetween(null, startMs - RECOVERY_MS, effectUntilMs)
-      .filter(({ kind }) => kind !== "sleep" && !kind.endsWith("_program"))
+    const endsMs = history.faultsBetween(startMs - RECOVERY_MS, effectUntilMs)
+      .filter(({ kind }) => kind !== "sleep")
       .map(({ toMs }) => history.afterRunning(toMs, RECOVERY_MS));
     return Math.max(effectUntilMs, ...endsMs);
   }

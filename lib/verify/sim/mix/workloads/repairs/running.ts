@@ -2,7 +2,6 @@
 
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { PermanentError, type Queue, type QueueJob } from "../../../../../queue/client/mod.ts";
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
@@ -248,9 +247,6 @@ export class RunningRepairs implements RunningWorkload {
   }
 
   private get excuse(): ExcuseName | null {
-    const topics = [null, COORDINATOR_TOPIC, ...QUEUES];
-    return this.world.history.losses
-      .find(({ topic, cause }) => topics.includes(topic) && cause.outcome !== "refused")?.excuse ??
-      null;
+    return this.world.history.excuseForState(QUEUES);
   }
 }

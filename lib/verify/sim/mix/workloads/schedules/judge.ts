@@ -2,9 +2,7 @@
 
 import { TICK_GAPS_LEVEL } from "../../../../../base/levels.ts";
 import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/cluster_time.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
 import type { Schedule } from "../../../../../queue/client/jobs/schedule_options.ts";
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call, Period } from "../../history.ts";
 import type { Message } from "../../messages.ts";
@@ -199,8 +197,7 @@ export class TimeJudge {
       const isDisturbed = plan.cluster.links.loss > 0 ||
         plan.cluster.growth?.initialMembers === 1 &&
           plan.cluster.brokers > 1 ||
-        history.periodsBetween(null, atMs - RECOVERY_MS, atMs + TOLERANCE_MS)
-          .some(({ kind }) => !kind.endsWith("_program")) ||
+        history.faultsBetween(atMs - RECOVERY_MS, atMs + TOLERANCE_MS).length > 0 ||
         history.periodsBetween(["sleep"], atMs - 2 * JUMP_FOLLOWED_AFTER_MS, atMs).length > 0;
       if (sent.has(dateMs) || (isDisturbed && !isKept)) continue;
       const untilChangeMs = isDisturbed ? untilMs : atMs + TOLERANCE_MS;
@@ -218,16 +215,10 @@ export class TimeJudge {
     const { history } = this.world;
     const calls = history.possibleCalls(["set_schedule", "delete_schedule"], this.topic, 0, toMs)
       .filter(({ details }) => details!.name === name);
-    const replacedMs = Math.max(
-      ...calls.filter(({ outcome, endMs }) => outcome === "done" && endMs < fromMs)
-        .map(({ startMs }) => startMs),
-    );
-    // A request that the library has repeated may still be on its way while a fault lasts.
-    const current = calls.filter(({ startMs, effectUntilMs }) =>
-      effectUntilMs >= replacedMs || history.periodsBetween(null, startMs, effectUntilMs).length > 0
-    );
+    const current = history.currentAmong(calls, fromMs);
+    const isSet = calls.some(({ outcome, endMs }) => outcome === "done" && endMs < fromMs);
     return [
-      ...replacedMs === -Infinity ? [null] : [],
+      ...isSet ? [] : [null],
       ...current.map(({ details }) => details!.definition as Definition | null),
     ];
   }
@@ -237,13 +228,7 @@ export class TimeJudge {
   }
 
   private excuseOfLosses(): ExcuseName | null {
-    const own = [this.topic, this.group].map(coordinatorPartitionOf);
-    return this.world.history.losses.find(({ topic, partition, cause }) =>
-      cause.outcome !== "refused" &&
-      (topic === COORDINATOR_TOPIC
-        ? own.includes(partition ?? own[0])
-        : (topic ?? this.topic) === this.topic)
-    )?.excuse ?? null;
+    return this.world.history.excuseForState([this.topic, this.group]);
   }
 
   /** Returns an excuse if the only server has had a wrong clock since a time. */

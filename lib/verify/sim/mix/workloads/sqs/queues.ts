@@ -124,8 +124,9 @@ export class Queues {
       const failure = call.value?.Failed?.find(({ Id }) => Id === one.message.id);
       const isRefused = failure?.SenderFault && call.attempts.length === 1;
       if (failure !== undefined) failures.set(one, isRefused ? "refused" : "unknown");
-      if (call.attempts.length === 1 || this.isDeduplicated(queue, call)) {
-        one.message.mayRepeat = null;
+      if (call.attempts.length === 1) one.message.mayRepeat = null;
+      else if (isFifo && call.endMs - call.startMs < DEDUPLICATION_MS) {
+        one.message.mayRepeat = world.history.excuseForForgottenId(queue, call);
       }
     }
     return [call, sent];
@@ -211,14 +212,6 @@ export class Queues {
       if (status !== "RUNNING") break;
     }
     return start;
-  }
-
-  /** A partition detects only its own duplicates, and a new partition may take a message group. */
-  private isDeduplicated(queue: string, { startMs, endMs }: Call): boolean {
-    return this.settings.isFifo && endMs - startMs < DEDUPLICATION_MS &&
-      this.world.history.possibleCalls(["add_partition"], queue).length === 0 &&
-      // A purge frees the deduplication ids.
-      this.world.history.possibleCalls(["purge"], queue, startMs).length === 0;
   }
 
   private wireAttributes(queue: string, attributes: Attributes): Record<string, string> {

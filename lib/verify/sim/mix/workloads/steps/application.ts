@@ -169,9 +169,9 @@ export class Application {
     const isFound = foundMs < Infinity;
     const identifiedMs = (isFound ? foundMs : namedAtMs) + IDENTIFICATION_MS;
     const faults = isFound
-      ? history.periodsBetween(null, namedAtMs, foundMs + SAME_RESPONSE_MS)
-      : history.periodsBetween(null, namedAtMs - RECOVERY_MS, identifiedMs);
-    return faults.some(({ kind }) => !kind.endsWith("_program")) ||
+      ? history.faultsBetween(namedAtMs, foundMs + SAME_RESPONSE_MS)
+      : history.faultsBetween(namedAtMs - RECOVERY_MS, identifiedMs);
+    return faults.length > 0 ||
       history.losses.some(({ topic, cause }) =>
         topic !== plan.queue ? topic === null : cause.startMs <= identifiedMs
       );

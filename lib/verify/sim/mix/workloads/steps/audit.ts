@@ -131,14 +131,12 @@ export class StepAudit {
 
   /** Returns false if the topic of outcomes may have lost some. Cancelling a dead job adds none. */
   private checkOutcomes(job: JobLife): boolean {
-    const { ledger, world: { history, messages, judge } } = this;
+    const { ledger, world: { messages, judge } } = this;
     const states = this.outcomes.get(job)?.map(({ state }) => state) ?? [];
     const retries = ledger.callsFor(job, "retry_job").length;
     const promise = "Each ending of a job has one outcome";
     const evidence = () => `has the outcomes [${states}]`;
-    const { startMs } = job.workflow.call;
-    const excuse = history.lossOf(OUTCOMES_TOPIC, null, [startMs, Infinity])?.excuse ??
-      (messages.mayHaveExpired(OUTCOMES_TOPIC, startMs) ? "retention" : null);
+    const excuse = messages.excuseForGap(OUTCOMES_TOPIC, job.workflow.call.startMs);
     const isRight = states.length > 0 && states.length <= 1 + retries &&
       states.slice(0, -1).every((state) => state === "dead") &&
       (states.at(-1) === "done") === (job.result !== null);

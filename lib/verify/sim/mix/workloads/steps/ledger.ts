@@ -5,11 +5,9 @@
  */
 
 import { RESCANNED_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
-import type { Call } from "../../history.ts";
+import { type Call, hits, type Loss } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import { firstLevelOf } from "../../plan.ts";
 import type { MixWorld } from "../../world.ts";
@@ -120,15 +118,13 @@ export class StepLedger {
   /** Returns the reason why jobs of a workflow may have vanished or gone back, or null. */
   excuseOf({ workflow: { call, queues, seenAtMs } }: JobLife): ExcuseName | null {
     const { history, messages } = this.world;
-    const coordinators = [...queues].map(coordinatorPartitionOf);
-    const loss = history.losses.find(({ topic, partition, fromMs, cause }) => {
-      if (cause.outcome === "refused" || call.startMs > cause.effectUntilMs) return false;
-      if (topic === COORDINATOR_TOPIC) return coordinators.includes(partition ?? coordinators[0]);
-      if (topic !== null) return queues.has(topic);
-      // A backup is consistent, so a restore undoes only what was learned after it had begun.
-      return seenAtMs.some((atMs) => atMs >= fromMs && atMs <= cause.effectUntilMs);
-    });
-    if (loss !== undefined) return loss.excuse;
+    // A backup is consistent, so a restore undoes only what was learned after it had begun.
+    const isUndone = (loss: Loss) =>
+      loss.topic === null
+        ? seenAtMs.some((atMs) => atMs >= loss.fromMs && atMs <= loss.cause.effectUntilMs)
+        : queues.values().some((queue) => hits(loss, queue));
+    const loss = history.lossSince(call.startMs, isUndone);
+    if (loss !== null) return loss.excuse;
     for (const queue of queues) {
       if (history.possibleCalls(["reset_group"], queue, call.startMs).length > 0) return "reset";
       if (messages.mayHaveExpired(queue, call.startMs)) return "retention";

@@ -70,13 +70,12 @@ export class HttpSender {
   /** Marks the messages whose request ids may rightly have failed to prevent a duplicate. */
   excuseRepetitions(): void {
     const { world, topic } = this;
-    const kinds = ["add_partition", "delete_topic"];
-    for (const [{ startMs, endMs }, messages] of this.repeated) {
-      const untilMs = endMs + SAFE_SLEEP_MS;
-      const isLate = sleptBetween(world, startMs, untilMs) > SAFE_SLEEP_MS;
-      // A server may learn of an added partition long after the operator.
-      const hasGrown = world.history.possibleCalls(kinds, topic, 0, untilMs).length > 0;
-      const excuse = isLate ? "late_retry" : hasGrown ? "added_partition" : null;
+    for (const [call, messages] of this.repeated) {
+      const untilMs = call.endMs + SAFE_SLEEP_MS;
+      const isLate = sleptBetween(world, call.startMs, untilMs) > SAFE_SLEEP_MS;
+      const excuse = isLate
+        ? "late_retry"
+        : world.history.excuseForForgottenId(topic, call, untilMs);
       for (const message of messages) message.mayRepeat = excuse;
     }
   }

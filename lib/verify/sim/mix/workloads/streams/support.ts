@@ -8,18 +8,6 @@ import type { MixWorld } from "../../world.ts";
 const CHECK_EVERY_MS = 500;
 const MIN_PRODUCERS_BYTES = 24 * 1024;
 
-/** Returns the first matching loss that has begun, and had not ended before `sinceMs`. */
-export function lossSince(
-  { history }: MixWorld,
-  sinceMs: number,
-  matches: (loss: Loss) => boolean,
-): Loss | null {
-  return history.losses.find((loss) =>
-    loss.excuse !== "deleted_records" && loss.cause.outcome !== "refused" &&
-    loss.cause.effectUntilMs >= sinceMs && matches(loss)
-  ) ?? null;
-}
-
 /** Restarts programs after each matching loss has ended, as their operator would. */
 export async function restartAfterLosses(
   world: MixWorld,
@@ -30,7 +18,7 @@ export async function restartAfterLosses(
   const isNew = (loss: Loss) =>
     !handled.has(loss) && loss.cause.effectUntilMs < world.nowMs && matches(loss);
   for (;; await world.sleep(CHECK_EVERY_MS)) {
-    const loss = lossSince(world, 0, isNew);
+    const loss = world.history.lossSince(0, isNew);
     if (loss === null) continue;
     handled.add(loss);
     for (const program of programs) program.kill(0);

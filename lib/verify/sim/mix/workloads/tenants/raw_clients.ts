@@ -80,7 +80,7 @@ export class RawClients {
     // A user may end the attempts of its own topic.
     if (renewal.value?.lost.length && isFirst && isInLease && !job.namedBy.has(tenant)) {
       world.judge.requireExcuse(
-        world.history.losses.find(({ cause }) => cause.outcome !== "refused")?.excuse ?? null,
+        world.history.excuseForState([SHARED_GROUP, `${tenant}-jobs`]),
         "Only a user that may consume a job can end its attempt",
         () => `${tenant} has lost the job at offset ${offset}, named by [${[...job.namedBy]}]`,
       );

@@ -16,7 +16,7 @@ import type { Session } from "../../../session.ts";
 import type { RunningWorkload } from "../../../workload.ts";
 import type { MixWorld } from "../../../world.ts";
 import { Sender } from "../sender.ts";
-import { lossSince, restartAfterLosses } from "../support.ts";
+import { restartAfterLosses } from "../support.ts";
 import { ClassicMember } from "./classic_member.ts";
 import { bodyOf, Deliveries, type PartitionContent } from "./deliveries.ts";
 
@@ -161,7 +161,7 @@ export class Consumers implements RunningWorkload {
       0,
       ...rewinds.filter(({ targets, call }) =>
         (targets?.some((one) => one.partition === partition && one.offset <= offset) ?? true) &&
-        lossSince(world, call.startMs, isUndone) === null
+        world.history.lossSince(call.startMs, isUndone) === null
       ).map(({ call }) => call.startMs),
     );
     if (this.deliveries.lastTimeOf(group, partition, offset, body) >= sinceMs) return false;
@@ -174,7 +174,7 @@ export class Consumers implements RunningWorkload {
     );
     // Kafka's consumers know a topic by its name, and continue at their offsets in a new one.
     const deletion = group === GROUPS.kafka
-      ? lossSince(world, 0, (one) => this.isDeletion(one))
+      ? world.history.lossSince(0, (one) => this.isDeletion(one))
       : null;
     const mayBeCompacted = this.isCompacted && message !== null && messages.excuseForLoss(message);
     const excuse = isSkipped ? "consumer_reset" : deletion?.excuse ?? mayBeCompacted;

@@ -11,7 +11,6 @@ import { isEmptyBatch, isMarker } from "../../../../../../queue/kafka/fetch/abor
 import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
 import type { Session } from "../../../session.ts";
 import type { MixWorld } from "../../../world.ts";
-import { lossSince } from "../support.ts";
 import { KafkaSession, responseOrNull } from "./session.ts";
 
 const READ_COMMITTED = 1;
@@ -140,7 +139,7 @@ export class KafkaFetcher {
     if (leaderEpoch < before) {
       const isReplaced = ({ excuse }: { excuse: string }) => excuse === "deleted_topic";
       judge.requireExcuse(
-        lossSince(world, this.sinceMs, isReplaced)?.excuse ?? null,
+        world.history.lossSince(this.sinceMs, isReplaced)?.excuse ?? null,
         "Leader epochs never decrease for a Kafka consumer",
         () => `it fell from ${before} to ${leaderEpoch} in ${place}`,
       );

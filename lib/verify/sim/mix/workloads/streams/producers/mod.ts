@@ -6,6 +6,7 @@
 import { FIRST_LEVEL, TRANSACTIONS_LEVEL } from "../../../../../../base/levels.ts";
 import { counted } from "../../../../../../base/text/units.ts";
 import { TIME_FAULTS } from "../../../faults/time.ts";
+import type { Loss } from "../../../history.ts";
 import { firstLevelOf, type WorkloadPlan } from "../../../plan.ts";
 import type { Session } from "../../../session.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../../../workload.ts";
@@ -72,10 +73,8 @@ class Producers implements RunningWorkload {
     for (const message of messages.sentTo(TOPIC)) {
       const { startMs, effectUntilMs } = message.call;
       const untilMs = effectUntilMs + COPY_MS;
-      const loss = history.losses.find(({ topic, excuse, cause }) =>
-        topic === TOPIC && excuse !== "deleted_records" && cause.startMs <= untilMs &&
-        cause.effectUntilMs >= startMs - COPY_MS
-      );
+      const isHit = ({ topic, cause }: Loss) => topic === TOPIC && cause.startMs <= untilMs;
+      const loss = history.lossSince(startMs - COPY_MS, isHit);
       const isForgotten = sleptBetween(world, startMs, untilMs) > FORGOTTEN_MS;
       message.mayRepeat = loss?.excuse ?? (isForgotten ? "forgotten_producer" : null);
       operations.add("reads");

@@ -7,7 +7,6 @@ import type { Sending } from "../../../messages.ts";
 import type { Session } from "../../../session.ts";
 import type { MixWorld } from "../../../world.ts";
 import { DENIED, KafkaSession, responseOrNull, SOFTWARE } from "../kafka/session.ts";
-import { lossSince } from "../support.ts";
 import {
   IdempotentProducer,
   type KafkaClientKind,
@@ -66,7 +65,8 @@ export class ProducingProgram {
       if (producer.failure === null) return;
       const evidence = `${name}, which imitates ${this.client}, got error ${producer.failure}`;
       if (!DENIED.includes(producer.failure)) {
-        const excuse = lossSince(world, sinceMs, ({ topic }) => topic === TOPIC)?.excuse ?? null;
+        const excuse = world.history.lossSince(sinceMs, ({ topic }) => topic === TOPIC)?.excuse ??
+          null;
         world.judge.requireExcuse(excuse, "No error is fatal to a Kafka producer", () => evidence);
       }
       throw new TrilogError("outcome_unknown", evidence);

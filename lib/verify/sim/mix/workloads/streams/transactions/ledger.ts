@@ -9,7 +9,6 @@ import type { ExcuseName } from "../../../excuses.ts";
 import type { Loss } from "../../../history.ts";
 import type { Message, Sending } from "../../../messages.ts";
 import type { MixWorld } from "../../../world.ts";
-import { lossSince } from "../support.ts";
 import { INPUT, OUTPUT } from "./settings.ts";
 
 /** A consumer group's progress in one partition, as a transaction commits it. */
@@ -66,7 +65,7 @@ export class TransactionLedger {
   /** The reason why committed offsets may have been undone, or null if there is none. */
   get excuseForOffsets(): ExcuseName | null {
     const matches = ({ topic }: Loss) => [null, INPUT, COORDINATOR_TOPIC].includes(topic);
-    return lossSince(this.world, 0, matches)?.excuse ?? null;
+    return this.world.history.lossSince(0, matches)?.excuse ?? null;
   }
 
   private get hasFewIds(): boolean {
@@ -155,7 +154,7 @@ export class TransactionLedger {
   requireOfProducer(holds: boolean, sinceMs: number, promise: string, evidence: string): void {
     if (holds) return;
     const matches = ({ topic }: Loss) => topic === OUTPUT || topic === COORDINATOR_TOPIC;
-    const excuse = lossSince(this.world, sinceMs, matches)?.excuse ??
+    const excuse = this.world.history.lossSince(sinceMs, matches)?.excuse ??
       (this.hasFewIds ? "forgotten_transactional_id" : null);
     this.world.judge.requireExcuse(excuse, promise, () => evidence);
   }
@@ -174,15 +173,15 @@ export class TransactionLedger {
       const mayLose = (loss: Loss) =>
         loss.topic === COORDINATOR_TOPIC || (loss.topic === OUTPUT && loss.fromMs > 0) ||
         (loss.topic === OUTPUT && loss.excuse === "salvage" && loss.offsets === undefined);
-      const loss = lossSince(this.world, sending.startMs, mayLose) ??
-        lossSince(this.world, sinceMs, mayUndoAbort);
+      const loss = this.world.history.lossSince(sending.startMs, mayLose) ??
+        this.world.history.lossSince(sinceMs, mayUndoAbort);
       for (const message of messages) message.mayBeMissing = loss?.excuse ?? null;
     }
     this.auditOffsets(committed.flatMap(({ progress }) => progress ?? []));
   }
 
   private mayBeUndone({ sinceMs }: RecordedTransaction): Loss | null {
-    return lossSince(this.world, sinceMs, mayUndoAbort);
+    return this.world.history.lossSince(sinceMs, mayUndoAbort);
   }
 
   private requireCommitted(transaction: RecordedTransaction, { id }: Message): void {
@@ -190,7 +189,7 @@ export class TransactionLedger {
     const { name, outcome, sinceMs } = transaction;
     const isCoordinator = ({ topic }: Loss) => topic === COORDINATOR_TOPIC;
     const loss = outcome === "open"
-      ? lossSince(this.world, sinceMs, isCoordinator)
+      ? this.world.history.lossSince(sinceMs, isCoordinator)
       : this.mayBeUndone(transaction);
     this.world.judge.requireExcuse(
       loss && "partial_transaction",
