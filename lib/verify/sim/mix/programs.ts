@@ -10,20 +10,24 @@ import type { Session } from "./session.ts";
 export const PROGRAM_ROLES = ["worker", "consumer", "holder", "producer"] as const;
 export type ProgramRole = typeof PROGRAM_ROLES[number];
 
+/** On SIGTERM, a process exits when the result of `stop` settles. Without one, it exits at once. */
+export interface Stoppable {
+  stop(): Promise<unknown>;
+}
+
 export interface ProgramDefinition {
   /** The name of its machine, which is unique in the run. */
   readonly name: string;
   readonly user: string;
   readonly role: ProgramRole;
-  /** Runs in each new process. The process exits when the result of `stop` settles. */
-  launch(session: Session): { stop(): Promise<unknown> };
+  /** Runs in each new process. `exit` kills it, and the supervisor replaces it after `forMs`. */
+  launch(session: Session, exit: (forMs: number) => void): Stoppable | void;
 }
 
 export class Program {
   /** The current process, or null while there is none. */
   session: Session | null = null;
-  private running: { stop(): Promise<unknown> } | null = null;
-  private isRetired = false;
+  private running: Stoppable | null = null;
 
   constructor(
     readonly definition: ProgramDefinition,
@@ -33,9 +37,11 @@ export class Program {
   ) {}
 
   start(): void {
-    if (this.session !== null || this.isRetired) return;
-    this.session = this.newSession();
-    if (this.session !== null) this.running = this.definition.launch(this.session);
+    if (this.session !== null) return;
+    const session = this.session = this.newSession();
+    if (session === null) return;
+    const exit = (forMs: number) => this.session === session && this.kill(forMs);
+    this.running = this.definition.launch(session, exit) ?? { stop: () => Promise.resolve() };
   }
 
   /** Kills the process, and starts another one after `forMs`. */
@@ -53,11 +59,5 @@ export class Program {
     const killed = new Promise<void>((resolve) => session.process.onKill(resolve));
     await Promise.race([running.stop().catch(() => {}), killed]);
     if (this.session === session) this.kill(forMs);
-  }
-
-  /** Stops the process, and starts no other. */
-  retire(): Promise<void> {
-    this.isRetired = true;
-    return this.stop(0);
   }
 }

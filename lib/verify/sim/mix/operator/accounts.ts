@@ -3,6 +3,7 @@
  * of any workload succeeds without its permission or with a former password.
  */
 
+import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import { isCurrentVerifier } from "../../../../consensus/net/credentials.ts";
@@ -37,6 +38,14 @@ function activeUsers({ users, workloads }: Setting): string[] {
 function drawChange(random: Prng, setting: Setting): AccountChange {
   const forMs = random.between(100, random.pick([1_500, 5_000]));
   return { user: random.pick(activeUsers(setting)), forMs };
+}
+
+/** Returns whether the commands of this module explain an error of a user. */
+export function isAccessError({ history, nowMs }: MixWorld, user: string, code: string): boolean {
+  if (code !== "too_many_attempts") return code === "unauthorized" || code === "not_authorized";
+  // Programs use up the allowed attempts with a password that the operator has just changed.
+  return history.periodsBetween(["account"], nowMs - 2 * limits.loginAttemptMs, nowMs)
+    .some(({ subject }) => subject === user);
 }
 
 /** Repeats a command with one request id until the managers have acknowledged it. */

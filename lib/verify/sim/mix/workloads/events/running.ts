@@ -11,11 +11,11 @@ import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { backlogOf } from "../steps/backlog.ts";
+import { startWorker, withoutStack } from "../workers.ts";
 import { EVENT, excuseForRepetition, SubscriptionLedger, type SubscriptionPlan } from "./ledger.ts";
 
 /** Ids outlast every sleep of the machines and every jump of their clocks. */
 const UNIQUE_FOR_MS = 365 * 86_400_000;
-const RESTART_MS = 500;
 const SETTINGS = { retries: 100, backoffMs: 100, longestBackoffMs: 500, leaseMs: 3_000 };
 
 export type Via = "library" | "http";
@@ -208,10 +208,9 @@ export class RunningEvents implements RunningWorkload {
 
   private startWorker(ledger: SubscriptionLedger): void {
     if (this.workers.has(ledger)) return;
-    const { user } = this.plan;
     const launch = (session: Session) => this.launch(session, ledger);
     const name = `${ledger.plan.name}-subscriber`;
-    this.workers.set(ledger, this.world.startProgram({ name, user, role: "worker", launch }));
+    this.workers.set(ledger, startWorker(this.world, name, this.plan.user, launch));
   }
 
   private launch(session: Session, ledger: SubscriptionLedger) {
@@ -221,17 +220,9 @@ export class RunningEvents implements RunningWorkload {
       if (event?.topic !== EVENT) return;
       const isRejected = event.data === ledger.plan.name && !ledger.hasReceived(event);
       ledger.recordDelivery(event, !isRejected);
-      // A stack would make the size of the report depend on the path of the source.
-      if (isRejected) throw Object.assign(new PermanentError("planned"), { stack: undefined });
+      if (isRejected) throw withoutStack(new PermanentError("planned"));
     }, { prefetch: 10, onError: () => {} });
     worker.ready.then(() => ledger.creations.push({ startMs, endMs: world.nowMs }), () => {});
-    worker.finished.catch(({ code, message }) => {
-      const isExplained = ["not_authorized", "unauthorized"].includes(code) ||
-        world.history.losses.length > 0;
-      world.judge.require(isExplained, "A worker outlasts every fault", () => message);
-      const program = this.workers.get(ledger)!;
-      if (program.session === session) program.kill(RESTART_MS);
-    });
     return worker;
   }
 }

@@ -7,12 +7,11 @@ import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";
-import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
-import { RESTART_MS } from "../jobs/handler.ts";
 import { backlogOf } from "../steps/backlog.ts";
+import { startWorker, withoutStack } from "../workers.ts";
 import { HistoryAudit } from "./audit.ts";
 import { OrderLogs } from "./logs.ts";
 import { rerunOrders, type RerunPlan } from "./reruns.ts";
@@ -71,17 +70,7 @@ export class RunningHistory implements RunningWorkload {
   async setUp(): Promise<void> {
     await this.open();
     for (let number = 1; number <= this.plan.settings.workers; number += 1) {
-      const launch = (session: Session) =>
-        this.startWorker(session, () => {
-          if (program.session === session) program.kill(RESTART_MS);
-        });
-      const name = `order-worker${number}`;
-      const program: Program = this.world.startProgram({
-        name,
-        user: this.plan.user,
-        role: "worker",
-        launch,
-      });
+      startWorker(this.world, `order-worker${number}`, this.plan.user, (one) => this.launch(one));
     }
   }
 
@@ -215,23 +204,15 @@ export class RunningHistory implements RunningWorkload {
     }
   }
 
-  private startWorker(session: Session, exit: () => void) {
-    const { world: { history, judge }, plan: { settings: { steps } } } = this;
-    const worker = this.queueOf(session).process(async (job) => {
+  private launch(session: Session) {
+    return this.queueOf(session).process(async (job) => {
       const { id, data: { failures, ending } } = job.data;
-      if (steps) await job.step("charge", () => id);
+      if (this.plan.settings.steps) await job.step("charge", () => id);
       this.logs?.write(job);
-      if (job.attempt <= failures) throw new Error(`${id} has failed`);
-      if (ending === "dead") throw new PermanentError(`${id} has failed`);
+      if (job.attempt <= failures) throw withoutStack(new Error(`${id} has failed`));
+      if (ending === "dead") throw withoutStack(new PermanentError(`${id} has failed`));
       return id;
     }, { concurrency: 4, onError() {} });
-    worker.finished.catch(({ code, message }) => {
-      const isExplained = code === "not_authorized" || code === "unauthorized" ||
-        history.losses.length > 0;
-      judge.require(isExplained, "A worker outlasts every fault", () => message);
-      exit();
-    });
-    return worker;
   }
 
   private async cancelDeadJobs(): Promise<void> {

@@ -2,8 +2,6 @@
 
 import type { Delivery, JobLedger, Outcome } from "./ledger.ts";
 
-/** The time after which a supervisor replaces a worker that has crashed or failed. */
-export const RESTART_MS = 1_000;
 /** A handler that hangs or blocks may outlast the coordinator's timeout, or a lease. */
 const LONG_RUNS_MS = [800, 3_000, 5_000];
 

@@ -16,14 +16,14 @@ import {
   type WorkResponse,
 } from "../../../../../queue/protocol/jobs/work.ts";
 import type { Session } from "../../session.ts";
+import { withoutStack } from "../workers.ts";
 import type { EarlyDeliveries } from "./early_deliveries.ts";
 import { queueOf } from "./front_ends.ts";
 import { handle, type WorkerContext } from "./handler.ts";
 import type { Delivery, Outcome, Poll } from "./ledger.ts";
 
-const ACCESS_CODES: readonly string[] = ["not_authorized", "unauthorized"];
-
 export class LibraryWorker {
+  readonly finished: Promise<void>;
   private readonly processor: JobProcessor;
   private readonly deliveries = new Map<string, Delivery>();
   /** The polls that have not been resolved, with their sequence numbers. */
@@ -34,7 +34,7 @@ export class LibraryWorker {
     private readonly context: WorkerContext,
     private readonly early: EarlyDeliveries,
   ) {
-    const { world, settings } = context.ledger;
+    const { settings } = context.ledger;
     const { client, random } = session;
     this.watch(client);
     const options = {
@@ -44,13 +44,7 @@ export class LibraryWorker {
     };
     this.processor = queueOf(session, settings)?.process((job) => this.run(job), options) ??
       client.process(settings.topic, { group: settings.group, ...options }, (job) => this.run(job));
-    this.processor.finished.catch((thrown) => {
-      const { code, message } = toTrilogError(thrown);
-      const isExplained = ACCESS_CODES.includes(code) ||
-        world.history.losses.length > 0;
-      world.judge.require(isExplained, "A worker outlasts every fault", () => message);
-      context.exit();
-    });
+    this.finished = this.processor.finished;
   }
 
   stop(): Promise<void> {
@@ -64,9 +58,7 @@ export class LibraryWorker {
     const outcome = await handle(this.context, delivery);
     if (outcome === "done") return delivery.value;
     if (outcome === "release") return await job.release();
-    // A stack would make the size of the report depend on the path of the source.
-    const error = outcome === "reject" ? new PermanentError("planned") : new Error("planned");
-    throw Object.assign(error, { stack: undefined });
+    throw withoutStack(outcome === "reject" ? new PermanentError("planned") : new Error("planned"));
   }
 
   private watch(client: Client): void {

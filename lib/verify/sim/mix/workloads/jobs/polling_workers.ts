@@ -31,7 +31,7 @@ abstract class PollingWorker {
   protected readonly waitMs: number;
   protected readonly batchSize: number;
   private isStopping = false;
-  private finished: Promise<void> = Promise.resolve();
+  finished: Promise<void> = Promise.resolve();
 
   constructor(protected readonly session: Session, protected readonly context: WorkerContext) {
     this.waitMs = context.ledger.settings.declared.leaseMs > 5_000 ? 2_000 : 1_000;

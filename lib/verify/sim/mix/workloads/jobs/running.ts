@@ -8,10 +8,10 @@ import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { backlogOf } from "../steps/backlog.ts";
+import { startWorker } from "../workers.ts";
 import { JobAdder } from "./adding.ts";
 import { auditJobs } from "./audit.ts";
 import { EarlyDeliveries } from "./early_deliveries.ts";
-import { RESTART_MS } from "./handler.ts";
 import { type Job, JobLedger } from "./ledger.ts";
 import { LibraryWorker } from "./library_worker.ts";
 import { JobOperator } from "./operator.ts";
@@ -107,22 +107,12 @@ export class RunningJobs implements RunningWorkload {
 
   private startWorker(kind: WorkerKind, number: number): Program {
     const { ledger, world, early } = this;
-    const program: Program = world.startProgram({
-      name: `${kind}-worker${number}`,
-      user: this.plan.user,
-      role: "worker",
-      launch(session) {
-        const exit = () => {
-          world.during("kill_program", session.name, RESTART_MS);
-          if (program.session === session) program.kill(RESTART_MS);
-        };
-        const context = { ledger, exit };
-        if (kind === "library") return new LibraryWorker(session, context, early);
-        if (kind === "kafka") return new ShareConsumer(session, context).start();
-        return new HttpWorker(session, context, kind === "http").start();
-      },
+    return startWorker(world, `${kind}-worker${number}`, this.plan.user, (session, exit) => {
+      const context = { ledger, exit };
+      if (kind === "library") return new LibraryWorker(session, context, early);
+      if (kind === "kafka") return new ShareConsumer(session, context).start();
+      return new HttpWorker(session, context, kind === "http").start();
     });
-    return program;
   }
 
   private async watchCoordinator(): Promise<void> {

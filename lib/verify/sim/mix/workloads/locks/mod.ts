@@ -44,10 +44,7 @@ class Locks implements RunningWorkload, LockExcuses {
       const launch = (session: Session) => holder.launch(session);
       world.startProgram({ name: `holder${at + 1}`, user, role: "holder", launch });
     }
-    const launch = (session: Session) => {
-      world.judge.watch(this.observe(session));
-      return { stop: () => Promise.resolve() };
-    };
+    const launch = (session: Session) => world.judge.watch(this.observe(session));
     world.startProgram({ name: "observer", user, role: "holder", launch });
     return Promise.resolve();
   }

@@ -5,12 +5,11 @@ import { PermanentError, type Queue, type QueueJob } from "../../../../../queue/
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
-import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
-import { RESTART_MS } from "../jobs/handler.ts";
 import { backlogOf } from "../steps/backlog.ts";
+import { startWorker, withoutStack } from "../workers.ts";
 
 export const PURCHASES = "purchases";
 export const PARCELS = "purchases-parcels";
@@ -29,6 +28,7 @@ const OPTIONS = {
 };
 const POLL_MS = 500;
 const POLLS_PER_PROBE = 10;
+const badRelease = () => withoutStack(new PermanentError("a bad release"));
 
 export interface Settings {
   readonly partitions: number;
@@ -61,12 +61,7 @@ export class RunningRepairs implements RunningWorkload {
   async setUp(): Promise<void> {
     await this.open();
     for (const queue of QUEUES) {
-      const launch = (session: Session) =>
-        this.startWorker(session, queue, () => {
-          if (program.session === session) program.kill(RESTART_MS);
-        });
-      const [name, user] = [`${queue}-worker`, this.plan.user];
-      const program: Program = this.world.startProgram({ name, user, role: "worker", launch });
+      startWorker(this.world, `${queue}-worker`, this.plan.user, (one) => this.launch(one, queue));
     }
   }
 
@@ -178,23 +173,17 @@ export class RunningRepairs implements RunningWorkload {
     );
   }
 
-  private startWorker(session: Session, queue: string, exit: () => void) {
+  private launch(session: Session, queue: string) {
     const parcels = this.queueOf(session, PARCELS);
-    const worker = this.queueOf(session, queue).process(
+    return this.queueOf(session, queue).process(
       (job) => queue === PARCELS ? this.ship(job) : this.charge(job, parcels),
       { concurrency: 4, onError() {} },
     );
-    worker.finished.catch(({ code, message }) => {
-      const isExplained = code === "not_authorized" || code === "unauthorized";
-      this.require(isExplained, "A worker outlasts every fault", message);
-      exit();
-    });
-    return worker;
   }
 
   private async charge(job: QueueJob<number>, parcels: Queue<number>): Promise<void> {
     const purchase = this.purchases[job.data];
-    if (purchase.needsRerun && job.id === purchase.id) throw new PermanentError("a bad release");
+    if (purchase.needsRerun && job.id === purchase.id) throw badRelease();
     purchase.address = job.address;
     purchase.charges.add(job.idempotencyKey);
     this.require(purchase.charges.size === 1, ONCE, `${job.id} is a further charge`);
@@ -211,7 +200,7 @@ export class RunningRepairs implements RunningWorkload {
   private ship(job: QueueJob<number>): void {
     const purchase = this.purchases[job.data];
     purchase.hasChildFailed ||= purchase.isChildBroken;
-    if (purchase.isChildBroken) throw new PermanentError("a bad release");
+    if (purchase.isChildBroken) throw badRelease();
     purchase.shipments.add(job.idempotencyKey);
   }
 

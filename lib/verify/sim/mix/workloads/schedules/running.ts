@@ -9,13 +9,13 @@ import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
+import { startWorker } from "../workers.ts";
 import { type Definition, type Tick, TimeJudge, type Timing, TIMINGS } from "./judge.ts";
 
 export const NAMES = ["hourly", "nightly", "weekly"] as const;
 /** The schedule that exists throughout the run. */
 const PULSE = "pulse";
 const GROUP = "timers";
-const RESTART_MS = 1_000;
 
 type Via = "library" | "http";
 
@@ -40,20 +40,14 @@ export class RunningSchedules implements RunningWorkload {
   async setUp(): Promise<void> {
     const { world, topic, judge } = this;
     await this.setPulse();
-    const program = world.startProgram({
-      name: "timer-worker",
-      user: this.plan.user,
-      role: "worker",
-      launch(session) {
-        const options = { group: GROUP, leaseMs: 5_000, retries: 1_000, longestBackoffMs: 1_000 };
-        const processor = session.client.process(topic, options, ({ headers, value }) => {
-          const tick = tickOf(headers);
-          if (tick === null) judge.jobArrives(value);
-          else judge.tickArrives(tick);
-        });
-        processor.finished.catch(() => program.session === session && program.kill(RESTART_MS));
-        return { stop: () => processor.stop({ graceMs: 0 }) };
-      },
+    startWorker(world, "timer-worker", this.plan.user, (session) => {
+      const options = { group: GROUP, leaseMs: 5_000, retries: 1_000, longestBackoffMs: 1_000 };
+      const processor = session.client.process(topic, options, ({ headers, value }) => {
+        const tick = tickOf(headers);
+        if (tick === null) judge.jobArrives(value);
+        else judge.tickArrives(tick);
+      });
+      return { finished: processor.finished, stop: () => processor.stop({ graceMs: 0 }) };
     });
   }
 

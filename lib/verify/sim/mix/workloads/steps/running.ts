@@ -6,6 +6,7 @@ import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
+import { startWorker } from "../workers.ts";
 import { Application } from "./application.ts";
 import { StepAudit } from "./audit.ts";
 import { backlogOf } from "./backlog.ts";
@@ -15,8 +16,6 @@ import type { Settings } from "./settings.ts";
 import { WorkflowWorker } from "./worker.ts";
 import { simpleJob } from "./workflows.ts";
 
-/** The time after which a supervisor replaces a worker that has failed. */
-const RESTART_MS = 2_000;
 /** The operator looks at the queues less often while nothing changes. */
 const ASSIST_MS = { first: 100, longest: 2_000 };
 const PROBE_WAIT_MS = 2_000;
@@ -94,17 +93,8 @@ export class RunningSteps implements RunningWorkload {
   }
 
   private startWorker(queue: string, number: number): Program {
-    const program: Program = this.world.startProgram({
-      name: `${queue}-worker${number}`,
-      user: this.plan.user,
-      role: "worker",
-      launch: (session) =>
-        new WorkflowWorker(session, this.ledger, queue, () => {
-          this.world.during("kill_program", session.name, RESTART_MS);
-          if (program.session === session) program.kill(RESTART_MS);
-        }),
-    });
-    return program;
+    const launch = (session: Session) => new WorkflowWorker(session, this.ledger, queue);
+    return startWorker(this.world, `${queue}-worker${number}`, this.plan.user, launch);
   }
 
   private async assist(queue: string): Promise<void> {

@@ -5,8 +5,10 @@ import { toTrilogError } from "../../../../../base/errors.ts";
 import { SAVE_MESSAGES_LEVEL } from "../../../../../base/levels.ts";
 import type { JobProcessor } from "../../../../../queue/client/workers/job_processor.ts";
 import type { QueueJob } from "../../../../../queue/client/queues/queue_job.ts";
+import { isAccessError } from "../../operator/accounts.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";
+import { withoutStack } from "../workers.ts";
 import type { JobLife, StepLedger, Value } from "./ledger.ts";
 import { queueOf } from "./queues.ts";
 import type { Part } from "./workflows.ts";
@@ -16,7 +18,6 @@ const PLANNED = "planned";
 const KEYLESS = { plain: 0.5, compacted: 0.25 };
 /** The errors after which no retry can succeed, so that the handler gives up. */
 const HOPELESS = /a message has no key|may be deleted before/;
-const ACCESS_CODES = ["not_authorized", "unauthorized"];
 
 /** One run of a handler. */
 interface Run {
@@ -31,20 +32,18 @@ interface Sender {
 }
 
 export class WorkflowWorker {
+  readonly finished: Promise<void>;
   private readonly world: MixWorld;
   private readonly processor: JobProcessor;
   /** The time at which each run has called its latest part. */
   private readonly calledAtMs = new WeakMap<object, number>();
 
-  /** `exit` is called when the worker has failed for good, so that a supervisor can replace it. */
   constructor(
     private readonly session: Session,
     private readonly ledger: StepLedger,
     private readonly queue: string,
-    exit: () => void,
   ) {
-    const world = this.world = ledger.world;
-    const startMs = world.nowMs;
+    this.world = ledger.world;
     this.processor = queueOf(session, ledger.settings, queue).process(
       (job) => this.handle(job).catch((thrown) => Promise.reject(asReported(thrown))),
       {
@@ -52,13 +51,7 @@ export class WorkflowWorker {
         onError: (error, job) => this.judgeFailure(error, job),
       },
     );
-    this.processor.finished.catch((thrown) => {
-      const { code, message } = toTrilogError(thrown);
-      const isExplained = ACCESS_CODES.includes(code) ||
-        world.history.losses.some(({ cause }) => cause.effectUntilMs >= startMs);
-      world.judge.require(isExplained, "A worker outlasts every fault", () => message);
-      exit();
-    });
+    this.finished = this.processor.finished;
   }
 
   stop(): Promise<void> {
@@ -232,7 +225,7 @@ export class WorkflowWorker {
       return ledger.recordFailure(life, "dead", error.message);
     }
     life.hasFailedFinally ||= isPermanent || job.isLastAttempt;
-    if (error.message === PLANNED || ACCESS_CODES.includes(code)) return;
+    if (error.message === PLANNED || isAccessError(this.world, this.session.user, code)) return;
     if (code === "no_such_topic" || code === "no_such_group") {
       const isDeleted = this.mayBeMissing(error.message, this.calledAtMs.get(job) ?? 0);
       return void judge.require(isDeleted, promise, () => `job ${life.name} ${evidence()}`);
@@ -261,9 +254,7 @@ export class WorkflowWorker {
   }
 }
 
-/** A worker reports the stack of an error, whose paths would make a run depend on its process. */
 function asReported(thrown: unknown): Error {
   const error = asError(thrown);
-  const reported = HOPELESS.test(error.message) ? new PermanentError(error.message) : error;
-  return Object.assign(reported, { stack: undefined });
+  return withoutStack(HOPELESS.test(error.message) ? new PermanentError(error.message) : error);
 }

@@ -59,10 +59,8 @@ class Store implements RunningWorkload {
     for (const { via, prefix } of [{ via: null, prefix: PREFIX }, ...watchers]) {
       const watches: Watch[] = [];
       const name = `watcher${this.watches.push(watches)}`;
-      const launch = (session: Session) => {
+      const launch = (session: Session) =>
         world.judge.watch(this.follow(session, via, prefix, watches));
-        return { stop: () => Promise.resolve() };
-      };
       const login = via === null ? world.users.administrator : user;
       world.startProgram({ name, user: login, role: "consumer", launch });
     }

@@ -66,10 +66,10 @@ export class Consumers implements RunningWorkload {
     const { world, deliveries, plan: { user, settings: { topic, members } } } = this;
     for (const [at, via] of members.entries()) {
       const group = GROUPS[via];
-      const launch = (session: Session) =>
+      const launch = (session: Session, exit: (forMs: number) => void) =>
         via === "kafka"
           ? new ClassicMember(world, session, group, topic, deliveries)
-          : this.launchConsumer(session, () => this.members[at].program.kill(RESTART_DELAY_MS));
+          : this.launchConsumer(session, () => exit(RESTART_DELAY_MS));
       const name = `consumer${at + 1}`;
       this.members.push({
         group,
@@ -198,7 +198,7 @@ export class Consumers implements RunningWorkload {
     world.judge.watch(
       run().catch((thrown) => {
         if (toTrilogError(thrown).code === "internal") throw thrown;
-        if (session.process.alive) exit();
+        exit();
       }),
     );
     return consumer;

@@ -44,7 +44,6 @@ class Producers implements RunningWorkload {
     for (const [at, client] of clients.entries()) {
       const launch = (session: Session) => {
         this.programs[at] = new ProducingProgram(world, session, client);
-        return { stop: () => Promise.resolve() };
       };
       world.startProgram({ name: `producer${at + 1}`, user, role: "producer", launch });
     }

@@ -25,8 +25,6 @@ const PROCESSES = {
   library_writer: LibraryWriter,
   library_copier: LibraryCopier,
 } as const;
-/** A program without its own `stop` exits at once, and leaves its transaction open. */
-const EXITS_AT_ONCE = { stop: () => Promise.resolve() };
 
 export class Transactions implements RunningWorkload {
   readonly slots: readonly Slot[];
@@ -50,7 +48,6 @@ export class Transactions implements RunningWorkload {
     const programs = slots.map((slot) => {
       const launch = (session: Session) => {
         new PROCESSES[slot.kind]({ world, ledger, settings, slot, session }).start();
-        return EXITS_AT_ONCE;
       };
       return slot.program = world.startProgram({ name: slot.name, user, role: "producer", launch });
     });
@@ -113,7 +110,6 @@ export class Transactions implements RunningWorkload {
       .map(([name, read]) => {
         const launch = (session: Session) => {
           this.positions.set(name, read(world, ledger, session, isCompacted));
-          return EXITS_AT_ONCE;
         };
         return world.startProgram({ name, user, role: "consumer", launch });
       });
