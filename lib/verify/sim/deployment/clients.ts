@@ -45,28 +45,28 @@ export class ClientProcess {
   }
 }
 
-export interface PartitionContent {
+export interface PartitionContent<Value = string> {
   readonly startOffset: number;
   /** The value at each offset. */
-  readonly values: ReadonlyMap<number, string>;
+  readonly values: ReadonlyMap<number, Value>;
 }
 
 /**
  * Reads a whole partition with the client library. `text` converts each record to the value that is
  * kept.
  */
-export async function readAll(
+export async function readAll<Value = string>(
   { client, clock }: ClientProcess,
   topic: string,
   partition: number,
-  text: (record: BatchRecord) => string = ({ value }) => textOf(value!),
-): Promise<PartitionContent> {
+  text: (record: BatchRecord) => Value = ({ value }) => textOf(value!) as Value,
+): Promise<PartitionContent<Value>> {
   for (;;) {
     try {
       const startOffset = await client.offset(topic, partition, "earliest");
       const end = await client.offset(topic, partition, "latest");
       const reader = client.reader(topic, partition, { from: startOffset });
-      const values = new Map<number, string>();
+      const values = new Map<number, Value>();
       while (reader.offset < end) {
         const { records } = await reader.next();
         for (const record of records) values.set(record.offset, text(record));

@@ -7,9 +7,13 @@ import { checkBuffers } from "../../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { Broker } from "../../../queue/broker/broker.ts";
+import { ServedPartition } from "../../../queue/broker/served_partition.ts";
+import { coordinatorPartitionOf } from "../../../queue/client/connection/coordinators.ts";
+import { CoordinatorPartition } from "../../../queue/coordinator/service/coordinator_partition.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
+import { COORDINATOR_TOPIC } from "../../../queue/protocol/mod.ts";
 import { Links } from "../links.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { SimStreams } from "../streams.ts";
@@ -216,6 +220,19 @@ export class Deployment extends World<Machine> implements DeploymentContext {
 
   get runningBrokers(): Broker[] {
     return this.brokers.filter(({ running }) => running).map(({ broker }) => broker!);
+  }
+
+  /** Returns the running replicas of a partition that holds messages. */
+  replicasOf(topic: string, partition: number): ServedPartition[] {
+    return this.runningBrokers.map((broker) => broker.servedReplica(topic, partition))
+      .filter((served) => served instanceof ServedPartition);
+  }
+
+  /** Returns the running replicas of a group's coordinator partition. */
+  coordinatorsOf(group: string): CoordinatorPartition[] {
+    const partition = coordinatorPartitionOf(group);
+    return this.runningBrokers.map((broker) => broker.servedReplica(COORDINATOR_TOPIC, partition))
+      .filter((served) => served instanceof CoordinatorPartition);
   }
 
   /** Returns the highest start offset among the running replicas of a partition. */

@@ -160,10 +160,9 @@ function favouredKinds({ workloads }: Setting): string[] {
 
 function possibleActions(random: Prng, setting: DrawingSetting): Choice[] {
   const favoured = favouredKinds(setting);
-  const excluded = setting.workloads.flatMap(({ name }) => workloadNamed(name)!.excludes ?? []);
   return ALL_ACTIONS.flatMap((entry) => {
     const owner = setting.workloads.find(({ name }) => name === entry.workload?.name);
-    if ((entry.workload !== null && !owner) || excluded.includes(entry.kind)) return [];
+    if (entry.workload !== null && !owner) return [];
     if (entry.action.appliesTo?.(setting, owner?.settings) === false) return [];
     const factors = favoured.includes(entry.kind) ? [1, 3, 6] : [1, 1, 3];
     const weight = (entry.action.weight ?? 1) * random.pick(factors);

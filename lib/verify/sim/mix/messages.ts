@@ -5,7 +5,7 @@
  */
 
 import { displayText } from "../../../base/encoding/bytes.ts";
-import { readAll } from "../deployment/clients.ts";
+import type { PartitionContent } from "../deployment/clients.ts";
 import type { Clocks } from "./clocks.ts";
 import type { ExcuseName } from "./excuses.ts";
 import type { Call, History } from "./history.ts";
@@ -48,10 +48,7 @@ export type Sending = { -readonly [Field in keyof Message["call"]]: Message["cal
 export type Cleanup = Pick<TopicPlan, "retentionBytes" | "retentionMs" | "untilDone" | "compact">;
 
 /** What a partition holds at the end of a run. */
-interface StoredPartition {
-  readonly startOffset: number;
-  readonly messages: ReadonlyMap<number, Message | null>;
-}
+type StoredPartition = PartitionContent<Message | null>;
 
 interface LedgerContext {
   readonly history: History;
@@ -137,20 +134,11 @@ export class MessageLedger {
 
   /** Reads every topic of the plan, and compares it with the outcomes of the calls. */
   async audit(session: Session): Promise<void> {
-    const existing = await session.retried(() => session.client.listTopics());
     for (const { name } of this.topics) {
       const sent = this.sentTo(name);
       if (sent.length === 0) continue;
-      await session.retried(() => session.client.latestMetadata());
-      const partitions: StoredPartition[] = [];
-      const count = existing.find((topic) => topic.name === name)?.partitions ?? 0;
-      for (let partition = 0; partition < count; partition += 1) {
-        const text = ({ value }: { value: Uint8Array | null }) => this.identify(value)?.id ?? "";
-        const { startOffset, values } = await readAll(session, name, partition, text);
-        this.scanned += values.size;
-        const found = [...values].map(([at, id]) => [at, this.messages.get(id) ?? null] as const);
-        partitions.push({ startOffset, messages: new Map(found) });
-      }
+      const partitions = await session.readTopic(name, ({ value }) => this.identify(value));
+      for (const { values } of partitions) this.scanned += values.size;
       this.auditTopic(name, sent, partitions);
     }
   }
@@ -162,7 +150,7 @@ export class MessageLedger {
   ): void {
     const { judge } = this.world;
     const stored = new Map<Message, string[]>();
-    for (const [partition, { messages }] of partitions.entries()) {
+    for (const [partition, { values: messages }] of partitions.entries()) {
       for (const [offset, message] of messages) {
         // A dead letter has the body of a message of another topic.
         if (message?.topic !== topic) continue;
@@ -192,7 +180,7 @@ export class MessageLedger {
     }
   }
 
-  private auditOrder(topic: string, messages: StoredPartition["messages"]): void {
+  private auditOrder(topic: string, messages: StoredPartition["values"]): void {
     const latest = new Map<string, Message>();
     const numberOf = ({ id }: Message) => Number(id.slice(1));
     for (const message of messages.values()) {

@@ -7,12 +7,14 @@ import { sleep } from "../../../base/time/clock.ts";
 import { type ErrorCode, isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { withTimeout } from "../../../base/async/retry.ts";
+import type { BatchRecord } from "../../../queue/batch/batch_reader.ts";
 import type { RemoteUser } from "../../../queue/kafka/remote/login.ts";
-import { ClientProcess } from "../deployment/clients.ts";
+import { ClientProcess, type PartitionContent, readAll } from "../deployment/clients.ts";
 import type { Deployment } from "../deployment/deployment.ts";
 import { request } from "../deployment/http.ts";
 import type { Call, CallDescription, History } from "./history.ts";
 import type { Judge } from "./judge.ts";
+import type { FrontEnd } from "./plan.ts";
 
 const RETRY_DELAY_MS = 100;
 const HTTP_TIMEOUT_MS = 20_000;
@@ -132,6 +134,23 @@ export class Session extends ClientProcess {
     if (call.outcome !== "unknown") call.effectUntilMs = call.endMs;
     scheduler.addTraceLine(`${call.outcome} ${label} ${call.error?.message ?? ""}`);
     return call;
+  }
+
+  /** Records a call that sends messages or adds jobs. */
+  send<Value>(topic: string, via: FrontEnd, perform: (call: Call) => Promise<Value>) {
+    return this.call({ kind: "send", subject: topic, via, needs: [["produce", topic]] }, perform);
+  }
+
+  /** Reads all partitions of a topic, which are none if it is missing, and converts each record. */
+  async readTopic<Value>(
+    topic: string,
+    convert: (record: BatchRecord, partition: number) => Value,
+  ): Promise<PartitionContent<Value>[]> {
+    const existing = await this.retried(() => this.client.listTopics());
+    await this.retried(() => this.client.latestMetadata());
+    const length = existing.find(({ name }) => name === topic)?.partitions ?? 0;
+    const read = (at: number) => readAll(this, topic, at, (record) => convert(record, at));
+    return await Promise.all(Array.from({ length }, (_, at) => read(at)));
   }
 
   /** Repeats an idempotent request while it fails with a temporary error or one of `alsoCodes`. */

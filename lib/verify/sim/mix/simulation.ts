@@ -90,7 +90,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
       EVICTION_MS,
     );
     for (const [name, workload] of this.workloads) {
-      await this.finish(`The audit of ${name} ends`, workload.audit());
+      await this.finish(`The audit of ${name} ends`, Promise.resolve(workload.audit?.()));
     }
     for (const check of world.finalChecks) check();
     await this.finish("Every topic can be read", world.messages.audit(world.operator));
@@ -150,7 +150,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
       const task = ACTIONS.get(event.kind)!.action.setUp?.(event, world);
       if (task !== undefined) await task;
     }
-    await Promise.all(this.workloads.values().map((workload) => workload.setUp()));
+    await Promise.all(this.workloads.values().map((workload) => workload.setUp?.()));
   }
 
   private async createTopics(): Promise<void> {
@@ -272,7 +272,7 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const waitedMs = await this.poll(promise, prompt, withinMs);
     const allowanceMs = Math.max(0, ...[...probes].map(allowanceOf));
     await this.poll(promise, () => [...probes].map(describe), withinMs + allowanceMs, waitedMs);
-    const pending = () => [...this.workloads.values()].flatMap((workload) => workload.pending());
+    const pending = () => [...this.workloads.values()].flatMap((one) => one.pending?.() ?? []);
     await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS);
   }
 

@@ -72,7 +72,7 @@ export function actionsOf<Settings, Running>() {
 /** A workload in a run. Its methods are called in the order in which they are declared here. */
 export interface RunningWorkload {
   /** Creates what it needs and starts its programs. The users and the plan's topics exist by then. */
-  setUp(): Promise<void>;
+  setUp?(): Promise<void> | void;
   /**
    * Completes one new unit of work with each feature that it uses, retrying as necessary. It is
    * called after healing, and first undoes what would rightly block work, such as a pause. If a fault
@@ -82,9 +82,9 @@ export interface RunningWorkload {
   /** Returns the time that its probe may rightly take in addition, as after a kill of a program. */
   probeAllowanceMs?(): number;
   /** Describes the work that must still end. It is polled until it is empty. */
-  pending(): readonly string[];
+  pending?(): readonly string[];
   /** Reads the final state through the front ends, and compares it with the history. */
-  audit(): Promise<void>;
+  audit?(): Promise<void> | void;
 }
 
 export interface Workload<Settings = unknown, Running extends RunningWorkload = RunningWorkload> {
@@ -103,8 +103,6 @@ export interface Workload<Settings = unknown, Running extends RunningWorkload = 
   requestsOf?(settings: Settings): readonly string[];
   /** The shared faults and commands to which it is most exposed. Its seeds have more of them. */
   readonly favours?: readonly string[];
-  /** The actions that its judge cannot follow. They appear as gaps in the table of pairs. */
-  readonly excludes?: readonly string[];
   /** Draws its settings as plain data, and declares its topics. */
   plan(random: Prng, draft: Draft): Settings;
   /** Returns a clause in plain words about the settings. */

@@ -193,8 +193,7 @@ export class MixWorld {
     subject: string,
     task: () => Promise<Value>,
   ): Promise<Value> {
-    const period = { kind, subject, fromMs: this.nowMs, toMs: Infinity };
-    this.history.periods.push(period);
+    const period = this.beginPeriod(kind, subject);
     const value = await task();
     this.endPeriod(period);
     return value;
@@ -205,8 +204,7 @@ export class MixWorld {
    * is first.
    */
   during(kind: string, subject: string, forMs: number, end: () => void = () => {}): Period {
-    const period = { kind, subject, fromMs: this.nowMs, toMs: Infinity };
-    this.history.periods.push(period);
+    const period = this.beginPeriod(kind, subject);
     const finish = () => {
       if (period.toMs < Infinity) return;
       this.endPeriod(period);
@@ -214,6 +212,18 @@ export class MixWorld {
     };
     if (forMs < Infinity) this.scheduler.after(forMs, `${kind} ends`, finish);
     this.atHealing(finish);
+    return period;
+  }
+
+  /** Crashes a machine, and records that for the judges. */
+  crash(machine: Machine, how: "kill" | "power", forMs: number): void {
+    this.during(how === "kill" ? "crash" : "power", machine.name, forMs);
+    this.deployment.crash(machine, how, forMs);
+  }
+
+  beginPeriod(kind: string, subject: string): Period {
+    const period = { kind, subject, fromMs: this.nowMs, toMs: Infinity };
+    this.history.periods.push(period);
     return period;
   }
 
@@ -240,6 +250,14 @@ export class MixWorld {
       this.scheduler.after(forMs, "wait", resolve);
       this.atHealing(resolve);
     });
+  }
+
+  /** Repeats a call until it has succeeded, and resolves with its value. */
+  async untilDone<Value>(call: () => Promise<Call<Value>>, pauseMs = 200): Promise<Value> {
+    for (;; await this.sleep(pauseMs)) {
+      const { outcome, value } = await call();
+      if (outcome === "done") return value!;
+    }
   }
 
   /** Resolves when the brokers of a new cluster have registered. */

@@ -24,10 +24,8 @@ Deno.test("mix: the manual has the sentence that allows each excuse", () => {
   }
 });
 
-Deno.test("mix: no two actions have the same kind, and workloads exclude only known ones", () => {
+Deno.test("mix: no two actions have the same kind", () => {
   assertEquals([...ACTIONS.keys()], ALL_ACTIONS.map(({ kind }) => kind));
-  const excluded = WORKLOADS.flatMap(({ excludes = [] }) => excludes);
-  assertEquals(excluded.filter((kind) => !ACTIONS.has(kind)), []);
 });
 
 Deno.test("mix: the seeds draw every workload and every action", () => {

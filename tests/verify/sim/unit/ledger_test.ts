@@ -43,7 +43,10 @@ class Run {
     const messages = new Map(log.map((one, at) => [one.address?.offset ?? at, one]));
     for (const [offset, { body }] of messages) this.ledger.recordRead(0, offset, utf8(body));
     this.ledger.audit();
-    this.messages.auditTopic("output", this.messages.sentTo("output"), [{ startOffset, messages }]);
+    this.messages.auditTopic("output", this.messages.sentTo("output"), [{
+      startOffset,
+      values: messages,
+    }]);
   }
 }
 

@@ -32,15 +32,14 @@ const lostGroup = sharedAction({
     `${targetText(fault, setting)} is down for ${formatDuration(fault.forMs)}, ` +
     "and loses the files of one Raft group",
   run({ node, number, forMs }, world) {
-    const { deployment, injector } = world;
+    const { injector } = world;
     const machine = injector.machineOf({ node });
     const directories = machine.running ? machine.listAll(GROUPS_DIRECTORY) : [];
     const directory = directories.at(number % directories.length);
     if (directory === undefined || !injector.mayDamage(machine, joinPath(directory, "file"))) {
       return false;
     }
-    world.during("crash", machine.name, forMs);
-    deployment.crash(machine, "kill", forMs);
+    world.crash(machine, "kill", forMs);
     machine.disk.removeDurably(directory);
     return directory;
   },

@@ -62,8 +62,7 @@ export const fullDisks = sharedAction({
   run(_, world) {
     const disks = world.memberBrokers.filter((one) => one.hasSpareFile).map(({ disk }) => disk);
     if (disks.length === 0) return false;
-    const period = { kind: "disk_full", subject: "", fromMs: world.nowMs, toMs: Infinity };
-    world.history.periods.push(period);
+    const period = world.beginPeriod("disk_full", "");
     world.lastingFault = {
       apply: () => disks.forEach((disk) => disk.fill(0)),
       end() {

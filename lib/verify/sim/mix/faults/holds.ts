@@ -190,8 +190,7 @@ export const HOLDS = {
         scheduler.after(0, "crash on answer", () => {
           peer.reset();
           if (machine.process !== peer.process || !machine.running) return;
-          world.during("crash", machine.name, forMs);
-          deployment.crash(machine, "kill", forMs);
+          world.crash(machine, "kill", forMs);
         });
       };
     },

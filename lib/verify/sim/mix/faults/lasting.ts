@@ -56,8 +56,7 @@ function lasting<Fields extends { readonly servers: readonly string[] }>(
       const fault = machines.length < servers.length ? null : create(machines, fields, world);
       if (fault === null) return false;
       const subject = servers.join();
-      const period = { kind: "lasting", subject, fromMs: world.nowMs, toMs: Infinity };
-      world.history.periods.push(period);
+      const period = world.beginPeriod("lasting", subject);
       const end = () => {
         period.toMs = world.nowMs;
         fault.end();

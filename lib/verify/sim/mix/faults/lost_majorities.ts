@@ -103,8 +103,7 @@ function directoryOf(machine: Machine, group: string): string | undefined {
 
 function killFor(world: MixWorld, machine: Machine, group: string, forMs: number): void {
   world.injector.budget.recordDamage(machine, group);
-  world.during("crash", machine.name, forMs);
-  world.deployment.crash(machine, "kill", forMs);
+  world.crash(machine, "kill", forMs);
 }
 
 function destroy(world: MixWorld, machines: readonly Machine[], group: string, forMs: number) {
@@ -263,9 +262,8 @@ function requireCutTransactionsToEnd(
 ): void {
   if (announced.length === 0 || !announced.every((one) => one.salvaged?.salvage.isCut)) return;
   const nextOffset = Math.min(...announced.map((one) => one.nextOffset));
-  for (const { running, broker } of deployment.brokers) {
-    const served = running ? broker?.servedReplica(topic, partition) : null;
-    if (!(served instanceof ServedPartition) || !served.replica.isLeader) continue;
+  for (const served of deployment.replicasOf(topic, partition)) {
+    if (!served.replica.isLeader) continue;
     const [{ firstOffset } = { firstOffset: Infinity }] = served.machine.transactions.open;
     judge.require(
       firstOffset >= nextOffset,

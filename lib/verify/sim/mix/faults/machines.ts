@@ -126,9 +126,8 @@ const crashPoint = sharedAction({
     machine.crashPoint = (completed) => {
       if ((operation ?? completed) !== completed || skipped++ < skip) return;
       machine.crashPoint = null;
-      world.during(how === "kill" ? "crash" : "power", machine.name, forMs);
       world.deployment.events.add(`crash after ${completed}`);
-      world.deployment.crash(machine, how, forMs);
+      world.crash(machine, how, forMs);
     };
     return machine.name;
   },

@@ -40,8 +40,7 @@ const outage = sharedAction({
     const random = world.newRandom("outage");
     for (const machine of world.deployment.machines.filter(({ running }) => running)) {
       const downMs = forMs + random.below(SPREAD_MS);
-      world.during(how === "kill" ? "crash" : "power", machine.name, downMs);
-      world.deployment.crash(machine, how, downMs);
+      world.crash(machine, how, downMs);
     }
     return world.throughout("outage", "", () => passWithoutServers(world, forMs, true));
   },
@@ -111,8 +110,7 @@ const managersDown = sharedAction({
   run({ count, forMs }, world) {
     const managers = world.newRandom("managers_down").shuffled(world.deployment.currentManagers);
     for (const machine of managers.slice(0, count).filter(({ running }) => running)) {
-      world.during("crash", machine.name, forMs);
-      world.deployment.crash(machine, "kill", forMs);
+      world.crash(machine, "kill", forMs);
     }
   },
 });

@@ -50,3 +50,11 @@ export function command<Request extends { readonly requestId: string }, Reply>(
     managers.request(method, { requestId, ...fields } as Request, REQUEST_TIMEOUT_MS);
   return identifiedCall(world, kind, subject, send);
 }
+
+/** Repeats a command until it has succeeded, or has failed because its subject is gone. */
+export async function insist(world: MixWorld, send: () => Promise<Call>, goneCode: string) {
+  for (;; await world.operator.sleep(RETRY_DELAY_MS)) {
+    const { outcome, error } = await send();
+    if (outcome === "done" || error!.code === goneCode) return;
+  }
+}

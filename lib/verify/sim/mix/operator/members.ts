@@ -179,8 +179,7 @@ const newAddress = sharedAction({
     const [first] = deployment.machines;
     if (!machine.running || machine === first || isJoining(first)) return false;
     changeAddress(world, machine);
-    world.during(how === "kill" ? "crash" : "power", machine.name, forMs);
-    deployment.crash(machine, how, forMs);
+    world.crash(machine, how, forMs);
     return machine.name;
   },
 });

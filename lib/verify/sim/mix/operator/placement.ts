@@ -18,7 +18,7 @@ import type { Setting, TopicPlan } from "../plan.ts";
 import { weightedPick } from "../weights.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
-import { command, REQUEST_TIMEOUT_MS, RETRY_DELAY_MS } from "./commands.ts";
+import { command, insist, REQUEST_TIMEOUT_MS } from "./commands.ts";
 
 /** A partition of an event. Those of the internal topic are numbered from the busiest one on. */
 export interface PartitionChoice {
@@ -92,12 +92,8 @@ export function setDraining(world: MixWorld, broker: string, draining: boolean):
   });
 }
 
-/** Cancels the draining of a broker, and retries until that has succeeded or the broker is gone. */
-export async function cancelDraining(world: MixWorld, broker: string): Promise<void> {
-  for (;; await world.operator.sleep(RETRY_DELAY_MS)) {
-    const { outcome, error } = await setDraining(world, broker, false);
-    if (outcome === "done" || error!.code === "no_such_broker") return;
-  }
+export function cancelDraining(world: MixWorld, broker: string): Promise<void> {
+  return insist(world, () => setDraining(world, broker, false), "no_such_broker");
 }
 
 const hasSeveralBrokers = ({ cluster }: Setting) => cluster.brokers > 1;

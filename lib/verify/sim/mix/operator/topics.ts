@@ -7,7 +7,7 @@ import type { Call } from "../history.ts";
 import type { Setting, TopicPlan } from "../plan.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
-import { command } from "./commands.ts";
+import { command, insist } from "./commands.ts";
 
 const MAX_PARTITIONS = 5;
 
@@ -37,8 +37,8 @@ export function recordDeletion(world: MixWorld, topic: string, call: Call): void
     deployment.metadata?.topics.get(topic)?.partitions.map(({ raftGroupId }) => raftGroupId) ?? [];
   const oldGroups = new Set(currentGroups());
   const hasLeader = (raftGroupId: string) =>
-    deployment.brokers.some(({ running, broker }) => {
-      const hosted = running ? broker?.hosting.get(raftGroupId) : undefined;
+    deployment.runningBrokers.some(({ hosting }) => {
+      const hosted = hosting.get(raftGroupId);
       // A restored cluster uses the same ids again.
       return hosted?.manifest.topic === topic && hosted.partition?.replica.isLeader &&
         !currentGroups().includes(raftGroupId);
@@ -149,13 +149,8 @@ export async function useShortTopic(
   // An operator deletes no topic in the middle of its restore.
   if (!world.isApplicationRunning) return;
   // No topic may disappear while the audits read the cluster.
-  for (;;) {
-    const { outcome, error } = await command(world, "delete_topic", name, deleteTopicMethod, {
-      name,
-    });
-    if (outcome === "done" || error!.code === "no_such_topic") return;
-    await operator.sleep(200);
-  }
+  const remove = () => command(world, "delete_topic", name, deleteTopicMethod, { name });
+  await insist(world, remove, "no_such_topic");
 }
 
 const shortTopic = sharedAction({

@@ -41,26 +41,14 @@ export class RunningEvents implements RunningWorkload {
       .map((one) => new SubscriptionLedger(world, one, this.reserved));
   }
 
-  /** The event has no subscription until an action creates one. */
-  setUp(): Promise<void> {
-    return Promise.resolve();
-  }
-
   async probe(): Promise<void> {
     const { world, subscriptions } = this;
-    await Promise.all(subscriptions.map(async (_, at) => {
-      while ((await this.subscribe(at, "library", 0) as Call).outcome !== "done") {
-        await world.sleep(300);
-      }
-    }));
-    for (;; await world.sleep(300)) {
-      const { value: event } = await this.publish("library", null);
-      if (event === undefined) continue;
-      const hasEnded = () =>
-        subscriptions.every((one) => one.hasReceived(event)) || this.pending().length === 0;
-      while (!hasEnded()) await world.sleep(200);
-      return;
-    }
+    const create = (at: number) => this.subscribe(at, "library", 0) as Promise<Call>;
+    await Promise.all(subscriptions.map((_, at) => world.untilDone(() => create(at), 300)));
+    const event = await world.untilDone(() => this.publish("library", null), 300);
+    const hasEnded = () =>
+      subscriptions.every((one) => one.hasReceived(event)) || this.pending().length === 0;
+    while (!hasEnded()) await world.sleep(200);
   }
 
   pending(): string[] {
@@ -70,11 +58,10 @@ export class RunningEvents implements RunningWorkload {
   }
 
   /** The ledger of messages then requires each event to be stored once, however often it was sent. */
-  audit(): Promise<void> {
+  audit(): void {
     const { world } = this;
     for (const one of world.messages.sentTo(EVENT)) one.mayRepeat = excuseForRepetition(world, one);
     for (const subscription of this.subscriptions) subscription.audit();
-    return Promise.resolve();
   }
 
   /** Adds a subscription to the application, and starts its worker after `workerAfterMs`. */
@@ -103,8 +90,7 @@ export class RunningEvents implements RunningWorkload {
     const { world, session } = this;
     const declared = via === "library" ? [...this.declaredByPublisher] : [];
     for (const ledger of declared) this.subscriptionOf(session, ledger);
-    const needs = [["produce", EVENT]] as const;
-    const call = await session.call({ kind: "send", subject: EVENT, via, needs }, async (call) => {
+    const call = await session.send(EVENT, via, async (call) => {
       const event = world.messages.create(EVENT, call, { data: rejectedBy });
       if (onlyAt !== undefined) this.reserved.set(event, this.subscriptions[onlyAt].group);
       await this.send(session, via, event);

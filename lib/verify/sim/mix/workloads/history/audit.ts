@@ -14,7 +14,6 @@ import {
   identityOfEntry,
 } from "../../../../../queue/protocol/jobs/job_history.ts";
 import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
-import { readAll } from "../../../deployment/clients.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Message } from "../../messages.ts";
 import type { MixWorld } from "../../world.ts";
@@ -40,7 +39,7 @@ export class HistoryAudit {
 
   async run(): Promise<void> {
     const { judge, messages, operations } = this.world;
-    await this.read();
+    await this.world.operator.readTopic(HISTORY, (record) => this.add(record));
     operations.add("history_entries", this.entries.size);
     operations.add("history_gaps", this.gaps.length);
     for (const [identity, ending] of this.endings) this.auditEnding(identity, ending);
@@ -49,18 +48,6 @@ export class HistoryAudit {
     for (const { reason, fromMs, toMs } of this.gaps) {
       const evidence = () => `${HISTORY} has a gap from ${fromMs} to ${toMs}, called ${reason}`;
       judge.require(this.hasCause(reason), "A history has no gap without its cause", evidence);
-    }
-  }
-
-  private async read(): Promise<void> {
-    const { operator } = this.world;
-    await operator.retried(() => operator.client.latestMetadata());
-    const { partitions } = await operator.retried(() => operator.client.topic(HISTORY));
-    for (const { partition } of partitions) {
-      await readAll(operator, HISTORY, partition, (record) => {
-        this.add(record);
-        return "";
-      });
     }
   }
 

@@ -5,14 +5,12 @@
  */
 
 import { TrilogError } from "../../../../../base/errors.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
-import { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
+import type { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
 import type {
   GroupResults,
   StoredResult,
 } from "../../../../../queue/coordinator/work_groups/results/group_results.ts";
 import { identityOfEntry } from "../../../../../queue/protocol/jobs/job_history.ts";
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
 import type { ServedReplica } from "../../../../../queue/replica/served_replica.ts";
 import type { MixWorld } from "../../world.ts";
 import { HISTORY, QUEUE } from "./settings.ts";
@@ -37,23 +35,18 @@ export class HistoryReplicas {
   constructor(private readonly world: MixWorld) {
     world.scheduler.afterEachStep(() => {
       // A restore stores old results again, with other times.
-      for (const machine of this.machines()) this.record(machine, world.isApplicationRunning);
+      for (const { machine } of world.deployment.coordinatorsOf(QUEUE)) {
+        this.record(machine, world.isApplicationRunning);
+      }
       if (this.refusals.size > 0) this.installRefusal();
     });
   }
 
   /** Returns whether any leader has entries or a gap that it has not appended yet. */
   get isBehind(): boolean {
-    return this.machines(true).some(({ results }) => results.of(QUEUE)?.hasUnfinishedHistory);
-  }
-
-  private machines(onlyLeaders = false): GroupMachine[] {
-    const partition = coordinatorPartitionOf(QUEUE);
-    return this.world.deployment.brokers.flatMap(({ running, broker }) => {
-      const served = running ? broker?.servedReplica(COORDINATOR_TOPIC, partition) : undefined;
-      if (!served || (onlyLeaders && !served.replica.isLeader)) return [];
-      return "machine" in served && served.machine instanceof GroupMachine ? [served.machine] : [];
-    });
+    return this.world.deployment.coordinatorsOf(QUEUE).some(({ replica, machine }) =>
+      replica.isLeader && machine.results.of(QUEUE)?.hasUnfinishedHistory
+    );
   }
 
   private record(machine: GroupMachine, isNew: boolean): void {
@@ -71,8 +64,8 @@ export class HistoryReplicas {
   }
 
   private installRefusal(): void {
-    for (const { running, broker } of this.world.deployment.brokers) {
-      for (const served of running ? broker?.hosting.served() ?? [] : []) {
+    for (const { hosting } of this.world.deployment.runningBrokers) {
+      for (const served of hosting.served()) {
         if (served.topic !== HISTORY || this.refusing.has(served)) continue;
         this.refusing.add(served);
         const { memory } = served;

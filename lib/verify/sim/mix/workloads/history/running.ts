@@ -125,8 +125,7 @@ export class RunningHistory implements RunningWorkload {
   add(order: OrderPlan): Promise<Call<string>> {
     const { session, world } = this;
     const { hasId, key, bytes, delayMs } = order;
-    const needs = [["produce", QUEUE]] as const;
-    return session.call({ kind: "send", subject: QUEUE, via: "library", needs }, async (call) => {
+    return session.send(QUEUE, "library", async (call) => {
       const message = world.messages.create(QUEUE, call, { key, bytes, data: order });
       const options = {
         ...hasId && { id: message.id },

@@ -42,8 +42,7 @@ export class JobAdder {
   add(plans: readonly JobPlan[], via: Via, repeats = false): Promise<Call<Message[]>> {
     const session = this.session();
     const { topic } = this.ledger.settings;
-    const needs = [["produce", topic]] as const;
-    return session.call({ kind: "send", subject: topic, via, needs }, async (call) => {
+    return session.send(topic, via, async (call) => {
       const additions = plans.map(({ id, ...plan }) =>
         this.create(call, id === undefined || via === "kafka" ? plan : { ...plan, id })
       );

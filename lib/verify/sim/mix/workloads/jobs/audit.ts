@@ -4,10 +4,7 @@
  */
 
 import { textOf } from "../../../../../base/encoding/bytes.ts";
-import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
-import { readAll } from "../../../deployment/clients.ts";
 import type { ExcuseName } from "../../excuses.ts";
-import type { Call } from "../../history.ts";
 import { Attempts } from "./attempts.ts";
 import { DeliveryJudge, TOLERANCE_MS } from "./judge.ts";
 import type { Job, JobLedger } from "./ledger.ts";
@@ -27,7 +24,7 @@ export async function auditJobs(ledger: JobLedger, views: JobViews): Promise<voi
   const { world } = ledger;
   const counts = await compareViews(ledger, views);
   const fromMs = world.nowMs;
-  await done(ledger, () => views.list(world.operator, "library", 1_000));
+  await world.untilDone(() => views.list(world.operator, "library", 1_000));
   const dead = views.sightings.filter((one) => one.fromMs >= fromMs).map(({ job }) => job);
   await Promise.all(ledger.jobs.map((job) => views.lookUp(world.operator, job, "library", 0)));
   const letters = await readLetters(ledger);
@@ -35,18 +32,11 @@ export async function auditJobs(ledger: JobLedger, views: JobViews): Promise<voi
   new JobAudit(ledger, views.sightings).run(new Set(dead), letters, counts);
 }
 
-async function done<Value>({ world }: JobLedger, call: () => Promise<Call<Value>>): Promise<Value> {
-  for (;; await world.sleep(200)) {
-    const { outcome, value } = await call();
-    if (outcome === "done") return value!;
-  }
-}
-
 async function compareViews(ledger: JobLedger, views: JobViews): Promise<Counts> {
   const { world } = ledger;
   for (let round = 1;; round += 1) {
-    const all = await Promise.all(VIEWS.map((view) => done(ledger, () => views.count(view))));
-    const listed = await done(ledger, () => views.list(world.operator, "http", 1_000));
+    const all = await Promise.all(VIEWS.map((view) => world.untilDone(() => views.count(view))));
+    const listed = await world.untilDone(() => views.list(world.operator, "http", 1_000));
     const texts = all.map((counts) => COUNT_NAMES.map((name) => `${counts[name]} ${name}`).join());
     const agree = new Set(texts).size === 1 && listed.length === all[0].dead;
     if (agree || round === COMPARISONS) {
@@ -65,18 +55,13 @@ async function readLetters(ledger: JobLedger): Promise<Letter[]> {
   const { world, settings } = ledger;
   const letters = new Map<string, Letter>();
   if (settings.declared.deadLetters === null) return [];
-  const { length } = world.deployment.metadata!.topics.get(DEAD_LETTERS)!.partitions;
-  await world.operator.retried(() => world.operator.client.latestMetadata());
-  for (let at = 0; at < length; at += 1) {
-    await readAll(world.operator, DEAD_LETTERS, at, (record: BatchRecord) => {
-      const [topic, partition, offset, tries] = ["topic", "partition", "offset", "tries"].map((
-        name,
-      ) => textOf(record.headers.findLast(({ key }) => key === `trilog-dead-${name}`)!.value!));
-      const job = ledger.jobOf(record.value, `${topic}/${partition}/${offset}`);
-      if (job !== null) letters.set(`${at}/${record.offset}`, { job, tries: Number(tries) });
-      return "";
-    });
-  }
+  await world.operator.readTopic(DEAD_LETTERS, (record, at) => {
+    const [topic, partition, offset, tries] = ["topic", "partition", "offset", "tries"].map((
+      name,
+    ) => textOf(record.headers.findLast(({ key }) => key === `trilog-dead-${name}`)!.value!));
+    const job = ledger.jobOf(record.value, `${topic}/${partition}/${offset}`);
+    if (job !== null) letters.set(`${at}/${record.offset}`, { job, tries: Number(tries) });
+  });
   return [...letters.values()];
 }
 

@@ -5,7 +5,7 @@ import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawKeyChange } from "../../keys/settings.ts";
 import { actionsOf } from "../../workload.ts";
 import type { RunningJobs } from "./running.ts";
-import type { Behaviour, JobPlan, Settings, Via } from "./settings.ts";
+import { type Behaviour, drawVia, type JobPlan, type Settings } from "./settings.ts";
 
 const action = actionsOf<Settings, RunningJobs>();
 
@@ -16,11 +16,6 @@ function hasKeys(_: unknown, { keySettings }: Settings): boolean {
 /** The first three keys are also those of the other actions. */
 function drawKey(random: Prng): string {
   return `k${random.below(random.pick([1, 3, 6]))}`;
-}
-
-/** Kafka's protocol cannot select jobs. */
-function drawVia(random: Prng, { frontEnds }: Settings): Via {
-  return random.pick(frontEnds) === "http" ? "http" : "library";
 }
 
 export const KEY_ACTIONS = {

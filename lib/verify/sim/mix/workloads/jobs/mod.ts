@@ -10,7 +10,7 @@ import { actionsOf, type Workload } from "../../workload.ts";
 import type { Isolation } from "./early_deliveries.ts";
 import { KEY_ACTIONS } from "./key_actions.ts";
 import { RunningJobs } from "./running.ts";
-import { drawChange, drawJob, drawSettings, HOUR_MS, type Settings, type Via } from "./settings.ts";
+import { drawChange, drawJob, drawSettings, drawVia, HOUR_MS, type Settings } from "./settings.ts";
 import { VIEWS } from "./views.ts";
 
 const action = actionsOf<Settings, RunningJobs>();
@@ -22,11 +22,6 @@ const EARLY_LOSSES = {
   partition: "is cut off",
   stranded: "is cut off together with the worker",
 } as const;
-
-/** Kafka's protocol has no operations on single jobs. */
-function drawVia(random: Prng, { frontEnds }: Settings): Via {
-  return random.pick(frontEnds) === "http" ? "http" : "library";
-}
 
 function drawTarget(random: Prng, settings: Settings) {
   return { number: random.below(random.pick([1, 4, 100])), via: drawVia(random, settings) };

@@ -60,15 +60,12 @@ export class RunningJobs implements RunningWorkload {
     await this.operator.open();
     if (!this.isAssisting) world.judge.watch(this.assist());
     await Promise.all(["p0", "p1", "p2", "p3"].map(async (key) => {
-      for (;; await world.sleep(300)) {
-        const { value } = await this.adder.add([{ key, runs: ["done"] }], "library");
-        if (value === undefined) continue;
-        const job = this.ledger.jobs.find(({ message }) => message === value[0])!;
-        // A fault that has just healed may have cost the job its only attempt.
-        const hasEnded = () => job.deliveries.length > 0 || this.pending().length === 0;
-        while (!hasEnded()) await world.sleep(200);
-        return;
-      }
+      const add = () => this.adder.add([{ key, runs: ["done"] }], "library");
+      const [added] = await world.untilDone(add, 300);
+      const job = this.ledger.jobs.find(({ message }) => message === added)!;
+      // A fault that has just healed may have cost the job its only attempt.
+      const hasEnded = () => job.deliveries.length > 0 || this.pending().length === 0;
+      while (!hasEnded()) await world.sleep(200);
     }));
   }
 

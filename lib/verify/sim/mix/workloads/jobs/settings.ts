@@ -113,6 +113,11 @@ function drawGroup(random: Prng, draft: Draft): Settings {
   };
 }
 
+/** Kafka's protocol has no operations on single jobs. */
+export function drawVia(random: Prng, { frontEnds }: Settings): Via {
+  return random.pick(frontEnds) === "http" ? "http" : "library";
+}
+
 export function drawJob(random: Prng, { shares, behaviours, uniqueForMs }: Settings): JobPlan {
   // An id must always have the same key.
   const number = random.below(random.pick([3, 40]));

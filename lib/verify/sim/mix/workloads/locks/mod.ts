@@ -38,7 +38,7 @@ class Locks implements RunningWorkload, LockExcuses {
     this.holders = settings.holders.map((via) => new Holder(world, this.ledger, settings, via));
   }
 
-  setUp(): Promise<void> {
+  setUp(): void {
     const { world, plan: { user } } = this;
     for (const [at, holder] of this.holders.entries()) {
       const launch = (session: Session) => holder.launch(session);
@@ -46,7 +46,6 @@ class Locks implements RunningWorkload, LockExcuses {
     }
     const launch = (session: Session) => world.judge.watch(this.observe(session));
     world.startProgram({ name: "observer", user, role: "holder", launch });
-    return Promise.resolve();
   }
 
   /** Every program must get every lock once more. */
@@ -63,8 +62,8 @@ class Locks implements RunningWorkload, LockExcuses {
     ];
   }
 
-  audit(): Promise<void> {
-    return Promise.resolve(this.ledger.audit());
+  audit(): void {
+    this.ledger.audit();
   }
 
   /** A new cluster with slow clocks continues from the revision in the backup. */

@@ -45,13 +45,12 @@ export class RunningRelays implements RunningWorkload {
     this.table = new TableInMemory(world, QUEUE);
   }
 
-  setUp(): Promise<void> {
+  setUp(): void {
     const { user, settings } = this.plan;
     for (const [at, relay] of settings.relays.entries()) {
       const launch = (session: Session) => this.launch(session, relay);
       this.world.startProgram({ name: `relay${at + 1}`, user, role: "producer", launch });
     }
-    return Promise.resolve();
   }
 
   async probe(): Promise<void> {
@@ -68,9 +67,8 @@ export class RunningRelays implements RunningWorkload {
   }
 
   /** The ledger of messages then requires each row to be stored once, and in the order of its key. */
-  audit(): Promise<void> {
+  audit(): void {
     for (const row of this.table.rows) row.message.mayRepeat = this.excuseForRepetition(row);
-    return Promise.resolve();
   }
 
   private launch(session: Session, { latencyMs, ...options }: RelayPlan) {
@@ -94,11 +92,9 @@ export class RunningRelays implements RunningWorkload {
 
   private recordSends(session: Session, queue: Queue, readMs: () => number): void {
     const addRows = queue.addRows.bind(queue);
-    const needs = [["produce", QUEUE]] as const;
-    const description = { kind: "send", subject: QUEUE, via: "library", needs } as const;
     queue.addRows = async (jobs, sending) => {
       if (jobs.length === 0) return await addRows(jobs, sending);
-      const { value, error } = await session.call(description, (call) => {
+      const { value, error } = await session.send(QUEUE, "library", (call) => {
         const rows = this.table.rows.filter(({ id }) => jobs.some((job) => job.id!.endsWith(id)));
         for (const { sends } of rows) sends.push({ call, readMs: readMs() });
         return addRows(jobs, sending);

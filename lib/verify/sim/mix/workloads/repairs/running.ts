@@ -78,7 +78,7 @@ export class RunningRepairs implements RunningWorkload {
     return QUEUES.flatMap((queue) => backlogOf(this.world.deployment, queue));
   }
 
-  audit(): Promise<void> {
+  audit(): void {
     this.isAssisting = false;
     for (const { id, charges, shipments, isDone, isAcknowledged } of this.purchases) {
       const isOnce = isDone ? charges.size === 1 && shipments.size === 1 : !isAcknowledged;
@@ -88,7 +88,6 @@ export class RunningRepairs implements RunningWorkload {
         `${id} has ${charges.size} charges and ${shipments.size} shipments`,
       );
     }
-    return Promise.resolve();
   }
 
   add(defect: typeof DEFECTS[number]): Promise<Call> {

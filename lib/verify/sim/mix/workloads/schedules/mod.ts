@@ -71,10 +71,7 @@ const wrongClock = action({
     const wrong = Array.from({ length }, (_, at) => members[(first + at) % members.length]);
     const setErrors = (errorMs: number, restarts: boolean) => {
       for (const machine of wrong) {
-        if (restarts && machine.running) {
-          world.during("crash", machine.name, 1);
-          deployment.crash(machine, "kill", 1);
-        }
+        if (restarts && machine.running) world.crash(machine, "kill", 1);
         clocks.setError(machine, errorMs);
       }
     };

@@ -3,7 +3,6 @@
 import { textOf } from "../../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
 import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
-import { readAll } from "../../../deployment/clients.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";
@@ -35,6 +34,10 @@ export class RunningSchedules implements RunningWorkload {
 
   private get session(): Session {
     return this.world.session(this.plan.user);
+  }
+
+  private get schedules() {
+    return this.session.client.schedules(this.topic);
   }
 
   async setUp(): Promise<void> {
@@ -70,69 +73,42 @@ export class RunningSchedules implements RunningWorkload {
 
   async audit(): Promise<void> {
     const { world, topic } = this;
-    const { operator } = world;
-    while ((await this.list()).outcome !== "done") await world.sleep(200);
+    await world.untilDone(() => this.list());
     const untilMs = world.nowMs;
-    const { partitions } = (await operator.retried(() => operator.client.listTopics()))
-      .find(({ name }) => name === topic)!;
-    await operator.retried(() => operator.client.latestMetadata());
-    const ticks: Tick[] = [];
-    for (let partition = 0; partition < partitions; partition += 1) {
-      const text = ({ headers }: BatchRecord) => JSON.stringify(tickOf(headers));
-      const { values } = await readAll(operator, topic, partition, text);
-      ticks.push(...[...values.values()].flatMap((one): Tick[] => JSON.parse(one) ?? []));
-    }
+    const partitions = await world.operator.readTopic(topic, ({ headers }) => tickOf(headers));
+    const ticks = partitions.flatMap(({ values }) => [...values.values()]).filter((one) => !!one);
     this.judge.auditTicks(ticks, untilMs);
     // Other audits need no further ticks.
     await Promise.all([PULSE, ...NAMES].map((name) => this.delete(name, "library")));
   }
 
   set(name: string, definition: Definition, via: Via): Promise<Call> {
-    const { everyMs, missed } = definition;
-    const fields = { cron: `*/${everyMs / 1_000} * * * * *`, missed };
-    return this.call(
-      "set_schedule",
-      name,
-      via,
-      definition,
-      (session, path) =>
-        via === "http"
-          ? session.http(`PUT ${path}`, { ...fields, text: name })
-          : session.client.schedules(this.topic).set(name, { ...fields, value: name }),
-    );
+    const fields = { cron: `*/${definition.everyMs / 1_000} * * * * *`, missed: definition.missed };
+    return this.call("set_schedule", name, via, definition, {
+      http: (path) => this.session.http(`PUT ${path}`, { ...fields, text: name }),
+      library: () => this.schedules.set(name, { ...fields, value: name }),
+    });
   }
 
   delete(name: string, via: Via): Promise<Call> {
-    return this.call(
-      "delete_schedule",
-      name,
-      via,
-      null,
-      (session, path) =>
-        via === "http"
-          ? session.http(`DELETE ${path}`)
-          : session.client.schedules(this.topic).delete(name),
-    );
+    return this.call("delete_schedule", name, via, null, {
+      http: (path) => this.session.http(`DELETE ${path}`),
+      library: () => this.schedules.delete(name),
+    });
   }
 
   runNow(name: string, via: Via): Promise<Call> {
-    return this.call(
-      "run_schedule",
-      name,
-      via,
-      null,
-      (session, path) =>
-        via === "http"
-          ? session.http(`POST ${path}/run`, {})
-          : session.client.schedules(this.topic).runNow(name),
-    );
+    return this.call("run_schedule", name, via, null, {
+      http: (path) => this.session.http(`POST ${path}/run`, {}),
+      library: () => this.schedules.runNow(name),
+    });
   }
 
   async list(): Promise<Call> {
     const { session, topic } = this;
     const call = await session.call(
       { kind: "list_schedules", subject: topic, via: "library" },
-      () => session.client.schedules(topic).list(),
+      () => this.schedules.list(),
     );
     if (call.value !== undefined) this.judge.judgeList([PULSE, ...NAMES], call.value, call);
     this.world.operations.add("reads");
@@ -141,8 +117,7 @@ export class RunningSchedules implements RunningWorkload {
 
   add(timing: Timing): Promise<Call> {
     const { session, topic, world } = this;
-    const needs = [["produce", topic]] as const;
-    return session.call({ kind: "send", subject: topic, via: "library", needs }, async (call) => {
+    return session.send(topic, "library", async (call) => {
       const message = world.messages.create(topic, call);
       this.judge.jobIsSent(message, timing);
       const { address } = await session.client.enqueue(topic, message.body, timing);
@@ -170,13 +145,13 @@ export class RunningSchedules implements RunningWorkload {
     name: string,
     via: Via,
     definition: Definition | null,
-    perform: (session: Session, path: string) => Promise<unknown>,
+    requests: Record<Via, (path: string) => Promise<unknown>>,
   ): Promise<Call> {
     const { session, topic } = this;
     const needs = [["produce", topic]] as const;
     return session.call(
       { kind, subject: topic, via, needs, details: { name, definition } },
-      () => perform(session, `/topics/${topic}/schedules/${name}`),
+      () => requests[via](`/topics/${topic}/schedules/${name}`),
     );
   }
 }

@@ -3,9 +3,7 @@
  * were set. Clients notice a replaced policy only if a message is at its limit just then.
  */
 
-import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
-import { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
-import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../../../queue/protocol/mod.ts";
+import { sqsGroupOf } from "../../../../../queue/protocol/mod.ts";
 import type { MixWorld } from "../../world.ts";
 import { writesOf } from "./attributes.ts";
 
@@ -38,12 +36,9 @@ export class PolicyWatch {
 
   private newerSample(): Sample | null {
     const group = sqsGroupOf(this.queue);
-    for (const { running, broker } of this.world.deployment.brokers) {
-      if (!running) continue;
-      const served = broker?.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(group));
-      if (!served?.replica.isLeader || !("machine" in served)) continue;
-      const { machine, replica: { appliedIndex } } = served;
-      if (!(machine instanceof GroupMachine) || appliedIndex <= this.last.appliedIndex) continue;
+    for (const { machine, replica } of this.world.deployment.coordinatorsOf(group)) {
+      const { isLeader, appliedIndex } = replica;
+      if (!isLeader || appliedIndex <= this.last.appliedIndex) continue;
       const settings = machine.group(group)?.settings;
       if (settings === undefined) return { appliedIndex, limit: null };
       return { appliedIndex, limit: settings.deadLetters ? settings.retries + 1 : 0 };

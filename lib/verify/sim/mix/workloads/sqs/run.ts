@@ -38,9 +38,7 @@ export class SqsRun implements RunningWorkload {
   async setUp(): Promise<void> {
     const { queue, deadLetters, consumers, attributes: { retentionMs } } = this.settings;
     for (const name of [deadLetters, queue]) {
-      while ((await this.queues.create(this.session, name)).outcome !== "done") {
-        await this.world.sleep(RETRY_DELAY_MS);
-      }
+      await this.world.untilDone(() => this.queues.create(this.session, name), RETRY_DELAY_MS);
     }
     if (retentionMs < MIN_RETENTION_MS) {
       await this.queues.setAttributes(this.session, { retentionMs });

@@ -1,11 +1,10 @@
 /** This module compares the final topics and counts with what the programs of workflows have observed. */
 
-import { displayText } from "../../../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
-import { readAll } from "../../../deployment/clients.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Message } from "../../messages.ts";
 import type { MixWorld } from "../../world.ts";
+import { bodyOf } from "../streams/consumers/deliveries.ts";
 import type { JobLife, StepLedger, Value } from "./ledger.ts";
 import { queueOf } from "./queues.ts";
 import { OUTCOMES_TOPIC } from "./settings.ts";
@@ -41,8 +40,7 @@ export class StepAudit {
 
   /** It must be called when all jobs have ended, and the outboxes are empty. */
   async run(): Promise<void> {
-    const { ledger, world: { messages, operator } } = this;
-    await operator.retried(() => operator.client.latestMetadata());
+    const { ledger, world: { messages } } = this;
     for (const { name } of ledger.settings.queues) {
       for (const [address, text] of await this.read(name)) {
         ledger.recordAddress(JSON.parse(text), address);
@@ -63,17 +61,10 @@ export class StepAudit {
   }
 
   private async read(topic: string): Promise<[address: string, text: string][]> {
-    const { operator } = this.world;
-    const existing = await operator.retried(() => operator.client.listTopics());
-    const count = existing.find(({ name }) => name === topic)?.partitions ?? 0;
-    const messages: [string, string][] = [];
-    for (let partition = 0; partition < count; partition += 1) {
-      const text = ({ value }: { value: Uint8Array | null }) => value ? displayText(value) : "";
-      for (const [offset, body] of (await readAll(operator, topic, partition, text)).values) {
-        messages.push([`${topic}/${partition}/${offset}`, body]);
-      }
-    }
-    return messages;
+    const partitions = await this.world.operator.readTopic(topic, bodyOf);
+    return partitions.flatMap(({ values }, at) =>
+      [...values].map(([offset, body]): [string, string] => [`${topic}/${at}/${offset}`, body])
+    );
   }
 
   private async readOutcomes(): Promise<void> {

@@ -1,8 +1,6 @@
 /** This module reads from the leaders' state what a queue with steps has not finished yet. */
 
-import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
-import { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
+import type { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
 import type { Deployment } from "../../../deployment/deployment.ts";
 
 const OPEN_STATES = ["waiting", "leased", "blocked", "dead"] as const;
@@ -14,7 +12,7 @@ export function backlogOf(
   topic = queue,
 ): string[] {
   const { metadata } = deployment;
-  const [running, machine] = [runningBrokers(deployment), machineOf(deployment, queue)];
+  const [running, machine] = [deployment.runningBrokers, machineOf(deployment, queue)];
   if (machine === undefined) return [`${queue} has no coordinator`];
   const reasons = machine.outbox.groupBytes.has(queue)
     ? [`the outbox of ${queue} is not empty`]
@@ -51,13 +49,6 @@ export function promotedOffsets(deployment: Deployment, queue: string): [number,
   ]) ?? [];
 }
 
-function runningBrokers({ brokers }: Deployment) {
-  return brokers.flatMap(({ running, broker }) => running && broker ? [broker] : []);
-}
-
 export function machineOf(deployment: Deployment, queue: string): GroupMachine | undefined {
-  return runningBrokers(deployment)
-    .map((broker) => broker.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf(queue)))
-    .map((served) => served?.replica.isLeader && "machine" in served && served.machine)
-    .find((machine) => machine instanceof GroupMachine);
+  return deployment.coordinatorsOf(queue).find(({ replica }) => replica.isLeader)?.machine;
 }

@@ -12,7 +12,7 @@ import { KEY_ACTIONS } from "./key_actions.ts";
 import type { JobLife } from "./ledger.ts";
 import { RunningSteps } from "./running.ts";
 import { drawSettings, LARGE_VALUE_BYTES, type Settings } from "./settings.ts";
-import { SITUATIONS } from "./situations.ts";
+import { drawQueue, SITUATIONS } from "./situations.ts";
 import { describeJob, drawWorkflow, type Part, SIGNALS, timeoutOf } from "./workflows.ts";
 
 const action = actionsOf<Settings, RunningSteps>();
@@ -29,10 +29,6 @@ interface Target extends Route {
 function drawTarget(random: Prng, { frontEnds }: Settings): Target {
   const by = random.pick(["handle", "address", "id"] as const);
   return { number: random.below(random.pick([1, 4, 100])), by, via: random.pick(frontEnds) };
-}
-
-function drawQueue(random: Prng, { queues }: Settings): string {
-  return random.pick(queues).name;
 }
 
 function isUnfinished({ returned }: JobLife): boolean {

@@ -85,8 +85,8 @@ export class QueueOperator {
     const { keySettings } = this.ledger.settings.queues.find((queue) => queue.name === name)!;
     const keys = keyOptionsOf(this.world, keySettings);
     const settings = { steps: true, outcomes: OUTCOMES_TOPIC, concurrency: null, ...keys };
-    while ((await this.configure(name, settings)).outcome !== "done") await this.world.sleep(200);
-    while ((await this.setPaused(name, false)).outcome !== "done") await this.world.sleep(200);
+    await this.world.untilDone(() => this.configure(name, settings));
+    await this.world.untilDone(() => this.setPaused(name, false));
   }
 
   /** Ends the waits that would last for long, and retries or cancels the dead jobs. */

@@ -25,7 +25,7 @@ const PATIENCE = { polls: 30, pauseMs: 100 };
 const SCAN_MS = 1_500;
 const HELD_CHILDREN = 6;
 
-function drawQueue(random: Prng, { queues }: Settings): string {
+export function drawQueue(random: Prng, { queues }: Settings): string {
   return random.pick(queues).name;
 }
 

@@ -70,9 +70,7 @@ class Store implements RunningWorkload {
   async probe(): Promise<void> {
     for (const via of this.plan.settings.frontEnds) {
       const request = { client: 0, via, key: PROBE_KEY };
-      while ((await this.perform("set", request)).outcome !== "done") {
-        await this.world.sleep(RETRY_DELAY_MS);
-      }
+      await this.world.untilDone(() => this.perform("set", request), RETRY_DELAY_MS);
     }
     this.probedRevision = this.seenRevisions.get(PROBE_KEY)!;
   }

@@ -25,8 +25,7 @@ export const deleteRecords = sharedAction({
     const chosen = choosePartition(world, choice);
     if (chosen === null) return false;
     const { topic, partition } = chosen;
-    const ends = deployment.brokers.filter(({ running }) => running)
-      .map(({ broker }) => broker?.servedReplica(topic, partition)?.offsetRange.endOffset ?? 0);
+    const ends = deployment.replicasOf(topic, partition).map((one) => one.offsetRange.endOffset);
     const offset = Math.max(0, ...ends) - kept;
     if (offset <= 0) return false;
     const description = { kind: "delete_records", subject: topic, via: "kafka" } as const;

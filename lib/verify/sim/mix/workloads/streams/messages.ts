@@ -32,23 +32,17 @@ class Messages implements RunningWorkload {
     this.http = new HttpSender(world, user, topic);
   }
 
-  async setUp(): Promise<void> {}
-
   async probe(): Promise<void> {
     await this.library.sendOne();
     if (!this.plan.settings.hasHttp) return;
     // A full table of request ids rightly refuses further ones for a minute.
     const send = () => this.http.sendBatch([{ key: "probe" }], { attempts: 0, timeoutMs: 5_000 });
-    while ((await send()).outcome !== "done") await this.world.sleep(200);
-  }
-
-  pending(): string[] {
-    return [];
+    await this.world.untilDone(send);
   }
 
   /** The ledger audits the messages of all workloads. */
-  audit(): Promise<void> {
-    return Promise.resolve(this.http.excuseRepetitions());
+  audit(): void {
+    this.http.excuseRepetitions();
   }
 }
 

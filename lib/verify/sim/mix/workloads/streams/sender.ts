@@ -24,8 +24,7 @@ export class Sender {
     const session = world.session(this.user);
     const producer = this.producers.get(session) ?? session.client.producer(this.options);
     this.producers.set(session, producer);
-    const needs = [["produce", topic]] as const;
-    return session.call({ kind: "send", subject: topic, via: "library", needs }, async (call) => {
+    return session.send(topic, "library", async (call) => {
       const message = world.messages.create(topic, call, { ...options, sender: this.name });
       const { key, body: value } = message;
       const { partition, offset } = await producer.send(topic, { key, value });
@@ -41,10 +40,7 @@ export class Sender {
   }
 
   /** Sends messages until one is acknowledged. */
-  async sendOne(): Promise<Message> {
-    for (;; await this.world.sleep(200)) {
-      const { value } = await this.send({ key: "probe" });
-      if (value !== undefined) return value;
-    }
+  sendOne(): Promise<Message> {
+    return this.world.untilDone(() => this.send({ key: "probe" }));
   }
 }

@@ -54,14 +54,8 @@ class Tenants implements RunningWorkload {
   async probe(): Promise<void> {
     for (const tenant of TENANTS) {
       const request = { tenant, via: "library" } as const;
-      while ((await this.configure(request, `${tenant}-group`, true)).outcome !== "done") {
-        await this.world.sleep(200);
-      }
+      await this.world.untilDone(() => this.configure(request, `${tenant}-group`, true));
     }
-  }
-
-  pending(): string[] {
-    return [];
   }
 
   async audit(): Promise<void> {

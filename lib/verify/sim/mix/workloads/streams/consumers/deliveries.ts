@@ -2,16 +2,11 @@
 
 import { displayText } from "../../../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../../../queue/batch/batch_reader.ts";
+import type { PartitionContent } from "../../../../deployment/clients.ts";
 import type { ExcuseName } from "../../../excuses.ts";
 import type { MixWorld } from "../../../world.ts";
 
 export type Delivered = Pick<BatchRecord, "offset" | "value">;
-
-/** The body at each offset of a partition. Earlier offsets have been deleted. */
-export interface PartitionContent {
-  readonly startOffset: number;
-  readonly values: ReadonlyMap<number, string>;
-}
 
 interface Sighting {
   readonly partition: number;

@@ -7,7 +7,7 @@ import {
   type ResetTarget,
 } from "../../../../../../queue/client/consumer/group_offsets.ts";
 import { COORDINATOR_TOPIC, deleteGroupMethod } from "../../../../../../queue/protocol/mod.ts";
-import { readAll } from "../../../../deployment/clients.ts";
+import type { PartitionContent } from "../../../../deployment/clients.ts";
 import type { Call, Loss } from "../../../history.ts";
 import { command } from "../../../operator/commands.ts";
 import type { WorkloadPlan } from "../../../plan.ts";
@@ -18,7 +18,7 @@ import type { MixWorld } from "../../../world.ts";
 import { Sender } from "../sender.ts";
 import { restartAfterLosses } from "../support.ts";
 import { ClassicMember } from "./classic_member.ts";
-import { bodyOf, Deliveries, type PartitionContent } from "./deliveries.ts";
+import { bodyOf, Deliveries } from "./deliveries.ts";
 
 /** The name of the group of each front end. */
 export const GROUPS = { library: "readers", kafka: "kafka-readers" } as const;
@@ -62,7 +62,7 @@ export class Consumers implements RunningWorkload {
     return [...new Set(this.members.map(({ group }) => group))];
   }
 
-  setUp(): Promise<void> {
+  setUp(): void {
     const { world, deliveries, plan: { user, settings: { topic, members } } } = this;
     for (const [at, via] of members.entries()) {
       const group = GROUPS[via];
@@ -78,7 +78,6 @@ export class Consumers implements RunningWorkload {
     }
     const programs = this.members.map(({ program }) => program);
     world.judge.watch(restartAfterLosses(world, programs, (loss) => this.isDeletion(loss)));
-    return Promise.resolve();
   }
 
   async probe(): Promise<void> {
@@ -204,10 +203,7 @@ export class Consumers implements RunningWorkload {
     return consumer;
   }
 
-  private async readTopic(): Promise<PartitionContent[]> {
-    const { world: { operator }, plan: { settings: { topic } } } = this;
-    await operator.retried(() => operator.client.latestMetadata());
-    const { partitions } = await operator.retried(() => operator.client.topic(topic));
-    return await Promise.all(partitions.map((_, at) => readAll(operator, topic, at, bodyOf)));
+  private readTopic(): Promise<PartitionContent[]> {
+    return this.world.operator.readTopic(this.plan.settings.topic, bodyOf);
   }
 }

@@ -137,8 +137,7 @@ class Disks implements RunningWorkload {
   }
 
   private replicas(): ServedPartition[] {
-    return this.world.deployment.brokers.filter(({ running }) => running)
-      .flatMap(({ broker }) => [...broker!.hosting.partitions()])
+    return this.world.deployment.runningBrokers.flatMap(({ hosting }) => [...hosting.partitions()])
       .filter((served) => served instanceof ServedPartition);
   }
 }

@@ -67,7 +67,7 @@ class Producers implements RunningWorkload {
   }
 
   /** A producer sends its batches again under a new epoch if the partition has lost an earlier one. */
-  audit(): Promise<void> {
+  audit(): void {
     const { world, world: { history, messages, operations } } = this;
     for (const message of messages.sentTo(TOPIC)) {
       const { startMs, effectUntilMs } = message.call;
@@ -78,7 +78,6 @@ class Producers implements RunningWorkload {
       message.mayRepeat = loss?.excuse ?? (isForgotten ? "forgotten_producer" : null);
       operations.add("reads");
     }
-    return Promise.resolve();
   }
 
   /** Resolves with null if the program is not running, or is killed before the burst has ended. */

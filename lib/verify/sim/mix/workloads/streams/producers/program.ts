@@ -48,9 +48,8 @@ export class ProducingProgram {
   /** Resolves when the producer has delivered all its batches, or has failed. */
   send({ pausesMs, isNewProducer }: Burst): Promise<Call> {
     const { world, session } = this;
-    const needs = [["produce", TOPIC]] as const;
     this.bursts += 1;
-    return session.call({ kind: "send", subject: TOPIC, via: "kafka", needs }, async () => {
+    return session.send(TOPIC, "kafka", async () => {
       const isUsable = this.current?.producer.failure === null;
       if (!isUsable || (isNewProducer && this.bursts === 1)) {
         this.current = await this.newProducer();

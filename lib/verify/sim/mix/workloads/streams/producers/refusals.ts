@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../../../../../base/errors.ts";
 import type { Prng } from "../../../../../../base/prng.ts";
-import { ServedPartition } from "../../../../../../queue/broker/served_partition.ts";
+import type { ServedPartition } from "../../../../../../queue/broker/served_partition.ts";
 import type { MixWorld } from "../../../world.ts";
 
 /**
@@ -31,9 +31,8 @@ export class Refusals {
   /** Affects the replicas of the first partition that are running now. */
   start(refusal: Refusal): void {
     this.active.set(refusal.stage, { ...refusal });
-    for (const { running, broker } of this.world.deployment.brokers) {
-      const partition = running ? broker?.servedReplica(this.topic, 0) : undefined;
-      if (!(partition instanceof ServedPartition) || this.wrapped.has(partition)) continue;
+    for (const partition of this.world.deployment.replicasOf(this.topic, 0)) {
+      if (this.wrapped.has(partition)) continue;
       this.wrapped.add(partition);
       this.wrap(partition);
     }

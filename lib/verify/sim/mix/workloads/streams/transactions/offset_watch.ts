@@ -5,18 +5,10 @@
  * then raised again by the next commit.
  */
 
-import { coordinatorPartitionOf } from "../../../../../../queue/client/connection/coordinators.ts";
-import { COORDINATOR_TOPIC } from "../../../../../../queue/protocol/mod.ts";
 import type { Deployment } from "../../../../deployment/deployment.ts";
 import { offsetKeyOf, type TransactionLedger } from "./ledger.ts";
-import { CoordinatorPartition } from "../../../../../../queue/coordinator/service/coordinator_partition.ts";
 
 export class OffsetWatch {
-  /**
-   * The id of the coordinator partition, which is undefined until the first group or transaction
-   * creates it.
-   */
-  private partitionId: string | undefined;
   private appliedIndex = 0;
 
   constructor(
@@ -27,13 +19,7 @@ export class OffsetWatch {
 
   check(): void {
     const { deployment, group } = this;
-    this.partitionId ??= deployment.metadata?.topics.get(COORDINATOR_TOPIC)
-      ?.partitions[coordinatorPartitionOf(group)]
-      .raftGroupId;
-    if (this.partitionId === undefined) return;
-    for (const { running, broker } of deployment.brokers) {
-      const served = running ? broker?.hosting.get(this.partitionId)?.partition : undefined;
-      if (!(served instanceof CoordinatorPartition)) continue;
+    for (const served of deployment.coordinatorsOf(group)) {
       // Only the most advanced replica has new offsets. The others replay entries that were already
       // reported.
       if (served.replica.appliedIndex <= this.appliedIndex) continue;

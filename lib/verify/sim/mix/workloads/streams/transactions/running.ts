@@ -3,7 +3,6 @@
 import { ServedPartition } from "../../../../../../queue/broker/served_partition.ts";
 import { CoordinatorPartition } from "../../../../../../queue/coordinator/service/coordinator_partition.ts";
 import { SESSION_TIMEOUT_MS } from "../../../../../../queue/kafka/groups/consumers.ts";
-import { readAll } from "../../../../deployment/clients.ts";
 import type { Loss } from "../../../history.ts";
 import type { WorkloadPlan } from "../../../plan.ts";
 import type { Session } from "../../../session.ts";
@@ -40,7 +39,7 @@ export class Transactions implements RunningWorkload {
     this.input = new Sender(world, plan.user, INPUT, "input");
   }
 
-  setUp(): Promise<void> {
+  setUp(): void {
     const { world, ledger, slots, plan: { user, settings } } = this;
     const groups = new Set(slots.map(({ group }) => group));
     const watches = [...groups].map((group) => new OffsetWatch(world.deployment, ledger, group));
@@ -55,7 +54,6 @@ export class Transactions implements RunningWorkload {
     world.judge.watch(restartAfterLosses(world, programs, needsRestart));
     this.startReaders();
     world.atHealing(() => slots.forEach((slot) => slot.wanted = 0));
-    return Promise.resolve();
   }
 
   /** Asks a program for transactions. Copiers get input instead. */
@@ -120,14 +118,11 @@ export class Transactions implements RunningWorkload {
   /** Resolves with the offset of the last message of each partition, or -1 if it has none. */
   private async readOutput(): Promise<number[]> {
     const { world: { operator }, ledger } = this;
-    await operator.retried(() => operator.client.latestMetadata());
-    return await Promise.all(PARTITIONS.map(async (partition) => {
-      const { values } = await readAll(operator, OUTPUT, partition, ({ offset, value }) => {
-        ledger.recordRead(partition, offset, value);
-        return "";
-      });
-      return Math.max(-1, ...values.keys());
-    }));
+    const partitions = await operator.readTopic(
+      OUTPUT,
+      ({ offset, value }, partition) => ledger.recordRead(partition, offset, value),
+    );
+    return PARTITIONS.map((at) => Math.max(-1, ...partitions[at].values.keys()));
   }
 
   private uncopiedInput(): string[] {
@@ -141,8 +136,7 @@ export class Transactions implements RunningWorkload {
   }
 
   private unfinishedOnServers(): string[] {
-    return this.world.deployment.brokers.filter(({ running }) => running)
-      .flatMap(({ broker }) => [...broker?.hosting.served() ?? []])
+    return this.world.deployment.runningBrokers.flatMap(({ hosting }) => [...hosting.served()])
       .filter((served) => {
         if (!served.replica.isLeader) return false;
         if (served instanceof CoordinatorPartition) {
