@@ -45,7 +45,9 @@ function drawRestore(random: Prng, { users, programs, workloads, cluster }: Draw
   // Other programs would create topics and groups, and would be misled by a majority of the clocks.
   if (programs.includes("holder") && users.length === 0) variants.push("programs_first");
   if (programs.includes("holder") && workloads.length === 1) variants.push("slow_clocks");
-  if (firstLevelOf(cluster) >= CLOSED_CLUSTERS_LEVEL) variants.push("running", "running", "twice");
+  if (firstLevelOf(cluster) >= CLOSED_CLUSTERS_LEVEL) {
+    variants.push("running", "running", "running", "twice", "twice");
+  }
   return {
     variant: random.pick(variants),
     lostAfterMs: random.below(random.pick([1, 300, 3_000])),
@@ -66,22 +68,19 @@ function drawAttempts(random: Prng) {
 type Attempts = ReturnType<typeof drawAttempts>;
 type Restore = ReturnType<typeof drawRestore>;
 
-/** Waits until the cluster may be given up. Resolves with false if the faults have healed first. */
-async function awaitIdleOperator(world: MixWorld): Promise<boolean> {
+async function stopApplication(world: MixWorld): Promise<() => void> {
   while (isOperatorBusy(world)) await world.sleep(RETRY_DELAY_MS);
-  return !world.isHealed;
+  return world.stopApplication();
 }
 
 async function loseAndRestore(fields: Restore, world: MixWorld): Promise<boolean> {
   const { variant, sizes, lostAfterMs } = fields;
   using shop = variant === "running" || variant === "twice" ? new Shop(world, "shop") : null;
   await shop?.open();
-  if (variant === "after_stop" && !await awaitIdleOperator(world)) return false;
-  let resume = variant === "after_stop" ? world.stopApplication() : null;
+  let resume = variant === "after_stop" ? await stopApplication(world) : null;
   const keepsIds = world.level >= RESTORED_IDS_LEVEL;
   let saved: Call<BackupInMemory> | null = null;
   while (saved?.outcome !== "done") {
-    if (resume === null && world.isHealed) return false;
     if (saved !== null) await world.sleep(RETRY_DELAY_MS);
     const how = { killAfterMs: null, isRoutine: shop !== null };
     saved = await takeBackup(world, sizes, variant !== "without_data", how);
@@ -90,8 +89,7 @@ async function loseAndRestore(fields: Restore, world: MixWorld): Promise<boolean
   await shop?.trade();
   if (resume === null) {
     await world.sleepUnlessHealed(lostAfterMs);
-    if (!await awaitIdleOperator(world)) return false;
-    resume = world.stopApplication();
+    resume = await stopApplication(world);
   } else {
     // An earlier command may have connected during the backup, and would know only the lost cluster.
     world.restartSessions();
@@ -131,7 +129,7 @@ async function replaceAndRestore(
   deployment.replaceCluster(forMs, shop !== null);
   injector.budget = new DamageBudget(deployment);
   if (variant === "slow_clocks") {
-    history.periods.push({ kind: "clock", subject: "", fromMs: world.nowMs, toMs: Infinity });
+    world.beginPeriod("clock", "");
     for (const machine of deployment.machines) clocks.setError(machine, -SLOW_CLOCK_MS);
   }
   // A client does not follow a backup of the cluster before its own.
@@ -166,7 +164,7 @@ async function restoreFile(
   file: BackupInMemory,
   { variant, sizes: { bytes, items }, interruptions, only, omitKeys }: RestoreCommand,
 ): Promise<boolean> {
-  const { deployment, plan: { cluster: { token } } } = world;
+  const { token } = world.plan.cluster;
   const sizes = { ...RESTORE_LIMITS, requestBytes: bytes, pageSpans: items, pageUsers: 2 };
   const checked = checkRestorable(file, sizes);
   const runs: ResumableRestore[] = [];
@@ -175,13 +173,9 @@ async function restoreFile(
     if (!hasKeys) omitKeys?.();
     const store = checked.store && { ...checked.store, ...!hasKeys && { keys: 0 } };
     const { victim, afterMs = 0 } = interruptions.at(attempt) ?? {};
-    // Other workloads run beside the restore of a queue, and their judges must know of every crash.
-    const crashes = victim === "server" && only === undefined;
-    if (crashes) {
+    if (victim === "server") {
       const machine = world.injector.machineOf({ node: 0, leaderOf: afterMs });
-      void world.sleep(afterMs).then(() =>
-        world.isHealed || deployment.crash(machine, "power", 200)
-      );
+      void world.sleep(afterMs).then(() => world.isHealed || world.crash(machine, "power", 200));
     }
     const session = world.newSession(
       "",
@@ -189,7 +183,7 @@ async function restoreFile(
       token === undefined ? {} : { token },
     );
     let isRestored = false;
-    const killAfterMs = victim === undefined || crashes ? null : afterMs;
+    const killAfterMs = victim === "command" ? afterMs : null;
     const call = await runCommand(world, session, "restore", killAfterMs, async () => {
       const { client } = session;
       const summary = only ? await selectForCluster(client, checked, only) : { ...checked, store };
