@@ -59,6 +59,8 @@ export class Deployment extends World<Machine> implements DeploymentContext {
   readonly damagedGroups = new Set<string>();
   /** The Raft groups that have had at least three voters. */
   private readonly groupsWithThreeVoters = new Set<string>();
+  /** Some judges look up a coordinator after every step. */
+  private readonly partitionsOfGroups = new Map<string, number>();
   private readonly roundsUntilCheck = new WeakMap<WorkGroupCoordinator, number>();
 
   constructor(scheduler: Scheduler, readonly options: DeploymentOptions, random: Prng) {
@@ -230,7 +232,7 @@ export class Deployment extends World<Machine> implements DeploymentContext {
 
   /** Returns the running replicas of a group's coordinator partition. */
   coordinatorsOf(group: string): CoordinatorPartition[] {
-    const partition = coordinatorPartitionOf(group);
+    const partition = this.partitionsOfGroups.getOrInsertComputed(group, coordinatorPartitionOf);
     return this.runningBrokers.map((broker) => broker.servedReplica(COORDINATOR_TOPIC, partition))
       .filter((served) => served instanceof CoordinatorPartition);
   }
