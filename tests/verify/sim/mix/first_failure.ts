@@ -1,5 +1,5 @@
 /**
- * This script runs seeds of the mix until one fails in a way that counts, and prints the result as
+ * This script runs seeds until one fails in a way that counts, and prints the result as
  * JSON. `hunt.ts` starts it against a mutant, with the JSON of a `Hunt` as its argument.
  */
 
@@ -8,15 +8,15 @@ import { selectionOf, simulate } from "../../../../lib/verify/sim/simulate.ts";
 import { processorMs } from "../../../support/processor_time.ts";
 import type { Hunt } from "./hunt.ts";
 
-const { system, from, seconds: limit, features, promises }: Hunt = JSON.parse(Deno.args[0]);
-const selection = selectionOf({ options: { system } });
+const { options, from, seconds: limit, features, promises }: Hunt = JSON.parse(Deno.args[0]);
+const selection = selectionOf({ options });
 const skipped: string[] = [];
 
 for (let seed = from, runs = 0;; seed += 1) {
-  const plan = planWith(seed, selection, features);
+  const isChosen = features.length === 0 || planWith(seed, selection, features) !== null;
   // Reading the processor time takes longer than skipping a seed.
-  if (plan === null && seed % 1_000 > 0) continue;
-  const result = plan && await simulate(seed, { plan });
+  if (!isChosen && seed % 1_000 > 0) continue;
+  const result = isChosen ? await simulate(seed, { options }) : null;
   if (result !== null) runs += 1;
   const seconds = processorMs() / 1_000;
   let failure = result !== null && result.outcome !== "ok" ? result.detail.split("\n")[0] : null;

@@ -1,12 +1,13 @@
 /**
- * This module searches for a seed of the mix that fails with a mutant and passes without it. As a
- * script, it takes the name of a mutant and these flags:
+ * This script searches for seeds that fail with a mutant and pass without it. It takes the names of
+ * mutants, which by default are those of `acceptance.ts`, and these flags:
  *
  *     --with A,B|C    runs only the seeds with these features, as `trilog sim --with` does
  *     --promise TEXT  counts only a failure that contains this text
- *     --seconds N     limits the processor time (default: 60)
+ *     --seconds N     limits the processor time for each mutant (default: 60)
  *     --from N        sets the first seed (default: 1)
- *     --system NAME   selects a preset
+ *     --system NAME   selects another system than the mix
+ *     --faults A,B    allows only these faults
  *     --save          shrinks the plan, and stores it in plans/ under the mutant's name
  *
  * The features and the promises of a mutant of `acceptance.ts` are by default those of its entry.
@@ -30,10 +31,10 @@ export interface Hunt {
   readonly promises?: readonly string[] | undefined;
   readonly seconds: number;
   readonly from: number;
-  readonly system: SystemName;
+  readonly options: { readonly system: SystemName; readonly kinds?: readonly string[] };
 }
 
-export interface HuntResult {
+interface HuntResult {
   /** The last seed that ran. */
   readonly seed: number;
   readonly runs: number;
@@ -42,11 +43,11 @@ export interface HuntResult {
   readonly failure: string | null;
 }
 
-export async function hunt(options: Hunt): Promise<HuntResult> {
-  const { mutant, seconds, from, system } = options;
+async function hunt(search: Hunt): Promise<HuntResult> {
+  const { mutant, seconds, from, options } = search;
   let total: HuntResult = { seed: from - 1, runs: 0, seconds: 0, failure: null };
   while (total.seconds < seconds) {
-    const rest: Hunt = { ...options, from: total.seed + 1, seconds: seconds - total.seconds };
+    const rest: Hunt = { ...search, from: total.seed + 1, seconds: seconds - total.seconds };
     const { skipped, ...part } = await runMutated<HuntResult & { skipped: string[] }>(
       mutantNamed(mutant),
       "first_failure.ts",
@@ -56,7 +57,7 @@ export async function hunt(options: Hunt): Promise<HuntResult> {
     const sums = { runs: total.runs + part.runs, seconds: total.seconds + part.seconds };
     total = { ...part, ...sums, failure: null };
     if (part.failure === null) break;
-    const { outcome, detail } = await simulate(part.seed, { options: { system } });
+    const { outcome, detail } = await simulate(part.seed, { options });
     if (outcome === "ok") return { ...total, failure: part.failure };
     console.error(`Seed ${part.seed} also fails without the mutant: ${detail.split("\n")[0]}`);
   }
@@ -64,33 +65,33 @@ export async function hunt(options: Hunt): Promise<HuntResult> {
 }
 
 /** Stores the shrunk plan of a seed that a mutant fails, and returns it. */
-export async function savePlan(mutant: string, system: SystemName, seed: number): Promise<Plan> {
-  const words = [system, `${seed}`, `${SHRINKING_RUNS}`];
+async function savePlan({ mutant, options }: Hunt, seed: number): Promise<Plan> {
+  const words = [JSON.stringify(options), `${seed}`, `${SHRINKING_RUNS}`];
   const plan = await runMutated<Plan>(mutantNamed(mutant), "shrunk_plan.ts", words);
   const { outcome, detail } = await simulate(seed, { plan });
   if (outcome !== "ok") throw new Error(`The shrunk plan also fails without ${mutant}: ${detail}`);
-  Deno.mkdirSync(join(import.meta.dirname!, "plans"), { recursive: true });
   Deno.writeTextFileSync(join(import.meta.dirname!, "plans", `${mutant}.json`), planJson(plan));
   return plan;
 }
 
-if (import.meta.main) {
-  const flags = parseArgs(Deno.args, {
-    string: ["with", "promise", "seconds", "from", "system"],
-    boolean: ["save"],
-  });
-  const [mutant, system] = [String(flags._[0]), (flags.system ?? "mix") as SystemName];
-  const known = [...KNOWN_FAULTS, ...RELEASED_FAULTS].find((fault) => fault.mutant === mutant);
+const flags = parseArgs(Deno.args, {
+  string: ["with", "promise", "seconds", "from", "system", "faults"],
+  boolean: ["save"],
+});
+const options = { system: flags.system ?? "mix", kinds: flags.faults?.split(",") };
+const faults = [...KNOWN_FAULTS, ...RELEASED_FAULTS].filter(({ outside }) => !outside);
+for (const mutant of flags._.length > 0 ? flags._ : faults.map(({ mutant }) => mutant)) {
+  const known = faults.find((fault) => fault.mutant === mutant);
   const features = (flags.with as string | undefined)?.split(",") ?? known?.features ?? [];
   const promises = flags.promise === undefined ? known?.promises : [String(flags.promise)];
   const limits = { seconds: Number(flags.seconds ?? 60), from: Number(flags.from ?? 1) };
-  const options = { mutant, features, promises, system, ...limits };
-  const { seed, runs, seconds, failure } = await hunt(options);
+  const search = { mutant, features, promises, options, ...limits };
+  const { seed, runs, seconds, failure } = await hunt(search);
   const effort = `${runs} runs and ${seconds.toFixed(0)} s`;
   if (failure === null) console.log(`No seed up to ${seed} found ${mutant}, in ${effort}.`);
   else console.log(`Seed ${seed} found ${mutant} after ${effort}: ${failure}`);
   if (failure !== null && flags.save) {
-    console.log(describePlan(await savePlan(mutant, system, seed)).join("\n"));
+    console.log(describePlan(await savePlan(search, seed)).join("\n"));
   }
-  Deno.exitCode = failure === null ? 1 : 0;
+  if (failure === null) Deno.exitCode = 1;
 }
