@@ -85,11 +85,11 @@ export class Deployment extends World<Machine> implements DeploymentContext {
     Kind: new (...options: ConstructorParameters<typeof BrokerMachine>) => BrokerType,
     members: number,
   ): BrokerType[] {
-    const { brokers, spares, racks } = this.options;
+    const { brokers, spares, racks, zones } = this.options;
     return numberedNames(letter, brokers + spares).map((name, at) => {
       const number = at + 1;
       const broker = new Kind(name, addressOf(name), this, this.random.fork());
-      if (racks > 0) broker.rack = `r${number % racks}`;
+      broker.rack = zones?.[at] ?? (racks > 0 ? `r${number % racks}` : "");
       if (number > members) {
         broker.lifecycle = "spare";
         broker.maxLevel = this.options.newLevel;

@@ -75,6 +75,7 @@ export interface Program {
 
 export abstract class Machine extends SimMachine {
   private program: Program | null = null;
+  private staysDown = false;
   /** The groups that a fault may have damaged. `*` stands for the whole disk. */
   readonly damaged = new Set<string>();
   /** The damaged groups whose files still exist but are corrupt. */
@@ -192,7 +193,19 @@ export abstract class Machine extends SimMachine {
     for (const root of this.roots) this.disk.writtenBack.add(joinPath(root, SPARE_FILE));
   }
 
+  /** Stops the machine until {@link bringBack}, even if an earlier fault has scheduled a start. */
+  keepDown(kind: CrashKind): void {
+    this.staysDown = true;
+    this.stop(kind);
+  }
+
+  bringBack(): void {
+    this.staysDown = false;
+    this.start();
+  }
+
   start(): void {
+    if (this.staysDown) return;
     if (this.process.alive || this.lifecycle === "spare" || this.lifecycle === "gone") return;
     const { links, streams, options: { heartbeatMs, electionTimeoutMs } } = this.world;
     this.crashPoint = null;

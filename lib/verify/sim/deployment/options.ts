@@ -36,6 +36,8 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly spares: number;
   /** The number of racks over which the brokers are spread, or 0 for no racks. */
   readonly racks: number;
+  /** The rack of each broker, which replaces that even spread. */
+  readonly zones?: readonly string[];
   readonly liveness: Required<LivenessSettings>;
   readonly maintenance: ReplicaMoveSettings;
   readonly links: LinkQuality;

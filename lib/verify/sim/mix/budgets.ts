@@ -39,7 +39,7 @@ export function withBudgets(
 ): ClusterPlan {
   const random = new Prng(seed ^ 0xb0d6e7);
   const fillsTables = workloads.some((name) => FILLING_WORKLOADS.includes(name));
-  if (!fillsTables || !random.chance(BUDGET_PROBABILITY)) return cluster;
+  if (cluster.memory || !fillsTables || !random.chance(BUDGET_PROBABILITY)) return cluster;
   const count = cluster.brokers + cluster.spares;
   const smallAt = random.below(cluster.brokers);
   const budgets = Array.from(

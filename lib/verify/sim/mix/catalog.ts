@@ -17,6 +17,7 @@ import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { events } from "./workloads/events/mod.ts";
+import { growth } from "./workloads/growth.ts";
 import { history } from "./workloads/history/mod.ts";
 import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
@@ -54,6 +55,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   history,
   traffic,
   repairs,
+  growth,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {

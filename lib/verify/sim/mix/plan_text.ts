@@ -19,6 +19,7 @@ export function describePlan(plan: Plan, effects: readonly string[] = []): strin
     `The cluster has ${clusterText(cluster)}.`,
     ...users.length > 0 ? [`Its users are ${users.map(({ name }) => name).join(", ")}.`] : [],
     ...limits.length > 0 ? [`Its limits are lowered: ${limits.join(", ")}.`] : [],
+    ...cluster.zones ? [`The zones of its servers are ${cluster.zones.join(", ")}.`] : [],
     ...budgets ? [`The memory of its brokers is ${budgets.join(", ")}.`] : [],
     ...cluster.requestMs ? [`A request costs ${cluster.requestMs} ms of processor time.`] : [],
     ...topics.map(topicText),

@@ -221,6 +221,18 @@ export class MixWorld {
     this.deployment.crash(machine, how, forMs);
   }
 
+  /** Applies a fault that stays when the others heal, and returns the names of its servers. */
+  beginLastingFault(fault: LastingFault, kind = "lasting"): string {
+    const period = this.beginPeriod(kind, fault.servers.join());
+    const end = () => {
+      this.endPeriod(period);
+      fault.end();
+    };
+    this.lastingFault = { ...fault, end };
+    fault.apply();
+    return fault.servers.join(" and ");
+  }
+
   beginPeriod(kind: string, subject: string): Period {
     const period = { kind, subject, fromMs: this.nowMs, toMs: Infinity };
     this.history.periods.push(period);

@@ -62,21 +62,15 @@ export const fullDisks = sharedAction({
   run(_, world) {
     const disks = world.memberBrokers.filter((one) => one.hasSpareFile).map(({ disk }) => disk);
     if (disks.length === 0) return false;
-    const period = world.beginPeriod("disk_full", "");
-    world.lastingFault = {
+    return world.beginLastingFault({
       apply: () => disks.forEach((disk) => disk.fill(0)),
-      end() {
-        world.endPeriod(period);
-        for (const disk of disks) disk.setCapacity(null);
-      },
+      end: () => disks.forEach((disk) => disk.setCapacity(null)),
       codes: ["disk_full", "disk_nearly_full", "disk_refuses_data"],
       servers: [],
       probe: {
         promise: "Workers finish their jobs on full disks",
         run: () => finishBacklog(world),
       },
-    };
-    world.lastingFault.apply();
-    return true;
+    }, "disk_full");
   },
 });

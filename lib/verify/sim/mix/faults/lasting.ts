@@ -54,16 +54,7 @@ function lasting<Fields extends { readonly servers: readonly string[] }>(
         : fields.servers.with(0, coordinator.name);
       const machines = world.members.filter(({ name }) => servers.includes(name));
       const fault = machines.length < servers.length ? null : create(machines, fields, world);
-      if (fault === null) return false;
-      const subject = servers.join();
-      const period = world.beginPeriod("lasting", subject);
-      const end = () => {
-        period.toMs = world.nowMs;
-        fault.end();
-      };
-      world.lastingFault = { ...fault, end, servers };
-      fault.apply();
-      return servers.join(" and ");
+      return fault !== null && world.beginLastingFault({ ...fault, servers });
     },
   });
 }
@@ -135,11 +126,11 @@ export const LASTING_FAULTS = {
   }, (machines, { extraMs }) => ({
     apply() {
       for (const { disk } of machines) disk.setSlow(extraMs);
-      if (machines.length === 2) machines[0].stop("kill");
+      if (machines.length === 2) machines[0].keepDown("kill");
     },
     end() {
       for (const { disk } of machines) disk.setSlow(0);
-      machines[0].start();
+      machines[0].bringBack();
     },
     codes: [],
     commitMs: extraMs,
