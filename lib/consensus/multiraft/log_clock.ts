@@ -63,6 +63,11 @@ export class SteadyTime {
     return this.timeMs;
   }
 
+  /** Whether the last reading has met a jump that is not followed yet. */
+  get hasPendingJump(): boolean {
+    return this.pendingJump !== null;
+  }
+
   /** Continues to distrust a forward jump by `lagMs` that an earlier process saw `ageMs` ago. */
   resumeDistrust(lagMs: number, ageMs: number): void {
     this.pendingJump = { sinceMs: this.readAtMs - ageMs, offsetMs: this.timeMs - this.readAtMs };

@@ -39,6 +39,7 @@ export class TimeSteps {
   private readonly laggingServers = new Set<string>();
   private steps: readonly TimeStep[] = [];
   private isFileOutdated = false;
+  private hadPendingJump = false;
   private last: { readonly timeMs: number; readonly monotonicMs: number } | null = null;
 
   /** Continues from the record of the previous process, including its distrust of a jump. */
@@ -115,7 +116,10 @@ export class TimeSteps {
   /** Takes a reading of the followed time. Call it before the reading becomes a timestamp. */
   observe(timeMs: number): void {
     const { last, lag, steps, options } = this;
-    if (last !== null && Math.abs(timeMs - last.timeMs) < CHECK_INTERVAL_MS) return;
+    // A new jump is recorded at once, because a pause may outlast its distrust before the next check.
+    const isNewJump = options.ownTime.hasPendingJump && !this.hadPendingJump;
+    this.hadPendingJump = options.ownTime.hasPendingJump;
+    if (!isNewJump && last !== null && Math.abs(timeMs - last.timeMs) < CHECK_INTERVAL_MS) return;
     const monotonicMs = options.monotonicMs();
     this.last = { timeMs, monotonicMs };
     if (last !== null && lag !== null) {

@@ -47,6 +47,15 @@ Deno.test("time steps: only the entries between a jump and its step are correcte
   assertEquals([settledSteps.between(first, last), settledSteps.between(after, after)], [[], []]);
 });
 
+Deno.test("time steps: a pause that begins just after a jump does not hide its step", () => {
+  const server = new Server();
+  server.write();
+  server.jumpedMs = 96 * HOUR_MS;
+  const backdated = server.write(2);
+  server.write(3 * HOUR_MS);
+  assertEquals(server.time.settledSteps.corrected(backdated) - backdated, 96 * HOUR_MS);
+});
+
 Deno.test("time steps: a jump that is corrected leaves none, even if logs have followed it", () => {
   for (const [correctedAfterMs, stepCount] of [[20_000, 0], [300_000, 1]]) {
     const server = new Server();
