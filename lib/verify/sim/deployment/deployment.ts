@@ -186,12 +186,13 @@ export class Deployment extends World<Machine> implements DeploymentContext {
 
   protected override recover(machine: Machine, error: unknown, restartDelayMs: number): boolean {
     const code = error instanceof TrilogError ? error.code : null;
+    const needsNewBuild = code === "unsupported_version" ||
+      (code === "invalid_argument" && machine.failedStarts > 0);
     if (code === "disk_failed" || code === "disk_full") {
       this.events.add(`ended by ${code}`);
       this.startLater(machine, restartDelayMs);
-    } else if (code === "unsupported_version" && machine.maxLevel < this.options.newLevel) {
-      // The feature level was raised while the server was being downgraded, so the server requires
-      // the new build.
+    } else if (needsNewBuild && machine.maxLevel < this.options.newLevel) {
+      // A refusal that has another reason than the feature level recurs with the new build.
       machine.maxLevel = this.options.newLevel;
       this.startLater(machine, restartDelayMs);
     } else if (machine.lifecycle === "leaving" && code === "superseded") {

@@ -72,9 +72,7 @@ const build = sharedAction({
     `the operator restarts ${targetText(fields, setting)} with a build for level ${fields.level}`,
   run({ node, level }, world) {
     const machine = world.injector.machineOf({ node });
-    // A server cannot be downgraded below the feature level that it has stored.
-    if (!machine.running || machine.server!.directory.level > level) return false;
-    return restart(world, machine, level);
+    return machine.running && restart(world, machine, level);
   },
 });
 
