@@ -1,6 +1,6 @@
 /**
- * These mutants break the six promises of `perKey` and `debounce`, in the order in which
- * lib/verify/sim/mix/DESIGN.md lists them. Each is killed by the stored plan of the same name.
+ * These mutants break the six promises of `perKey` and `debounce`. Each is killed by the stored
+ * plan of the same name.
  */
 
 import type { Mutant } from "./mutant.ts";

@@ -2,7 +2,11 @@
 
 export const TOPIC = "bulk";
 
-/** The ways in which space becomes free. `../../../../DESIGN.md` describes them. */
+/**
+ * The ways in which space becomes free. `delete` lowers the size limit, as `no_writer` does in an idle
+ * topic, and `delete_behind_job` after a delayed job was copied. In `until_done` a worker finishes the
+ * jobs, among which `delayed_job` spreads delayed ones.
+ */
 export const CLEANUPS = [
   "delete",
   "no_writer",
