@@ -305,6 +305,12 @@ export class MixWorld {
     return this.sessions.some((session) => session.isRunning(call));
   }
 
+  /** Gives all clients the addresses of the servers that have joined, as the manual requires. */
+  updateClients(): void {
+    const managers = this.deployment.peers.map(({ name, address }) => ({ id: name, address }));
+    for (const { client } of this.sessions) client.managers.update(managers);
+  }
+
   loginOf(user: string): Login {
     return user === "" ? {} : { user, password: this.users.passwordOf(user) };
   }

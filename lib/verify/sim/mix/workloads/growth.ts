@@ -57,6 +57,7 @@ class Growth implements RunningWorkload {
     const isComplete = world.members.length === plan.cluster.brokers;
     if (isPinned || isDamaged || !isComplete || world.lastingFault !== null) return false;
     await this.awaitSpread();
+    world.updateClients();
     const lost = world.memberBrokers.filter(({ rack }) => rack === zone);
     return world.beginLastingFault({
       apply: () => lost.forEach((machine) => machine.keepDown("power")),
