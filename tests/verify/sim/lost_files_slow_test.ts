@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { cleanRuns, seedsFrom } from "./clean_run.ts";
+import { cleanRuns, cleanSweep, seedsFrom } from "./clean_run.ts";
 
 const small = { nodes: 3, groups: 3, faultEveryMs: 500 } as const;
 
@@ -24,6 +24,7 @@ Deno.test("a node of the store that lost its group returns under a new identity"
 
 Deno.test("peers detect a replica that was restored from an old copy, but not one that was merely restarted", async () => {
   const kinds = ["put_back", "crash", "power"] as const;
-  const { faultsFired } = await cleanRuns(seedsFrom(1, 10), { ...small, system: "queue", kinds });
-  assert(faultsFired["amnesia accused"] >= 2);
+  await cleanSweep(seedsFrom(1, 10), 3, { ...small, system: "queue", kinds }, ({ faultsFired }) => {
+    assert(faultsFired["amnesia accused"] >= 2);
+  });
 });

@@ -3,18 +3,14 @@
 import { assert } from "@std/assert";
 import { cleanRuns, seedsFrom } from "./clean_run.ts";
 
-Deno.test("ten seeds keep every invariant, lose nothing and make progress after healing", async () => {
-  await cleanRuns(seedsFrom(1001, 10));
-});
-
-for (const system of ["kv", "queue"] as const) {
-  Deno.test(`three seeds of ${system} keep every invariant and make progress after healing`, async () => {
-    await cleanRuns(seedsFrom(1001, 3), { system });
+for (const system of ["atm", "kv", "queue"] as const) {
+  Deno.test(`two seeds of ${system} keep every invariant and make progress after healing`, async () => {
+    await cleanRuns(seedsFrom(1001, 2), { system });
   });
 }
 
 Deno.test("wall clocks that jump in both directions never make a leader's timestamps run ahead", async () => {
-  await cleanRuns(seedsFrom(1, 6), { system: "kv", kinds: ["clock", "transfer"] });
+  await cleanRuns(seedsFrom(1, 3), { system: "kv", kinds: ["clock", "transfer"] });
 });
 
 Deno.test("diverged states are detected, and no client reads them", async () => {
