@@ -9,6 +9,21 @@ const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 
 const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
+    name: "fourth-server-stops-workflows",
+    file: "lib/queue/coordinator/service/table_limits.ts",
+    find: "partOfShare(name, budget.shareBytes(name), otherSizes(name))",
+    put: "budget.shareBytes(name) / (hosted.length < 16 ? 16 : 1)",
+    breaks:
+      "A broker that lacks one coordinator partition gives the others a sixteenth of the room.",
+  },
+  {
+    name: "voters-share-a-zone",
+    file: "lib/consensus/node/member_plan.ts",
+    find: "growth.rackOf?.(plainName(nodes[id].name))",
+    put: '""',
+    breaks: "Two of the managers' voters stay in one zone, whose loss then stops the cluster.",
+  },
+  {
     name: "child-hides-holders-at-blocked-limit",
     file: "lib/queue/coordinator/work_groups/dispatch/ordered_jobs.ts",
     find: "isFresh && room <= 0",

@@ -1,7 +1,7 @@
 /**
  * These tests run the stored plans of the mix. Each once broke a promise, and is named after that
- * fault. If a mutant has the same name, it brings the fault back. A change of the servers can keep
- * a plan from meeting its fault, and the mutant then names a directed test instead.
+ * fault. If a mutant has the same name, it brings the fault back. If a change of the servers keeps
+ * a plan from meeting its fault, renew the plan, or drop it if a directed test kills the mutant.
  */
 
 import { assertEquals } from "@std/assert";
