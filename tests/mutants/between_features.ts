@@ -88,7 +88,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
     put: "address === null && wait.timeoutMs > 0",
     breaks: "A wait turns to the job at the same address in a queue that was created again.",
     killers: [CHANGES_TEST],
-    filter: "waits for ever for a queue",
+    filter: "a repeated poll",
   },
   {
     name: "python-lost-wait-raises-fenced",

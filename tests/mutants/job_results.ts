@@ -44,7 +44,8 @@ export const jobResultMutants: readonly Mutant[] = [
     find: "if (table !== undefined && isOpen(table, one.offset)) results.addId(one);",
     put: "",
     breaks: "After a restore, an id no longer finds its unfinished job.",
-    ...MODEL,
+    killers: ["tests/queue/results/backup_test.ts"],
+    filter: "saved as unfinished",
   },
   {
     name: "last-result-wins",

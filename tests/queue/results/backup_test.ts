@@ -61,6 +61,9 @@ Deno.test("a job that a backup saved as unfinished keeps its id and loses its la
     ["0"],
     ["1"],
   ]);
+  const withIds = new GroupResults();
+  restoreResults(withIds, () => table, { results: [], ids: saved }, 9);
+  assertEquals(withIds.listIds().map(({ id }) => id), ["1"]);
 });
 
 Deno.test("a server that has missed a checkpoint, and one that restarts from it, have all results", async () => {

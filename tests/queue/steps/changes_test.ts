@@ -237,6 +237,22 @@ for (const isRecreated of [false, true]) {
     }));
 }
 
+Deno.test("a repeated poll does not turn to the job at the same address of a new queue", () =>
+  scenario(async ({ world, client, wait }) => {
+    const other = world.newProgram().client.queue("q");
+    const { address } = await other.add(1);
+    const send = client.partitionRequest.bind(client);
+    let recreated;
+    client.partitionRequest = async (...request) => {
+      const first = send(...request);
+      await Promise.allSettled([first]);
+      return await (recreated?.then(() => send(...request)) ?? first);
+    };
+    const waiting = client.queue("q").job(address).result({ timeoutMs: 10_000 });
+    const replace = () => recreated = other.delete().then(() => other.add(2));
+    await Promise.all([failure(waiting, "no_such_job"), wait(1_000).then(replace)]);
+  }));
+
 Deno.test("a step counts once towards the limits if its repetition shares its round", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q", { steps: true });

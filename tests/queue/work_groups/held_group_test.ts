@@ -17,7 +17,7 @@ Deno.test("a cancellation that waits for a hold reports its job and frees the id
     await add();
     await cluster.sleep(1_000);
     // With this, the hold and the entry together take longer than one attempt of a request.
-    for (const { disk } of virtual.deployment.machines) disk.setSlow(50);
+    for (const { disk } of virtual.deployment.machines) disk.setSlow(200);
     early.leader()!.machine.stop("kill");
     const count = await client.jobs(names.group).cancel({ id: "a" });
     return [count, (await add()).duplicate];
