@@ -14,9 +14,24 @@ const encoder = new TextEncoder();
 const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const lenientDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
+/** V8 keeps arrays up to this size on its heap, which is much cheaper than the encoder's buffer. */
+const HEAP_ARRAY_BYTES = 64;
+
 /** Encodes a string as UTF-8. */
 export function utf8(text: string): Uint8Array {
   return encoder.encode(text);
+}
+
+/** Like {@link utf8}, but faster for a text that is usually short and ASCII. */
+export function shortUtf8(text: string): Uint8Array {
+  if (text.length > HEAP_ARRAY_BYTES) return utf8(text);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at += 1) {
+    const code = text.charCodeAt(at);
+    if (code > 0x7f) return utf8(text);
+    bytes[at] = code;
+  }
+  return bytes;
 }
 
 /** Returns the size of a well-formed string in UTF-8, without encoding it. */

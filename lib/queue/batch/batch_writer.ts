@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { utf8 } from "../../base/encoding/bytes.ts";
+import { shortUtf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from "./batch_header.ts";
@@ -54,15 +54,17 @@ export class BatchBuilder {
   private exceedsEntry = false;
 
   /**
-   * `initialBytes` is the initial buffer size, which doubles as needed. `fixedBaseTimestampMs` is the
+   * `initial` is the first buffer or its size, which doubles as needed. `fixedBaseTimestampMs` is the
    * base for the records' timestamp deltas, and defaults to the first record's timestamp. Records
    * that are copied from a batch with the same base need no more space than they did there.
    */
   constructor(
-    initialBytes: number = INITIAL_BYTES,
+    initial: number | Uint8Array = INITIAL_BYTES,
     private readonly fixedBaseTimestampMs: number | null = null,
   ) {
-    this.bytes = new Uint8Array(Math.max(initialBytes, BATCH_HEADER_BYTES));
+    this.bytes = typeof initial === "number"
+      ? new Uint8Array(Math.max(initial, BATCH_HEADER_BYTES))
+      : initial;
   }
 
   /** The number of records added. */
@@ -195,10 +197,18 @@ export function checkMessage(
   if (reason !== null) throw new TrilogError("message_too_large", `Cannot send message: ${reason}`);
 }
 
+/** Consecutive messages mostly have the same header, such as that of a job id. */
+let lastKey = { text: "", bytes: shortUtf8("") };
+
+function encodedKey(text: string): Uint8Array {
+  if (text !== lastKey.text) lastKey = { text, bytes: shortUtf8(text) };
+  return lastKey.bytes;
+}
+
 /** Returns the encoded size of the headers, or 0 if there are none. */
 export function headersSize(headers: readonly RecordHeader[]): number {
   if (headers.length === 0) return 0;
-  const headerSize = ({ key, value }: RecordHeader) => sizeOf(utf8(key)) + sizeOf(value);
+  const headerSize = ({ key, value }: RecordHeader) => sizeOf(encodedKey(key)) + sizeOf(value);
   return headers.reduce((sum, header) => sum + headerSize(header), varintSize(headers.length));
 }
 
@@ -217,7 +227,7 @@ function writeBytes(bytes: Uint8Array, at: number, part: Uint8Array | null): num
 }
 
 function packHeaders(headers: readonly RecordHeader[]): Uint8Array {
-  const keys = headers.map((header) => utf8(header.key));
+  const keys = headers.map((header) => encodedKey(header.key));
   let size = varintSize(headers.length);
   for (const [at, key] of keys.entries()) size += sizeOf(key) + sizeOf(headers[at].value);
   const packed = new Uint8Array(size);

@@ -1,6 +1,6 @@
 /** This module defines when a call gives up, which is at a time or when its signal aborts. */
 
-import type { Clock } from "../../../base/time/clock.ts";
+import type { Clock, Timer } from "../../../base/time/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
 import { retriesExhaustedError } from "../../../base/async/retry.ts";
 import type { Managers } from "./managers.ts";
@@ -14,6 +14,8 @@ const abortListeners = new WeakMap<AbortSignal, { callbacks: Set<() => void>; li
 export class Deadline {
   /** The monotonic time at which the call gives up. */
   readonly endMs: number;
+  /** The calls that share a deadline also share its timer. */
+  private alarm: { readonly timer: Timer; readonly callbacks: Set<() => void> } | null = null;
 
   /**
    * `timeoutMs` may be `Infinity`. A deadline that `isDefault` lets an attempt in flight finish,
@@ -45,12 +47,29 @@ export class Deadline {
   /** Calls `end` when the time is up and when the signal aborts, until the result is called. */
   watch(end: () => void): () => void {
     const { clock, signal } = this;
+    if (signal === undefined && this.endMs < Infinity) return this.watchTime(end);
     const delayMs = signal?.aborted ? 0 : Math.max(0, this.remainingMs);
     const timer = delayMs < Infinity ? clock.after(delayMs, end) : null;
     const unlisten = signal && onAbort(signal, end);
     return () => {
       timer?.cancel();
       unlisten?.();
+    };
+  }
+
+  private watchTime(end: () => void): () => void {
+    if (this.alarm === null || this.alarm.callbacks.size === 0) {
+      const callbacks = new Set<() => void>();
+      const timer = this.clock.after(Math.max(0, this.remainingMs), () => {
+        this.alarm = null;
+        for (const callback of callbacks) callback();
+      });
+      this.alarm = { timer, callbacks };
+    }
+    const { timer, callbacks } = this.alarm;
+    callbacks.add(end);
+    return () => {
+      if (callbacks.delete(end) && callbacks.size === 0) timer.cancel();
     };
   }
 

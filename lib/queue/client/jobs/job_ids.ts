@@ -1,7 +1,7 @@
 /** This module sends messages that have a job id, and looks up and forgets such ids. */
 
-import { createHash } from "node:crypto";
-import { utf8, viewOf } from "../../../base/encoding/bytes.ts";
+import { shortUtf8, viewOf } from "../../../base/encoding/bytes.ts";
+import { truncatedSha256 } from "../../../base/encoding/sha256.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import {
@@ -13,7 +13,7 @@ import {
 import type { PartitionRequests, RequestOptions } from "../connection/access.ts";
 import { formatJobAddress, parseJobAddress } from "./job_address.ts";
 import { validJobId } from "./job_message.ts";
-import { singleMessageBatch } from "../producer/one_message.ts";
+import { FRAMING_BYTES, singleMessageBatch } from "../producer/one_message.ts";
 import type { EncodedMessage } from "../producer/outgoing.ts";
 import { noSuchPartition } from "../connection/routing.ts";
 
@@ -61,7 +61,7 @@ export interface UniqueDelivery {
 
 /** Returns the 128-bit hash by which a partition identifies a job id or a schedule. */
 export function idHashOf(id: string): Uint8Array {
-  return new Uint8Array(createHash("sha256").update(utf8(id)).digest().subarray(0, 16));
+  return truncatedSha256(shortUtf8(id));
 }
 
 /** Returns the 52-bit number by which a partition recognises the retries of a request. */
@@ -96,23 +96,16 @@ export async function appendUniquePrefix(
   jobs: readonly [UniqueJob, ...(UniqueJob | PlainJobs)[]],
   options: Omit<RequestOptions, "pin" | "append">,
 ): Promise<UniqueDelivery[]> {
-  const [first, ...others] = jobs.map((job) => {
-    if ("batch" in job) return { batch: job.batch, idHash: NO_ID, dueAtMs: 0, uniqueForMs: 0 };
-    const { message, id, identity, dueAtMs, uniqueForMs } = job;
-    const batch = singleMessageBatch(
-      message,
-      message.timestampMs ?? access.clock.wallMs(),
-      identity,
-    );
-    return { batch, idHash: idHashOf(validJobId(id)), dueAtMs, uniqueForMs };
-  });
+  const [first, ...others] = messagesOf(jobs, access.clock.wallMs());
   const selectors = jobs.map((job) =>
-    "batch" in job ? job.partition : job.partition ?? job.message.key?.slice() ?? utf8(job.id)
+    "batch" in job ? job.partition : job.partition ?? job.message.key?.slice() ?? job.id
   );
   return await withCurrentTopic(access, topic, async ({ partitions }) => {
-    const targets = selectors.map((one) =>
-      typeof one === "number" ? one : partitionOfKey(one, partitions.length)
-    );
+    const targets = selectors.map((one) => {
+      if (typeof one === "number") return one;
+      if (partitions.length === 1) return 0;
+      return partitionOfKey(typeof one === "string" ? shortUtf8(one) : one, partitions.length);
+    });
     const [partition] = targets;
     if (partition >= partitions.length) throw noSuchPartition(topic, partition, partitions.length);
     const end = targets.findIndex((target) => target !== partition);
@@ -130,7 +123,25 @@ export async function appendUniquePrefix(
       request,
       { ...options, pin, append },
     );
-    return [result, ...following].map((one) => ({ partition, ...one }));
+    return [result, ...following].map(({ offset, duplicate }) => ({
+      partition,
+      offset,
+      duplicate,
+    }));
+  });
+}
+
+/** The batches share one buffer, because allocating one costs more than encoding a small job. */
+function messagesOf(jobs: readonly (UniqueJob | PlainJobs)[], nowMs: number) {
+  const sizes = jobs.map((job) => "batch" in job ? 0 : job.message.sizeBytes + FRAMING_BYTES);
+  const buffer = new Uint8Array(sizes.reduce((sum, size) => sum + size));
+  let end = 0;
+  return jobs.map((job, at) => {
+    if ("batch" in job) return { batch: job.batch, idHash: NO_ID, dueAtMs: 0, uniqueForMs: 0 };
+    const { message, id, identity, dueAtMs, uniqueForMs } = job;
+    const room = buffer.subarray(end, end += sizes[at]);
+    const batch = singleMessageBatch(message, message.timestampMs ?? nowMs, identity, room);
+    return { batch, idHash: idHashOf(validJobId(id)), dueAtMs, uniqueForMs };
   });
 }
 

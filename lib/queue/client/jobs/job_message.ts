@@ -3,7 +3,7 @@
  * and expiry travel in headers.
  */
 
-import { utf8, utf8Length } from "../../../base/encoding/bytes.ts";
+import { shortUtf8, utf8Length } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { ID_HEADER, MAX_ID_BYTES } from "../../protocol/jobs/job_ids.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/jobs/work.ts";
@@ -30,12 +30,15 @@ export function withJobHeaders(
   { id, priority, dueAtMs, expiresAtMs }: JobProperties,
 ): readonly OutgoingHeader[] {
   if ((id ?? priority ?? dueAtMs ?? expiresAtMs) === undefined) return headers;
-  const added = Object.entries({
-    [ID_HEADER]: id,
-    [PRIORITY_HEADER]: priority,
-    [NOT_BEFORE_HEADER]: dueAtMs,
-    [EXPIRES_HEADER]: expiresAtMs,
-  }).flatMap(([key, value]) => value === undefined ? [] : [{ key, value: utf8(String(value)) }]);
+  const added: OutgoingHeader[] = [];
+  const add = (key: string, value: string | number | undefined) => {
+    if (value !== undefined) added.push({ key, value: shortUtf8(String(value)) });
+  };
+  add(ID_HEADER, id);
+  add(PRIORITY_HEADER, priority);
+  add(NOT_BEFORE_HEADER, dueAtMs);
+  add(EXPIRES_HEADER, expiresAtMs);
+  if (headers.length === 0) return added;
   return [...headers.filter((header) => !added.some(({ key }) => key === header?.key)), ...added];
 }
 

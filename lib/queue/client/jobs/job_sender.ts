@@ -1,6 +1,6 @@
 /** This module stores the jobs that an application adds one at a time, and batches concurrent ones. */
 
-import { utf8 } from "../../../base/encoding/bytes.ts";
+import { shortUtf8 } from "../../../base/encoding/bytes.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import type { PartitionAccess } from "../connection/access.ts";
 import type { AppendWindows } from "../connection/append_window.ts";
@@ -15,6 +15,7 @@ export class JobSender {
   private readonly producer: Producer;
   /** The batchers that have jobs, by partition. */
   private readonly batchers = new Map<string, UniqueBatcher>();
+  private defaultDeadline: Deadline | null = null;
 
   constructor(
     private readonly access: EnqueueAccess & PartitionAccess,
@@ -44,15 +45,24 @@ export class JobSender {
         const { partition, offset } = await this.producer.sendEncoded(topic, message, { deadline });
         return { address: formatJobAddress({ topic, partition, offset }), duplicate: false };
       }
-      const selected = length === 1 ? 0 : partitionOfKey(message.key ?? utf8(id), length);
+      const selected = length === 1 ? 0 : partitionOfKey(message.key ?? shortUtf8(id), length);
       const { partition, offset, duplicate } = await this.batcherOf(topic, selected).add(
         { message, id, dueAtMs, uniqueForMs },
-        Deadline.orDefault(deadline, clock, DELIVERY_MS),
+        this.deadlineOf(deadline),
       );
       return { address: formatJobAddress({ topic, partition, offset }), duplicate };
     } finally {
       release?.();
     }
+  }
+
+  /** The jobs of one millisecond share the default deadline, so that they need only one timer. */
+  private deadlineOf(given: Deadline | undefined): Deadline {
+    const shared = given === undefined ? this.defaultDeadline : null;
+    if (shared !== null && shared.remainingMs > DELIVERY_MS - 1) return shared;
+    const deadline = Deadline.orDefault(given, this.access.clock, DELIVERY_MS);
+    if (given === undefined) this.defaultDeadline = deadline;
+    return deadline;
   }
 
   private batcherOf(topic: string, partition: number): UniqueBatcher {

@@ -11,7 +11,7 @@ import type { Delivered } from "./producer_options.ts";
 import { produceMethod } from "../../protocol/mod.ts";
 
 /** Room for the header of a batch and the lengths in its record. */
-const FRAMING_BYTES = 96;
+export const FRAMING_BYTES = 96;
 
 export interface OneMessage {
   readonly key?: Uint8Array | null;
@@ -29,10 +29,11 @@ export function singleMessageBatch(
   { key = null, value, headers = [], compression = "none" }: OneMessage,
   timestampMs: number,
   identity: number,
+  buffer?: Uint8Array,
 ): Uint8Array {
   assert(identity >= 0 && identity < FIRST_SINGLE_BATCH_PRODUCER_ID, "an identity has 52 bits");
-  const bytes = (key?.length ?? 0) + (value?.length ?? 0) + headersSize(headers);
-  const builder = new BatchBuilder(bytes + FRAMING_BYTES);
+  const bytes = () => (key?.length ?? 0) + (value?.length ?? 0) + headersSize(headers);
+  const builder = new BatchBuilder(buffer ?? bytes() + FRAMING_BYTES);
   builder.add(key, value, timestampMs, headers);
   return builder.finish({
     producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + identity,

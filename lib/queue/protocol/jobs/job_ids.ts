@@ -55,12 +55,23 @@ export const appendUniqueMethod = batchMethod(
      * that it cannot append, and the caller sends the rest again. An item with an empty `idHash` is a
      * batch of any number of messages without ids. A leader of an earlier release stops before it.
      */
-    following: t.list(t.record(uniqueFields)),
+    following: t.list(t.record(uniqueFields, {
+      toList: (one) => [one.batch, one.idHash, one.dueAtMs, one.uniqueForMs],
+      fromList: ([batch, idHash, dueAtMs, uniqueForMs]) => ({
+        batch,
+        idHash,
+        dueAtMs,
+        uniqueForMs,
+      }),
+    })),
   },
   t.record({
     ...appendedFields,
     /** The results of the first few following messages, or of all of them. */
-    following: t.list(t.record(appendedFields)),
+    following: t.list(t.record(appendedFields, {
+      toList: (one) => [one.offset, one.duplicate],
+      fromList: ([offset, duplicate]) => ({ offset, duplicate }),
+    })),
   }),
   JOB_IDS,
 );
