@@ -200,6 +200,8 @@ export const STABLE_SENT_KEYS_LEVEL = SIXTH_LEVEL;
 export const OFFSET_RANGES_LEVEL = SIXTH_LEVEL;
 /** A backup holds the job ids that partitions remember. */
 export const RESTORED_IDS_LEVEL = SIXTH_LEVEL;
+/** Messages with new job ids share a log entry. */
+export const ID_BATCHES_LEVEL = SIXTH_LEVEL;
 /** A new cluster may be closed to applications until a restore or an operator opens it. */
 export const CLOSED_CLUSTERS_LEVEL = SIXTH_LEVEL;
 /** A coordinator writes its rate counters to the log before it gives up its leadership. */

@@ -97,6 +97,9 @@ function describeOffsetCommand(bytes: Uint8Array): string {
   if (command.kind === "append_resumed") {
     return `resume with ${describePartitionCommand(command.batch, null)}`;
   }
+  if (command.kind === "append_new_ids") {
+    return `with job ids: ${describePartitionCommand(command.batch, null)}`;
+  }
   if (command.kind === "append_outbox") {
     const source = `batch ${command.number} from the outbox of coordinator ${command.coordinator}`;
     return `${source}: ${describePartitionCommand(command.batch, null)}`;

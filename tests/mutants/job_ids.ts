@@ -33,6 +33,14 @@ export const jobIdMutants: readonly Mutant[] = [
     killers: [TABLE_TEST],
   },
   {
+    name: "merged-ids-are-not-checked",
+    file: "lib/queue/partition/machine.ts",
+    find: "if (!this.acceptsNewIds(keys, producerIds, timeMs)) {",
+    put: "if (keys.length === 0) {",
+    breaks: "An id is appended twice if the leader has overlooked a concurrent request.",
+    killers: [TABLE_TEST],
+  },
+  {
     name: "tick-repeats",
     file: "lib/queue/partition/tick_history.ts",
     find: "fromMs < tickMs && tickMs < toMs",

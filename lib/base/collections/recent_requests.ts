@@ -42,6 +42,13 @@ export class RecentRequests<Id, Result extends { readonly timeMs: number }> {
     return this.size < this.capacity || this.oldestAgeMs(timeMs) > limits.minRequestMemoryMs;
   }
 
+  hasCapacityFor(count: number, timeMs: number): boolean {
+    const excess = this.size + count - this.capacity;
+    if (excess <= 0) return true;
+    const lastEvicted = this.responses.get(this.order[this.first + excess - 1]);
+    return lastEvicted !== undefined && timeMs - lastEvicted.timeMs > limits.minRequestMemoryMs;
+  }
+
   /**
    * Stores a response and evicts expired ones, except for the newest `keptCount`. The caller must
    * have checked `hasCapacity`.

@@ -19,6 +19,7 @@ import {
   EXACT_DELETION_LEVEL,
   FIRST_LEVEL,
   FIRST_SEQUENCE_LEVEL,
+  ID_BATCHES_LEVEL,
   JOB_IDS_LEVEL,
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
@@ -204,6 +205,17 @@ const definitions = {
     dueAtMs: storedLogTime,
     uniqueForMs: t.whole,
   }, JOB_IDS_LEVEL),
+  /**
+   * Does the work of one `append_unique` for each message of a batch, and is refused as a whole unless
+   * all ids and requests are new. The other fields have one item for each message.
+   */
+  append_new_ids: defineCommand(190, {
+    batch: t.binary,
+    idHashes: t.binary,
+    producerIds: t.list(t.whole),
+    dueAtMs: t.list(storedLogTime),
+    uniqueForMs: t.list(t.whole),
+  }, ID_BATCHES_LEVEL),
   /**
    * Appends the message that a schedule sends for one tick, which is a time at which the schedule
    * is due. It appends nothing if `tick_history.ts` rules the tick out.

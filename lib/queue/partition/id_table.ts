@@ -78,7 +78,11 @@ export class IdTable {
    * `timeMs`.
    */
   find(idHash: Uint8Array, timeMs: LogMs): RememberedId | null {
-    const id = this.ids.get(keyOf(idHash));
+    return this.findKey(keyOf(idHash), timeMs);
+  }
+
+  private findKey(key: string, timeMs: LogMs): RememberedId | null {
+    const id = this.ids.get(key);
     return id !== undefined && timeMs < id.expiresAtMs ? id : null;
   }
 
@@ -101,11 +105,20 @@ export class IdTable {
     throw new TrilogError("storage_full", `Cannot enqueue job: ${reason}`);
   }
 
+  /** Returns whether these ids are distinct and new, and whether `count` new ones fit. */
+  acceptsAll(keys: readonly string[], timeMs: LogMs, count: number): boolean {
+    return count <= this.room && new Set(keys).size === keys.length &&
+      keys.every((key) => this.findKey(key, timeMs) === null);
+  }
+
   /** Remembers the id of the partition's newest message. {@link requireCapacity} must allow it. */
   remember(idHash: Uint8Array, offset: number, expiresAtMs: LogMs, timeMs: LogMs): void {
+    this.rememberKey(keyOf(idHash), offset, expiresAtMs, timeMs);
+  }
+
+  rememberKey(key: string, offset: number, expiresAtMs: LogMs, timeMs: LogMs): void {
     // Removing more ids than are added lets the table shrink after a burst.
     this.removeExpired(timeMs, 4);
-    const key = keyOf(idHash);
     const expired = this.ids.get(key);
     if (expired !== undefined) this.remove(expired);
     this.add({ key, offset, expiresAtMs });
@@ -308,7 +321,16 @@ export function requireIdHash({ length }: Uint8Array): void {
   throw new TrilogError("malformed", `Cannot decode job id: ${reason}`);
 }
 
-function keyOf(idHash: Uint8Array): string {
+/** Splits consecutive hashes. Throws `malformed` if the last one is incomplete. */
+export function keysOf(idHashes: Uint8Array): string[] {
+  const keys = [];
+  for (let at = 0; at < idHashes.length; at += ID_HASH_BYTES) {
+    keys.push(keyOf(idHashes.subarray(at, at + ID_HASH_BYTES)));
+  }
+  return keys;
+}
+
+export function keyOf(idHash: Uint8Array): string {
   requireIdHash(idHash);
   return Reflect.apply(String.fromCharCode, null, idHash);
 }

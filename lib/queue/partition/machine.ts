@@ -43,7 +43,7 @@ import {
   type ProduceResult,
   summaryResponse,
 } from "./commands.ts";
-import { decodeIdPage, IdTable, MAX_ID_EXPIRY_MS } from "./id_table.ts";
+import { decodeIdPage, IdTable, keysOf, MAX_ID_EXPIRY_MS } from "./id_table.ts";
 import { type EntryRange, type Location, OffsetIndex } from "./offset_index.ts";
 import { OutboxMarks } from "./outbox_marks.ts";
 import {
@@ -96,6 +96,10 @@ type SingleEntryCommand = Exclude<PartitionCommand, { kind: "piece" | "large_bat
 
 function headerOf(batch: Uint8Array, { isLarge }: BatchContext): BatchHeader {
   return isLarge ? readDetachedHeader(batch) : readBatchHeader(batch);
+}
+
+function idExpiryOf(timeMs: number, dueAtMs: number, uniqueForMs: number): number {
+  return Math.min(Math.max(timeMs, dueAtMs) + uniqueForMs, MAX_ID_EXPIRY_MS);
 }
 
 export class PartitionMachine implements StateMachine {
@@ -464,6 +468,17 @@ export class PartitionMachine implements StateMachine {
     this.ids.requireCapacity(idHash, timeMs);
   }
 
+  /** Returns whether all these ids and requests are new, and whether `count` of each fit. */
+  acceptsNewIds(
+    keys: readonly string[],
+    producerIds: readonly number[],
+    timeMs: number,
+    count: number = keys.length,
+  ): boolean {
+    return this.ids.acceptsAll(keys, timeMs, count) &&
+      this.senders.requests.acceptsAll(producerIds, timeMs, count);
+  }
+
   /**
    * Returns the original result if a batch with an id is the retry of a request, and null otherwise.
    * Throws if such a batch is not valid, or if its request cannot be remembered.
@@ -524,8 +539,34 @@ export class PartitionMachine implements StateMachine {
     if (existing !== null) return { baseOffset: existing.offset, timeMs, duplicate: true };
     this.ids.requireCapacity(idHash, timeMs);
     const result = this.append(batch, context);
-    const expiresAtMs = Math.min(Math.max(timeMs, dueAtMs) + uniqueForMs, MAX_ID_EXPIRY_MS);
+    const expiresAtMs = idExpiryOf(timeMs, dueAtMs, uniqueForMs);
     this.ids.remember(idHash, result.baseOffset, expiresAtMs, timeMs);
+    return result;
+  }
+
+  private appendNewIds(command: CommandOf<"append_new_ids">, context: ApplyContext): ProduceResult {
+    const { batch, producerIds, dueAtMs, uniqueForMs } = command;
+    const { timeMs } = context;
+    const keys = keysOf(command.idHashes);
+    const { count } = headerOf(batch, context);
+    if ([keys, producerIds, dueAtMs, uniqueForMs].some(({ length }) => length !== count)) {
+      throw new TrilogError("invalid_batch", "Cannot append batch: each message must have one id");
+    }
+    if (!this.acceptsNewIds(keys, producerIds, timeMs)) {
+      const message = "Cannot append batch: it conflicts with a concurrent request. Try again";
+      throw new TrilogError("overloaded", message);
+    }
+    const result = this.append(batch, context);
+    for (let at = 0; at < count; at += 1) {
+      const offset = result.baseOffset + at;
+      this.senders.requests.accept({ producerId: producerIds[at] }, offset, timeMs);
+      this.ids.rememberKey(
+        keys[at],
+        offset,
+        idExpiryOf(timeMs, dueAtMs[at], uniqueForMs[at]),
+        timeMs,
+      );
+    }
     return result;
   }
 
@@ -561,6 +602,9 @@ export class PartitionMachine implements StateMachine {
     }
     if (command.kind === "append_unique") {
       return produceResponse.encode(this.appendUnique(command, context));
+    }
+    if (command.kind === "append_new_ids") {
+      return produceResponse.encode(this.appendNewIds(command, context));
     }
     if (command.kind === "append_tick") {
       return produceResponse.encode(this.appendTick(command, context));

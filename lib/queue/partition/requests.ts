@@ -68,8 +68,20 @@ export class RequestTable {
     );
   }
 
+  /** Returns whether these requests are distinct and new, and whether `count` new ones fit. */
+  acceptsAll(producerIds: readonly number[], timeMs: number, count: number): boolean {
+    const { requests } = this;
+    return requests.hasCapacityFor(count, timeMs) &&
+      new Set(producerIds).size === producerIds.length &&
+      !producerIds.some((id) => requests.has(id - FIRST_SINGLE_BATCH_PRODUCER_ID));
+  }
+
   /** Records a batch that `check` has accepted. */
-  accept({ producerId }: BatchHeader, baseOffset: number, timeMs: number): void {
+  accept(
+    { producerId }: Pick<BatchHeader, "producerId">,
+    baseOffset: number,
+    timeMs: number,
+  ): void {
     this.requests.remember(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID, { baseOffset, timeMs });
   }
 

@@ -5,6 +5,7 @@ import { type EncodedJob, encodeJob } from "../../../lib/queue/client/jobs/enque
 import { enqueueBatch } from "../../../lib/queue/client/jobs/enqueue_batch.ts";
 import { identityOf } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { World } from "../../cli/backup/world.ts";
+import { jobsIn } from "./job_world.ts";
 
 /** A name in capitals stands for a job without an id. */
 function jobsOf(...names: string[]): EncodedJob[] {
@@ -112,4 +113,31 @@ Deno.test("enqueueBatch: no job without an id overtakes one that a full table of
     "1 2 storage_full storage_full",
   );
   assertEquals(machine.endOffset, 3);
+});
+
+Deno.test("enqueueBatch: new ids share one entry, and are stored once despite a failover", async () => {
+  const world = await start();
+  const stored = ["a"];
+  for (let round = 0; round < 6; round += 1) {
+    await world.cluster.until("a leader", () => world.leaderOf("mail") !== null);
+    const { machine, served: { replica: { store } } } = world.leaderOf("mail")!;
+    const lastIndex = store.lastIndex();
+    const names = [`b${round}`, `c${round}`, `d${round}`];
+    const sent = send(world, jobsOf(...names));
+    await world.cluster.until("a proposal", () => store.lastIndex() > lastIndex);
+    assertEquals(store.lastIndex(), lastIndex + 1);
+    await world.cluster.run(round * 0.5);
+    machine.stop("kill");
+    assertEquals(await world.settle(sent), names.map((name) => stored.push(name) - 1).join(" "));
+    machine.start();
+    await world.cluster.run(3_000);
+  }
+  const expected = stored.map((value) => ({ value, headers: { "trilog-id": value } }));
+  assertEquals(await jobsIn(world, "mail"), expected);
+});
+
+Deno.test("enqueueBatch: concurrent requests keep their order if they have an id in common", async () => {
+  const world = await start();
+  const sent = ["bc", "dc", "ef"].map((names) => send(world, jobsOf(...names)));
+  assertEquals(await world.settle(Promise.all(sent)), ["1 2", "3 2!", "4 5"]);
 });

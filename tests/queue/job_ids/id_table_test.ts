@@ -1,12 +1,21 @@
 /** These tests check how the state machine of a partition remembers job ids and ticks. */
 
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { createHash } from "node:crypto";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
+import {
+  FOURTH_LEVEL,
+  ID_BATCHES_LEVEL,
+  SECOND_LEVEL,
+  THIRD_LEVEL,
+} from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
 import { idHashOf } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { type CommandOf, produceResponse } from "../../../lib/queue/partition/commands.ts";
 import { IdTable } from "../../../lib/queue/partition/id_table.ts";
+import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
 import { resultOrCode } from "../../support/refusals.ts";
 import { Applier, batchOf, sentBy } from "../partition/support.ts";
 
@@ -195,4 +204,59 @@ Deno.test("ids: the checksum covers ids, and a stamp removes the expired ones", 
   partition.command({ kind: "stamp" });
   assertEquals(partition.machine.checksum(), plain.machine.checksum());
   assertEquals(partition.machine.snapshot().slice(), plain.machine.snapshot().slice());
+});
+
+Deno.test("ids: the hash is the start of SHA-256 at every length", () => {
+  for (let length = 0; length < 130; length += 1) {
+    for (const end of ["", "\x7f", "\x80", "ÿ", "😀"]) {
+      const id = "order-0123456789".repeat(9).slice(0, length) + end;
+      assertEquals([...idHashOf(id)], [...createHash("sha256").update(id).digest()].slice(0, 16));
+    }
+  }
+});
+
+Deno.test("ids: a merged entry either changes nothing or equals its single entries", () => {
+  const random = new Prng(1);
+  const [merged, single] = [new Partition(), new Partition()];
+  for (const one of [merged, single]) {
+    one.level = ID_BATCHES_LEVEL;
+    one.machine = new PartitionMachine({
+      ...DEFAULT_LIMITS,
+      jobIds: 10,
+      partitionRequestsBytes: 300,
+    });
+  }
+  const stateOf = (
+    { machine }: Partition,
+  ) => [machine.endOffset, machine.ids.store(), machine.senderCounts];
+  const outcomes = new Set<string>();
+  for (let round = 0; round < 1_000; round += 1) {
+    merged.timeMs = single.timeMs += random.below(20_000);
+    const jobs = Array.from({ length: 2 + random.below(3) }, () => ({
+      id: `${random.below(40)}`,
+      producerId: FIRST_SINGLE_BATCH_PRODUCER_ID + random.below(80),
+      dueAtMs: single.timeMs + random.below(9_000),
+      uniqueForMs: random.below(90_000),
+    }));
+    const response = merged.command({
+      kind: "append_new_ids",
+      batch: batchOf(jobs.length),
+      idHashes: concatBytes(jobs.map(({ id }) => idHashOf(id))),
+      producerIds: jobs.map((job) => job.producerId),
+      dueAtMs: jobs.map((job) => job.dueAtMs),
+      uniqueForMs: jobs.map((job) => job.uniqueForMs),
+    });
+    const offset = resultOrCode(() => produceResponse.decode(response).baseOffset);
+    outcomes.add(typeof offset === "number" ? "appended" : offset);
+    for (
+      const [at, { id, producerId, ...times }] of typeof offset === "number" ? jobs.entries() : []
+    ) {
+      const request = { batch: sentBy(producerId, 0), ...times };
+      assertEquals(single.append(id, request), `${offset + at}`);
+      assertEquals(merged.append(id, request), `${offset + at}`, "the response to a retry");
+    }
+    assertEquals(stateOf(merged), stateOf(single));
+    for (const one of [merged, single]) one.command({ kind: "stamp" });
+  }
+  assertEquals(outcomes, new Set(["appended", "overloaded"]));
 });

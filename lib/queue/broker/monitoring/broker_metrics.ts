@@ -62,6 +62,12 @@ export class BrokerMetrics {
     return response;
   }
 
+  /** Counts messages that were merged into a batch for which `recordProduce` was called. */
+  recordMerged(messages: number, bytes: number): void {
+    this.produced.messages += messages;
+    this.produced.bytes += bytes;
+  }
+
   /** Records that a batch is no longer in flight, and returns its latency. */
   private finish(batchInFlight: { readonly sinceMs: number }): number {
     const latencyMs = this.clock.monotonicMs() - batchInFlight.sinceMs;

@@ -5,7 +5,12 @@
 
 import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { BACKDATED_STATE_LEVEL, JOB_IDS_LEVEL, TICK_GAPS_LEVEL } from "../../../base/levels.ts";
+import {
+  BACKDATED_STATE_LEVEL,
+  ID_BATCHES_LEVEL,
+  JOB_IDS_LEVEL,
+  TICK_GAPS_LEVEL,
+} from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
@@ -33,6 +38,7 @@ import {
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { BrokerMetrics } from "../monitoring/broker_metrics.ts";
 import { type CoordinatorPreparation, requireLevel } from "../feature_level.ts";
+import { mergedCommand, ProposedIds } from "./id_batches.ts";
 import { checkBatch, checkUnlessLarge } from "./producing.ts";
 import { proposeBoundsCommand, type ServedPartition } from "../served_partition.ts";
 
@@ -50,12 +56,13 @@ type PlainBatch = { readonly kind: "batch"; readonly batch: Uint8Array };
 
 export class JobIds {
   private readonly removals: BackgroundTasks;
+  private readonly proposedIds = new WeakMap<ServedPartition, ProposedIds>();
 
   /** `clusterLevel` returns the cluster's feature level, or null if it is not known yet. */
   constructor(
     private readonly coordinators: CoordinatorPreparation,
     private readonly clusterLevel: () => number | null,
-    private readonly metrics: Pick<BrokerMetrics, "recordProduce">,
+    private readonly metrics: Pick<BrokerMetrics, "recordProduce" | "recordMerged">,
     logger: Logger,
   ) {
     this.removals = new BackgroundTasks(logger, "cannot remove expired job ids");
@@ -90,10 +97,57 @@ export class JobIds {
       }
       return await responses;
     };
-    const [first, ...others] = header === null
-      ? await partition.largeBatches.admit(batch, "trilog", call.signal, append)
-      : await append(header);
-    return { ...resultOf(first), following: untilRefusal(others, resultOf) };
+    const messages = [request, ...request.following.slice(0, MAX_UNIQUE_MESSAGES - 1)];
+    return await this.proposedIdsOf(partition).during(messages, async (keys, areDistinct) => {
+      const merged = areDistinct && header !== null ? this.merge(partition, messages, keys) : null;
+      if (merged !== null) return await this.appendMerged(partition, merged, batch.length);
+      const [first, ...others] = header === null
+        ? await partition.largeBatches.admit(batch, "trilog", call.signal, append)
+        : await append(header);
+      return { ...resultOf(first), following: untilRefusal(others, resultOf) };
+    });
+  }
+
+  private proposedIdsOf(partition: ServedPartition): ProposedIds {
+    const ids = this.proposedIds.get(partition) ?? new ProposedIds(partition);
+    this.proposedIds.set(partition, ids);
+    return ids;
+  }
+
+  /** Returns one command for all messages, or null if each needs an outcome of its own. */
+  private merge(
+    partition: ServedPartition,
+    messages: readonly UniqueMessage[],
+    keys: readonly string[],
+  ): CommandOf<"append_new_ids"> | null {
+    if (messages.length === 1 || partition.replica.level < ID_BATCHES_LEVEL) return null;
+    const bytes = messages.reduce((sum, { batch }) => sum + batch.length, 0);
+    if (bytes > limits.batchBytes) return null;
+    const nowMs = partition.replica.logTimeMs();
+    const checked = untilRefusal(messages, (message) => ({
+      header: checkBatch(partition, message.batch),
+      command: commandOf(partition, message, nowMs),
+    }));
+    const mayMerge = checked.length === messages.length &&
+      this.proposedIdsOf(partition).mayMerge(keys, checked);
+    return mayMerge ? mergedCommand(checked, bytes) : null;
+  }
+
+  private async appendMerged(
+    partition: ServedPartition,
+    command: CommandOf<"append_new_ids">,
+    firstBytes: number,
+  ): Promise<ResponseOf<typeof appendUniqueMethod>> {
+    const { batch, producerIds } = command;
+    partition.memory.requireRoom("produce to", "job_ids");
+    partition.requireSpace("produce to", batch.length);
+    const { offset } = resultOf((await partition.replica.propose(encodeCommand(command))).response);
+    const [first, ...following] = producerIds.map((_, at) => ({
+      offset: offset + at,
+      duplicate: false,
+    }));
+    this.metrics.recordMerged(following.length, batch.length - firstBytes);
+    return { ...first, following };
   }
 
   async appendTick(
@@ -157,12 +211,15 @@ function requireMemoryForId({ machine, memory, replica }: ServedPartition, idHas
   memory.requireRoom("produce to", "job_ids");
 }
 
-function commandOf({ replica }: ServedPartition, message: UniqueMessage): UniqueCommand {
+function commandOf(
+  { replica }: ServedPartition,
+  message: UniqueMessage,
+  nowMs = replica.logTimeMs(),
+): UniqueCommand {
   const { batch, idHash, uniqueForMs } = message;
   requireIdHash(idHash);
   validDelayMs("the lifetime of the job id", uniqueForMs);
   const sentAtMs = message.dueAtMs === 0 ? 0 : readBatchHeader(batch).maxTimestampMs;
-  const nowMs = replica.logTimeMs();
   // The coming time step will postpone the id, so a date from after the jump is backdated like the log.
   const lagMs = replica.level >= BACKDATED_STATE_LEVEL ? replica.time.settledSteps.lagMs : 0;
   const leadMs = Math.min(lagMs, Math.max(0, sentAtMs - nowMs));
@@ -183,7 +240,7 @@ function acceptedPrefix(
 ): (UniqueCommand | PlainBatch)[] {
   const { machine, replica } = partition;
   const unappliedEntries = replica.raft.lastIndex - replica.appliedIndex;
-  const mayIdsFill = machine.ids.room < unappliedEntries + MAX_UNIQUE_MESSAGES;
+  const mayIdsFill = machine.ids.room < (unappliedEntries + 1) * MAX_UNIQUE_MESSAGES;
   let bytes = firstBytes;
   const fitting = messages.slice(0, MAX_UNIQUE_MESSAGES - 1)
     .filter(({ batch }) => (bytes += batch.length) <= limits.batchBytes);
