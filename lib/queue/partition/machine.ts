@@ -475,8 +475,9 @@ export class PartitionMachine implements StateMachine {
     timeMs: number,
     count: number = keys.length,
   ): boolean {
-    return this.ids.acceptsAll(keys, timeMs, count) &&
-      this.senders.requests.acceptsAll(producerIds, timeMs, count);
+    const { requests } = this.senders;
+    return requests instanceof RequestTable && this.ids.acceptsAll(keys, timeMs, count) &&
+      requests.acceptsAll(producerIds, timeMs, count);
   }
 
   /**
@@ -557,9 +558,11 @@ export class PartitionMachine implements StateMachine {
       throw new TrilogError("overloaded", message);
     }
     const result = this.append(batch, context);
+    // `acceptsNewIds` has ruled out the first release's table.
+    const requests = this.senders.requests as RequestTable;
     for (let at = 0; at < count; at += 1) {
       const offset = result.baseOffset + at;
-      this.senders.requests.accept({ producerId: producerIds[at] }, offset, timeMs);
+      requests.accept({ producerId: producerIds[at] }, offset, timeMs);
       this.ids.rememberKey(
         keys[at],
         offset,
