@@ -3,35 +3,54 @@
  * folder is a checkout with a compiled dist/trilog, which runs with that checkout's client library.
  * Several folders show between which commits a loss appeared. It prints medians and writes no file.
  *
- *     --only LOAD,...   any of jobs, results, steps, children and steady, which needs Go (default: all)
+ *     --only LOAD,...   any of jobs, results, steps, children, ids, ids-one-server, delays, failovers
+ *                       and steady, which needs Go (default: all)
  *     --starts N        how often the servers are started afresh (default 3)
  *     --rounds N        the number of measurements after each start (default 5)
+ *     --kills N         the number of failovers of each build, after a single start (default 100)
+ *     --scale X         multiply the sizes of the loads with jobs by X, to try the benchmark itself
  */
 
 import { parseArgs } from "@std/cli/parse-args";
 import type { Client } from "../../lib/queue/client/mod.ts";
 import { Harness } from "../../tests/e2e/harness.ts";
 import { type Build, buildIn, thisBuild } from "./checkouts.ts";
-import { formatInteger, median, refuse, report } from "./figures.ts";
+import {
+  comparedCells,
+  formatInteger,
+  measureInterleaved,
+  quantileOf,
+  refuse,
+  report,
+} from "./figures.ts";
 import { trilogJobs } from "./job_queues.ts";
+import { concurrentAdds, delayedJobs, failovers, type Round } from "./jobs/build_loads.ts";
 import { SteadyClient } from "./peers/steady_client.ts";
 import { trilog } from "./peers/trilog.ts";
 import { trilogChildren, trilogSteps } from "./steps/trilog_loads.ts";
 
-const JOBS = 50_000;
-const STEPS_MS = 1_500;
+const flags = parseArgs(Deno.args, {
+  string: ["only", "starts", "rounds", "kills", "scale", "_"],
+  default: { starts: "3", rounds: "5", kills: "100", scale: "1" },
+  unknown: (word: string) => !word.startsWith("-") || refuse(`there is no option ${word}`),
+});
+const scaled = (size: number) => Math.ceil(size * Number(flags.scale));
+
+const JOBS = scaled(50_000);
+const ADDS = scaled(10_000);
+const DELAYED_JOBS = scaled(100);
+const STEPS_MS = scaled(1_500);
 /** Short rounds let all builds meet the same changes in the machine's speed. */
 const STEADY_ROUND = { leadInMs: 200, measuredMs: 1_300 };
 const CONCURRENCY = 100;
 /** The rounds in which V8 compiles the code of a load. */
 const WARM_UPS = 3;
 
-/** Runs one round, and returns a figure for each row. */
-type Round = () => Promise<readonly number[]>;
-
 interface Load {
   readonly rows: readonly string[];
   readonly warmUps?: number;
+  /** The number of rounds of a load that restarts its servers itself. */
+  readonly kills?: number;
   start(harness: Harness, library: typeof Client): Promise<Round>;
 }
 
@@ -64,6 +83,19 @@ const LOADS: Record<string, Load> = {
       return async () => [await run(CONCURRENCY)];
     },
   },
+  ids: addsOn(3, "three servers"),
+  "ids-one-server": addsOn(1, "one server"),
+  delays: {
+    rows: ["ms by which a delayed job is late: median", "99 % of them"],
+    warmUps: 1,
+    start: (harness, library) => delayedJobs(harness, library, DELAYED_JOBS),
+  },
+  failovers: {
+    rows: [`${flags.kills} failovers: median ms until a job has its result`],
+    warmUps: 0,
+    kills: Number(flags.kills),
+    start: failovers,
+  },
   steady: {
     rows: ["1,000 messages a second: us of processor time", "median delay, us"],
     warmUps: 8,
@@ -78,6 +110,13 @@ const LOADS: Record<string, Load> = {
   },
 };
 
+function addsOn(size: 1 | 3, title: string): Load {
+  return {
+    rows: [`${title}: adds a second`, "with ids", "with ids, divided by the rate without"],
+    start: (harness, library) => concurrentAdds(harness, library, size, ADDS),
+  };
+}
+
 function jobsPerSecond(elapsedMs: number): number {
   return JOBS / elapsedMs * 1_000;
 }
@@ -91,35 +130,22 @@ async function measure(builds: readonly Build[], load: Load, rounds: number) {
     for (const [at, { library }] of builds.entries()) {
       started.push(await start(harnesses[at], library));
     }
-    const figures = builds.map((): (readonly number[])[] => []);
-    const order = [...builds.keys()];
-    for (let round = 0; round < warmUps + rounds; round += 1) {
-      for (const at of order.reverse()) figures[at].push(await started[at]());
-    }
+    const figures = await measureInterleaved(warmUps + rounds, started, (round) => round());
     return figures.map((all) => all.slice(warmUps));
   } finally {
     await Promise.all(harnesses.map((harness) => harness.dispose()));
   }
 }
 
-/** Returns an earlier build's figure, and the median and the range of this build's ratios to it. */
-function cellsOf(current: readonly number[], earlier: number[]): string[] {
-  const ratios = current.map((figure, round) => figure / earlier[round]);
-  const range = [Math.min(...ratios), Math.max(...ratios)].map((ratio) => ratio.toFixed(2));
-  return [formatInteger(median(earlier)), `${median(ratios).toFixed(2)} (${range.join(" to ")})`];
-}
-
-const flags = parseArgs(Deno.args, {
-  string: ["only", "starts", "rounds", "_"],
-  default: { only: Object.keys(LOADS).join(","), starts: "3", rounds: "5" },
-  unknown: (word: string) => !word.startsWith("-") || refuse(`there is no option ${word}`),
-});
-const names = String(flags.only).split(",");
+const names = typeof flags.only === "string" ? flags.only.split(",") : Object.keys(LOADS);
 const [starts, rounds] = [Number(flags.starts), Number(flags.rounds)];
 if (names.some((name) => !(name in LOADS))) refuse(`--only takes ${Object.keys(LOADS).join(", ")}`);
-if (![starts, rounds].every((count) => Number.isInteger(count) && count >= 1)) {
-  refuse("--starts and --rounds take a whole number from 1");
+if (
+  ![starts, rounds, Number(flags.kills)].every((count) => Number.isInteger(count) && count >= 1)
+) {
+  refuse("--starts, --rounds and --kills take a whole number from 1");
 }
+if (!(Number(flags.scale) > 0)) refuse("--scale takes a number above 0");
 if (flags._.length === 0) refuse("name the folder of an earlier build");
 const others = await Promise.all(flags._.map((folder: unknown) => buildIn(String(folder))));
 const builds = [await thisBuild(), ...others];
@@ -127,13 +153,21 @@ const rows: string[][] = [];
 for (const load of names.map((name) => LOADS[name])) {
   // Two starts of one build can differ by a tenth, with the places of leaders and V8's choices.
   const figures = builds.map((): (readonly number[])[] => []);
-  for (let start = 0; start < starts; start += 1) {
-    (await measure(builds, load, rounds)).forEach((all, at) => figures[at].push(...all));
+  for (let start = 0; start < (load.kills === undefined ? starts : 1); start += 1) {
+    (await measure(builds, load, load.kills ?? rounds)).forEach((all, at) =>
+      figures[at].push(...all)
+    );
   }
   for (const [at, title] of load.rows.entries()) {
-    const [current, ...earlier] = figures.map((all) => all.map((round) => round[at]));
-    const cells = earlier.flatMap((all) => cellsOf(current, all));
-    rows.push([title, formatInteger(median(current)), ...cells]);
+    const values = figures.map((all) => all.map((round) => round[at]));
+    rows.push([title, ...comparedCells(values)]);
+    console.error(rows.at(-1)!.join(" | "));
+    if (load.kills === undefined) continue;
+    for (const [title, part] of [["90 % of them", 0.9], ["the slowest", 1]] as const) {
+      const [ours, ...others] = values.map((all) => quantileOf(all, part));
+      const cells = others.flatMap((ms) => [formatInteger(ms), (ours / ms).toFixed(2)]);
+      rows.push([title, formatInteger(ours), ...cells]);
+    }
   }
 }
 const titles = others.flatMap(({ title }) => [title, "ratio"]);

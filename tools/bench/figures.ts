@@ -25,22 +25,40 @@ export function median(values: readonly number[]): number {
   return values.toSorted((left, right) => left - right)[values.length >> 1];
 }
 
-/** Formats the median and a higher quantile. */
-export function spread(times: readonly number[], quantile: number): string {
-  const sorted = times.toSorted((left, right) => left - right);
-  const at = (part: number) => sorted[Math.ceil(part * sorted.length) - 1].toFixed(1);
-  return `${at(0.5)} / ${at(quantile)}`;
+export function quantileOf(values: readonly number[], part: number): number {
+  return values.toSorted((left, right) => left - right)[Math.ceil(part * values.length) - 1];
 }
 
-/** Measures the subjects alternately, and returns each subject's result for each round. */
+/** Formats the median and a higher quantile. */
+export function spread(times: readonly number[], quantile: number): string {
+  return [0.5, quantile].map((part) => quantileOf(times, part).toFixed(1)).join(" / ");
+}
+
+/** Divides the figures of the same rounds, and formats the median and the quartiles of the ratios. */
+export function ratioWithSpread(ours: readonly number[], theirs: readonly number[]): string {
+  const ratios = ours.map((figure, round) => figure / theirs[round]);
+  const quartiles = [0.25, 0.75].map((part) => quantileOf(ratios, part).toFixed(2));
+  return `${median(ratios).toFixed(2)} (${quartiles.join(" to ")})`;
+}
+
+/** Formats the first subject's median, and for each other one its median and the ratio to it. */
+export function comparedCells([ours, ...others]: readonly (readonly number[])[]): string[] {
+  const format = (value: number) => value < 100 ? value.toFixed(2) : formatInteger(value);
+  const cells = others.flatMap((theirs) => [format(median(theirs)), ratioWithSpread(ours, theirs)]);
+  return [format(median(ours)), ...cells];
+}
+
+/** Returns each subject's result for each round. Their order is reversed after each round. */
 export async function measureInterleaved<Subject, Value>(
   rounds: number,
   subjects: readonly Subject[],
   measure: (subject: Subject) => Promise<Value>,
 ): Promise<Value[][]> {
   const values = subjects.map((): Value[] => []);
+  const order = [...subjects.keys()];
   for (let round = 0; round < rounds; round += 1) {
-    for (const [at, subject] of subjects.entries()) values[at].push(await measure(subject));
+    for (const at of order) values[at].push(await measure(subjects[at]));
+    order.reverse();
   }
   return values;
 }

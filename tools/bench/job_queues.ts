@@ -241,7 +241,8 @@ async function measureLatency(client: Client, count: number) {
     return answer.then(() => committed[number] = nowMs() - sentMs[number]);
   });
   await sleep(2_000);
-  const producer = client.producer();
+  // Like `queue.add`, the producer must not wait for a batch to fill.
+  const producer = client.producer({ lingerMs: 0 });
   for (let at = 0; at < count; at += 1) {
     sentMs.push(nowMs());
     void producer.send(TOPIC, { value: String(at).padEnd(JOB_BYTES) });

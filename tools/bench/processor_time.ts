@@ -41,6 +41,27 @@ export function spentMicros(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + processorMicros(pid).own, 0);
 }
 
+/**
+ * Returns a function that gives the milliseconds of CPU time that a process has used since this call.
+ * It is exact enough for light loads, unlike the ticks, but misses threads that have ended.
+ */
+export function startThreadMeter(pid: number): () => number {
+  const read = () => {
+    const nanos = new Map<string, number>();
+    for (const { name } of Deno.readDirSync(`/proc/${pid}/task`)) {
+      try {
+        nanos.set(name, parseInt(Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`)));
+      } catch {
+        // The thread has just ended.
+      }
+    }
+    return nanos;
+  };
+  const before = read();
+  return () =>
+    [...read()].reduce((sum, [id, nanos]) => sum + nanos - (before.get(id) ?? 0), 0) / 1e6;
+}
+
 /** Returns the part of {@link spentMicros} that the kernel has spent for these processes. */
 export function systemMicros(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + processorMicros(pid).system, 0);

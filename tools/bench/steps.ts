@@ -12,7 +12,7 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { type Harness, nowMs, withHarness } from "../../tests/e2e/harness.ts";
-import { formatInteger, measureInterleaved, median, report } from "./figures.ts";
+import { formatInteger, measureInterleaved, median, ratioWithSpread, report } from "./figures.ts";
 import { bullmqFlows, bullmqTitle, REDIS_SYNCED } from "./peers/bullmq.ts";
 import { dbosSteps, dbosTitle } from "./peers/dbos.ts";
 import { measureSleepingJobs } from "./steps/sleeping_jobs.ts";
@@ -73,13 +73,19 @@ async function compare(comparison: Comparison): Promise<void> {
     const range = [Math.min(...all), Math.max(...all)].map(formatInteger).join(" to ");
     return `${formatInteger(median(all))} (${range})`;
   };
-  const bests = figures.map((system) => best(...system.map(median)));
+  const bests = figures.map((system) => {
+    const medians = system.map(median);
+    return system[medians.indexOf(best(...medians))];
+  });
   await report(figures.length > 1 && scale === 1 ? mark : null, ["", ...Object.keys(systems)], [
     ...concurrencies.map((concurrency, at) => [
       rowTitle(formatInteger(concurrency)),
       ...figures.map((system) => cell(system[at])),
     ]),
-    ["trilog's best divided by this best", ...bests.map((one) => (bests[0] / one).toFixed(2))],
+    [
+      "trilog's best divided by this best",
+      ...bests.map((one, at) => at === 0 ? "1.00" : ratioWithSpread(bests[0], one)),
+    ],
   ]);
 }
 

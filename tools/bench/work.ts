@@ -2,12 +2,12 @@
  * This benchmark (`deno task bench work`) runs the same jobs on three trilog servers, on three
  * RabbitMQ nodes, and on BullMQ with a Redis that syncs every write and with one at its defaults.
  * It then measures a backlog of a million jobs, a million that are due at random times, jobs whose
- * results are kept, a full table of results, and idle queues. It writes tables in the manual, unless
- * a system is left out or the loads are scaled.
+ * results are kept, a full table of results, idle queues, and everyday jobs on one server. It writes
+ * tables in the manual, unless a system is left out or the loads are scaled.
  *
  *     --only PARTS       run only these of: queues, one-job, scattered, results, full-table,
- *                        idle-queues
- *     --rounds N         the number of measurements of throughput and latency (default 3)
+ *                        idle-queues, everyday
+ *     --rounds N         the number of rounds (default 3, and 7 for everyday)
  *     --earlier FOLDER   also measure the build in FOLDER/dist with that checkout's client library
  *     --peer-backlogs    also give the other systems a million jobs, which takes five minutes more
  *     --alone            leave out the other systems
@@ -18,10 +18,20 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { resolve, toFileUrl } from "@std/path";
 import { binary, Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { formatInteger, measureInterleaved, median, report, spread } from "./figures.ts";
+import { buildIn, thisBuild } from "./checkouts.ts";
+import {
+  formatInteger,
+  measureInterleaved,
+  median,
+  ratioWithSpread,
+  refuse,
+  report,
+  spread,
+} from "./figures.ts";
 import { measureFullResults } from "./full_results.ts";
 import { measureIdleQueues } from "./idle_queues.ts";
 import { type JobQueue, rabbitJobs, trilogJobs } from "./job_queues.ts";
+import { compareEverydayJobs } from "./jobs/everyday.ts";
 import { bullmqJobs, bullmqTitle, REDIS_SYNCED } from "./peers/bullmq.ts";
 import { rabbitmq } from "./peers/rabbitmq.ts";
 import { bytesRead, memoryMiB, spentMicros } from "./processor_time.ts";
@@ -29,8 +39,10 @@ import { bytesRead, memoryMiB, spentMicros } from "./processor_time.ts";
 const flags = parseArgs(Deno.args, {
   string: ["only", "rounds", "earlier", "scale", "scattered"],
   boolean: ["alone", "peer-backlogs"],
-  default: { rounds: "3", scale: "1" },
+  default: { scale: "1" },
 });
+const ROUNDS = Number(flags.rounds ?? 3);
+const EVERYDAY_ROUNDS = Number(flags.rounds ?? 7);
 const scaled = (size: number) => Math.ceil(size * Number(flags.scale));
 
 const WARMING_JOBS = scaled(10_000);
@@ -124,7 +136,7 @@ async function startWarm(system: System, harness: Harness): Promise<Subject> {
 }
 
 async function measureSpeed(subjects: readonly Subject[]): Promise<void> {
-  const results = await measureInterleaved(Number(flags.rounds), subjects, async (subject) => {
+  const results = await measureInterleaved(ROUNDS, subjects, async (subject) => {
     const count = FINISHED_JOBS[subject.kind === "peer" ? "peer" : "trilog"];
     const perSecond = await jobsPerSecond(subject.queue, count);
     const latency = await subject.queue.measureLatency(SINGLE_JOBS);
@@ -273,7 +285,7 @@ async function compareRates(
   measure: (subject: Subject, count: number) => Promise<number>,
 ): Promise<void> {
   const rates = await measureInterleaved(
-    Number(flags.rounds),
+    ROUNDS,
     subjects,
     (subject) => measure(subject, FINISHED_JOBS[subject.kind === "peer" ? "peer" : "trilog"]),
   );
@@ -283,7 +295,7 @@ async function compareRates(
     ["slowest and fastest round", ...rates.map((all) => range(all).join(" to "))],
     [
       "trilog's rate divided by this",
-      ...rates.map((all) => (median(rates[0]) / median(all)).toFixed(2)),
+      ...rates.map((all, at) => at === 0 ? "1.00" : ratioWithSpread(rates[0], all)),
     ],
   ]);
 }
@@ -318,23 +330,20 @@ async function compareSingleJobs({ systems }: Systems): Promise<void> {
     };
     // V8 compiles the paths of single jobs during an unmeasured round.
     for (const variant of variants) await measure(variant);
-    const rounds = await measureInterleaved(Number(flags.rounds), variants, measure);
+    const rounds = await measureInterleaved(ROUNDS, variants, measure);
     const rowOf = (at: number) => [
       variants[at].title,
       median(rounds[at]).toFixed(2),
       [Math.min(...rounds[at]), Math.max(...rounds[at])].map((ms) => ms.toFixed(2)).join(" to "),
+      at === 0 ? "1.00" : ratioWithSpread(rounds[0], rounds[at]),
     ];
     const earlier = variants.findIndex(({ kind }) => kind === "earlier");
     const rows = variants.flatMap((_, at) => at === earlier ? [] : [rowOf(at)]);
-    const titles = ["", "ms until a worker has one job", "fastest and slowest round"];
+    const titles = ["", "ms until a worker has one job", "fastest and slowest round", "ratio"];
     await report(markOf("one job", subjects.some(({ kind }) => kind === "peer")), titles, rows);
     if (earlier === -1) return;
-    const [plain, early] = [0, 1].map((at) => median(rounds[at]) / median(rounds[earlier]));
-    console.log(`The earlier build took ${rowOf(earlier)[1]} ms (${rowOf(earlier)[2]}).`);
-    console.log(
-      `This one takes ${plain.toFixed(2)} times that, and ${early.toFixed(2)} times with`,
-    );
-    console.log("early delivery. The target is at most 0.8 times.");
+    const [, ms, range, ratio] = rowOf(earlier);
+    console.log(`The earlier build took ${ms} ms (${range}). The ratio to it is ${ratio}.`);
   });
 }
 
@@ -345,8 +354,15 @@ async function fillResultTable(): Promise<void> {
 
 function compareIdleQueues({ systems }: Systems): Promise<void> {
   const builds = systems.filter(({ kind }) => kind !== "peer");
-  const rounds = Number(flags.rounds);
-  return measureIdleQueues({ builds, rounds, mark: markOf("idle queues"), scaled });
+  return measureIdleQueues({ builds, rounds: ROUNDS, mark: markOf("idle queues"), scaled });
+}
+
+async function compareEveryday(): Promise<void> {
+  const builds = [await thisBuild()];
+  if (typeof flags.earlier === "string") builds.push(await buildIn(flags.earlier));
+  const bullmq = flags.alone ? null : bullmqTitle();
+  const mark = markOf("everyday jobs", bullmq !== null);
+  await compareEverydayJobs({ builds, bullmq, rounds: EVERYDAY_ROUNDS, mark, scaled });
 }
 
 const PARTS: Record<string, (systems: Systems) => Promise<void>> = {
@@ -356,6 +372,7 @@ const PARTS: Record<string, (systems: Systems) => Promise<void>> = {
   "results": compareResults,
   "full-table": fillResultTable,
   "idle-queues": compareIdleQueues,
+  "everyday": compareEveryday,
 };
 
 if (import.meta.main) {
@@ -367,6 +384,7 @@ if (import.meta.main) {
     console.error(`Cannot run the part ${unknown}: the parts are ${all.join(", ")}`);
     Deno.exit(2);
   }
+  if (!Number.isInteger(ROUNDS) || ROUNDS < 1) refuse("--rounds takes a whole number from 1");
   const systems = await findSystems();
   for (const name of names) await PARTS[name](systems);
 }

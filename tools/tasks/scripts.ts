@@ -154,7 +154,7 @@ export const BENCHMARKS: Scripts = {
   "builds": {
     script: "tools/bench/builds.ts",
     needsBinary: true,
-    description: "compare jobs, results, steps, children and a steady load with the builds " +
+    description: "compare jobs, steps, ids, delays, failovers and a steady load with the builds " +
       "in other checkouts: deno task bench builds FOLDER... (--only LOAD,...)",
   },
   "peers": {
@@ -223,7 +223,7 @@ export const SUITES: Scripts = {
   "builds": {
     script: "tools/bench/builds.ts",
     needsBinary: true,
-    description: "compare jobs, results, steps, children and a steady load with the builds " +
+    description: "compare jobs, steps, ids, delays, failovers and a steady load with the builds " +
       "in other checkouts: deno task bench builds FOLDER... (--only LOAD,...)",
   },
   "peers": {

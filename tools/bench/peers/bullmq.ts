@@ -25,7 +25,7 @@ export function bullmqTitle(): string | null {
   return bullmq === null || redis === null ? null : `BullMQ ${bullmq}, Redis ${redis}`;
 }
 
-async function startRedis(harness: Harness, flags: readonly string[]) {
+export async function startRedis(harness: Harness, flags: readonly string[]) {
   const port = freePort();
   const directory = harness.temporaryDirectory();
   const place = ["--bind", "127.0.0.1", "--port", String(port), "--dir", directory];

@@ -6,7 +6,7 @@ import type { Harness } from "../../../tests/e2e/harness.ts";
 const TIMEOUT_MS = 600_000;
 
 /** Starts a program, and returns a function that sends it a line and resolves with the answer. */
-export function startNodeProgram(harness: Harness, file: string, ...args: number[]) {
+export function startNodeProgram(harness: Harness, file: string, ...args: (string | number)[]) {
   const node = harness.startCommand("node", join(import.meta.dirname!, file), ...args.map(String));
   return async (...words: (string | number)[]) => {
     const from = node.lines("stdout").length;

@@ -1,0 +1,112 @@
+/** This module has the loads of ../builds.ts that add jobs with `queue.add`. */
+
+import { assertEquals } from "@std/assert";
+import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
+import type { Client } from "../../../lib/queue/client/mod.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
+import { type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
+import { Servers } from "../../../tests/e2e/servers.ts";
+import { median, quantileOf } from "../figures.ts";
+import { PAYLOAD, startServers } from "../job_queues.ts";
+
+/** Runs one round, and returns a figure for each row. */
+export type Round = () => Promise<readonly number[]>;
+
+const CALLERS = 1_000;
+/** A partition takes only about 280,000 requests a minute, so a new queue follows after these. */
+const IDS_PER_QUEUE = 200_000;
+const NAME = "jobs";
+/** The time for a restarted server to reconnect and catch up. */
+const REJOIN_MS = 400;
+
+async function startOneServer(harness: Harness, library: typeof Client) {
+  const servers = new Servers(harness, 1);
+  await servers.started(1);
+  const client = await library.connect({ bootstrap: servers.addresses });
+  harness.defer(() => client.close());
+  return { servers, client };
+}
+
+async function startWithQueue(harness: Harness, library: typeof Client) {
+  const started = await startServers(harness, library);
+  const queue = started.client.queue<number, number>(NAME);
+  await queue.counts();
+  await started.servers.waitForSize(3, 3);
+  await started.servers.cluster.leadersSettled();
+  return { ...started, queue };
+}
+
+/** The figures are the rates of concurrent adds without and with ids, and their ratio. */
+export async function concurrentAdds(
+  harness: Harness,
+  library: typeof Client,
+  size: 1 | 3,
+  count: number,
+): Promise<Round> {
+  const { client, servers } = await (size === 1 ? startOneServer : startServers)(harness, library);
+  let [ids, lastName] = [0, ""];
+  return async () => {
+    const name = `adds-${Math.floor(ids / IDS_PER_QUEUE)}`;
+    const queue = client.queue(name);
+    await queue.add(PAYLOAD);
+    if (name !== lastName) await servers.waitForSize(size, size);
+    lastName = name;
+    const rateOf = async (add: () => Promise<unknown>) => {
+      const startMs = nowMs();
+      let left = count;
+      await Promise.all(Array.from({ length: CALLERS }, async () => {
+        while (left-- > 0) await add();
+      }));
+      return count / (nowMs() - startMs) * 1_000;
+    };
+    const plain = await rateOf(() => queue.add(PAYLOAD));
+    const unique = await rateOf(() => queue.add(PAYLOAD, { id: `order-${ids++}` }));
+    return [plain, unique, unique / plain];
+  };
+}
+
+/** The figures are the median and the 99th percentile of the time by which jobs start late. */
+export async function delayedJobs(
+  harness: Harness,
+  library: typeof Client,
+  count: number,
+): Promise<Round> {
+  const { queue } = await startWithQueue(harness, library);
+  await queue.process((job) => nowMs() - job.data, { concurrency: 10 }).ready;
+  return async () => {
+    const delays = Array.from({ length: count }, (_, at) => 300 + 13 * at);
+    const jobs = await Promise.all(
+      delays.map((delayMs) => queue.add(nowMs() + delayMs, { delayMs })),
+    );
+    // An earlier request for a result could wake the coordinator in place of its timer.
+    await sleep(delays[count - 1] + 200);
+    const lateMs = await Promise.all(jobs.map((job) => job.result()));
+    return [median(lateMs), quantileOf(lateMs, 0.99)];
+  };
+}
+
+/**
+ * A round kills the leader of the queue's partition or, every other time, its coordinator. The figure
+ * is the time until a new job has its result.
+ */
+export async function failovers(harness: Harness, library: typeof Client): Promise<Round> {
+  const { servers, bootstrap, pids, client, queue } = await startWithQueue(harness, library);
+  await queue.process((job) => job.data, { concurrency: 10 }).ready;
+  let kills = 0;
+  const runJob = async () => assertEquals(await (await queue.add(kills)).result(), kills);
+  return async () => {
+    // The job tells the client of leaders that have moved.
+    await runJob();
+    const { address } = kills++ % 2 === 0
+      ? await client.route(NAME, 0)
+      : await client.route(COORDINATOR_TOPIC, coordinatorPartitionOf(NAME));
+    const at = servers.addresses.indexOf(address);
+    const startMs = nowMs();
+    Deno.kill(pids[at], "SIGKILL");
+    await runJob();
+    const elapsedMs = nowMs() - startMs;
+    pids[at] = (await servers.started(at + 1, "--join", bootstrap)).pid;
+    await sleep(REJOIN_MS);
+    return [elapsedMs];
+  };
+}
