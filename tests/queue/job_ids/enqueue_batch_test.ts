@@ -49,7 +49,8 @@ Deno.test("enqueueBatch: jobs with ids share one write, and keep their order in 
     assertEquals(await world.settle(sent), `${next} 0! ${next + 1} ${next}! ${next + 2}`);
     machine.start();
     // The leadership must settle, because a new leader appends an entry of its own.
-    await world.cluster.run(3_000);
+    await world.cluster.until("its return", () => world.leaderOf("mail")?.machine === machine);
+    await world.cluster.run(100);
   }
 });
 
@@ -130,7 +131,8 @@ Deno.test("enqueueBatch: new ids share one entry, and are stored once despite a 
     machine.stop("kill");
     assertEquals(await world.settle(sent), names.map((name) => stored.push(name) - 1).join(" "));
     machine.start();
-    await world.cluster.run(3_000);
+    await world.cluster.until("its return", () => world.leaderOf("mail")?.machine === machine);
+    await world.cluster.run(100);
   }
   const expected = stored.map((value) => ({ value, headers: { "trilog-id": value } }));
   assertEquals(await jobsIn(world, "mail"), expected);
