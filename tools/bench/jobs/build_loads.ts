@@ -49,7 +49,10 @@ export async function concurrentAdds(
     const name = `adds-${Math.floor(ids / IDS_PER_QUEUE)}`;
     const queue = client.queue(name);
     await queue.add(PAYLOAD);
-    if (name !== lastName) await servers.waitForSize(size, size);
+    if (name !== lastName) {
+      await servers.waitForSize(size, size);
+      await servers.cluster.leadersSettled();
+    }
     lastName = name;
     const rateOf = async (add: () => Promise<unknown>) => {
       const startMs = nowMs();
