@@ -191,8 +191,20 @@ def test_the_sender_is_told_if_a_union_yields_another_class(declare, caplog):
     assert {type(one) for [one] in sent_through(kind, [deleted])} == {type(created)}
     [message] = caplog.messages
     assert "the value[0] would arrive as Created instead of Deleted" in message
-    with fails_with("invalid_argument", "as Created instead of Deleted"):
-        queue_of(input=kind, strict_values=True).child([deleted])
+    strict = queue_of(input=kind, strict_values=True)
+    if created == deleted:
+        strict.child([deleted])
+        assert "as Created instead of Deleted" in caplog.messages[1]
+    else:
+        with fails_with("invalid_argument", "as Created instead of Deleted"):
+            strict.child([deleted])
+
+
+def test_an_equal_value_of_another_class_neither_causes_nor_hides_a_refusal():
+    declared, sent = (enum.IntEnum(name, {"ONE": 1}) for name in ("Declared", "Sent"))
+    queue_of(input=tuple[declared, timedelta]).child((sent(1), timedelta(1)))
+    with fails_with("invalid_argument", "as list instead of tuple"):
+        queue_of(input=tuple[declared, Any], strict_values=True).child((sent(1), (2,)))
 
 
 @dataclass
@@ -200,6 +212,16 @@ class Line:
     count: Annotated[int, Field(gt=0)]
     cents: Cents | None = None
     remark: Annotated[str, "note"] = ""
+
+
+class Charge(TypedDict):
+    kind: Literal["charge"]
+    cents: Annotated[int, Field(gt=0)]
+
+
+class Refund(TypedDict):
+    kind: Literal["refund"]
+    cents: Annotated[int, Field(lt=0)]
 
 
 class Cart(TypedDict):
@@ -212,6 +234,9 @@ class Cart(TypedDict):
     ("kind", "value", "paths"),
     [
         (Cart, {"lines": {"a": (1, Line(1))}, "codes": ["ab"]}, []),
+        (Charge | Refund, {"kind": "refund", "cents": -1}, []),
+        (Charge | Refund, {"kind": "refund", "cents": 1}, ["value.cents"]),
+        (Charge | dict, {"kind": "charge", "cents": -1}, []),
         (Line, Line(0), ["value.count"]),
         (list[Upload | Line], [Line(1), Line(1, cents=5)], ["value[1].cents"]),
         (Cart, {"lines": {"a": (1, Line(-1))}}, ["value.lines['a'][1].count"]),

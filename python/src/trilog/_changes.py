@@ -16,7 +16,8 @@ log = logging.getLogger("trilog")
 
 #: Pydantic writes this text for a secret.
 _MASK = "**********"
-_JSON_TYPES = (str, int, float, bool, list, dict, type(None))
+_SCALARS = (str, int, float, bool, type(None))
+_JSON_TYPES = (*_SCALARS, list, dict)
 _MISSING = object()
 
 _warned: set[tuple[str, str, str]] = set()
@@ -82,16 +83,18 @@ class _Change:
     #: Indices and keys are in brackets.
     path: str
     reason: str
+    #: An equal value of another class is never refused, because released programs send such values.
+    is_equal: bool = False
 
 
 def _report(queue: str, kind: Any, change: _Change | None, action: str, is_strict: bool) -> None:
     """The message names the field but not its content, which may be confidential."""
     if change is None:
         return
-    if is_strict:
+    if is_strict and not change.is_equal:
         raise invalid(action, f"the value{change.path} {change.reason}")
     advice = "Pass strict_values=True to client.queue to refuse such values"
-    _warn_once(queue, kind, change, action, advice)
+    _warn_once(queue, kind, change, action, "It is sent anyway" if change.is_equal else advice)
 
 
 def _warn_once(queue: str, kind: Any, change: _Change, action: str, advice: str) -> None:
@@ -137,26 +140,30 @@ def _secret_paths(value: Any, path: str) -> Iterator[str]:
 
 
 def _change(sent: Any, received: Any, is_strict: bool) -> _Change | None:
-    """Returns the first difference. Only a strict queue minds a record that arrives as a dict."""
+    """Returns a difference. Only a strict queue minds a record that arrives as a dict."""
     if received is _MISSING:
         return _Change("", "would not arrive")
-    if _is_other_class(sent, received):
-        types = f"{type(received).__name__} instead of {type(sent).__name__}"
-        advice = "Declare that class, and give each class of a union a distinct Literal field"
-        return _Change("", f"would arrive as {types}. {advice}")
+    if type(sent) is type(received) and type(sent) in _SCALARS and sent == received:
+        return None
+    change = None
     parts = _paired_parts(sent, received, is_strict)
-    if parts is None:
-        return None if _is_same(sent, received, is_strict) else _leaf_change(sent, received)
-    for step, sent_part, received_part in parts:
-        if (change := _change(sent_part, received_part, is_strict)) is not None:
-            return _Change(step + change.path, change.reason)
-    return None
+    if parts is None and not _is_same(sent, received, is_strict):
+        change = _leaf_change(sent, received)
+    for step, sent_part, received_part in parts or ():
+        if (found := _change(sent_part, received_part, is_strict)) is not None:
+            change = dataclasses.replace(found, path=step + found.path)
+            if not change.is_equal:
+                break
+    if type(sent) is type(received) or not _is_other_class(sent, received):
+        return change
+    types = f"{type(received).__name__} instead of {type(sent).__name__}"
+    advice = "Declare that class, and give each class of a union a distinct Literal field"
+    is_equal = _fields_of(sent) is None and (change is None or change.is_equal)
+    return _Change("", f"would arrive as {types}. {advice}", is_equal)
 
 
 def _is_other_class(sent: Any, received: Any) -> bool:
     """JSON names no class, so a union yields the first one that fits."""
-    if type(sent) is type(received):
-        return False
     both = (sent, received)
     if all(isinstance(one, Enum) or hasattr(type(one), "_fields") for one in both):
         # Members of enums and named tuples can be equal across classes.
@@ -169,7 +176,7 @@ def _paired_parts(
     sent: Any, received: Any, is_strict: bool
 ) -> Iterable[tuple[str, Any, Any]] | None:
     """Returns None unless the values can be compared part by part."""
-    if type(sent) in (str, int, float, bool, type(None)):
+    if type(sent) in _SCALARS:
         return None
     if (fields := _fields_of(sent)) is not None:
         others = _fields_of(received)

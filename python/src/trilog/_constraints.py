@@ -7,13 +7,14 @@ import copy
 import functools
 import types
 from collections.abc import Iterator
-from typing import Annotated, Any, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from typing_extensions import NotRequired, Required, get_type_hints, is_typeddict
 
 from ._json import adapter_of, has_pydantic, hints_of, is_record
 
 _QUALIFIERS: tuple[Any, ...] = (Required, NotRequired)
+_SCALARS = frozenset((str, int, float, bool, type(None)))
 
 
 def violations(kind: Any, value: Any, path: str = "") -> Iterator[str]:
@@ -26,22 +27,28 @@ def violations(kind: Any, value: Any, path: str = "") -> Iterator[str]:
         yield from violations(kind.__value__, value, path)
     elif origin in (Union, types.UnionType):
         for member in arguments:
-            yield from violations(member, value, path)
+            # A union that names the value's own type has not decoded it as another member.
+            if member is type(value) or type(value) not in arguments:
+                yield from violations(member, value, path)
     elif is_record(kind):
         yield from _field_violations(kind, value, path)
     elif arguments and isinstance(value, dict):
         for key, item in value.items():
-            yield from violations(arguments[-1], item, f"{path}[{key!r}]")
+            if type(item) not in _SCALARS:
+                yield from violations(arguments[-1], item, f"{path}[{key!r}]")
     elif arguments and isinstance(value, list | tuple | set | frozenset):
         is_positional = len(arguments) == len(value) and arguments[-1] is not ...
         for at, item in enumerate(value):
-            yield from violations(arguments[at if is_positional else 0], item, f"{path}[{at}]")
+            if type(item) not in _SCALARS:
+                yield from violations(arguments[at if is_positional else 0], item, f"{path}[{at}]")
 
 
 def _field_violations(kind: Any, value: Any, path: str) -> Iterator[str]:
     origin = get_origin(kind) or kind
     is_dict, validates_itself = is_typeddict(origin), hasattr(origin, "__pydantic_validator__")
     if validates_itself or type(value) is not (dict if is_dict else origin):
+        return
+    if is_dict and not _can_be(hints_of(kind), value):
         return
     adapters = _adapters_of(origin)
     for name, hint in hints_of(kind).items():
@@ -50,7 +57,16 @@ def _field_violations(kind: Any, value: Any, path: str) -> Iterator[str]:
             continue
         if name in adapters and not _is_kept(adapters[name], item):
             yield f"{path}.{name}"
-        yield from violations(hint, item, f"{path}.{name}")
+        if type(item) not in _SCALARS:
+            yield from violations(hint, item, f"{path}.{name}")
+
+
+def _can_be(hints: dict[str, Any], value: dict[str, Any]) -> bool:
+    """Only its keys and its literals tell which TypedDict of a union a value is."""
+    return value.keys() <= hints.keys() and all(
+        get_origin(hints[name]) is not Literal or item in get_args(hints[name])
+        for name, item in value.items()
+    )
 
 
 @functools.cache
