@@ -52,9 +52,11 @@ case $target in
     for package in trilog-client trilog; do
       [ -z "$(npm view "$package@$version" version 2>/dev/null)" ] || continue
       npm publish --userconfig "$work/npmrc" "./$package-$version.tgz" && continue
-      require_token
-      # A token that may not bypass two-factor authentication can only stage a version.
-      npm stage publish --userconfig "$work/npmrc" "./$package-$version.tgz"
+      # Both a trusted publisher and a token can be limited to staging.
+      if ! npm stage publish --userconfig "$work/npmrc" "./$package-$version.tgz"; then
+        require_token
+        exit 1
+      fi
       echo "::warning::$package $version is only staged. Publish it with npm stage approve"
     done
     ;;
