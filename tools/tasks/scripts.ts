@@ -220,12 +220,6 @@ export const SUITES: Scripts = {
     description: "test the Django backend with the oldest and the newest Python and Django; " +
       "needs PostgreSQL and micromamba",
   },
-  "builds": {
-    script: "tools/bench/builds.ts",
-    needsBinary: true,
-    description: "compare jobs, steps, ids, delays, failovers and a steady load with the builds " +
-      "in other checkouts: deno task bench builds FOLDER... (--only LOAD,...)",
-  },
   "peers": {
     script: "tests/clients/docs/peers.ts",
     description: "run the programs for BullMQ and Celery that the manual shows beside trilog's; " +
