@@ -10,6 +10,7 @@ import {
 } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
+import { Client } from "../../../lib/queue/client/client.ts";
 import { Managers } from "../../../lib/queue/client/connection/managers.ts";
 import {
   type ClusterMetadata,
@@ -193,3 +194,13 @@ Deno.test("another cluster at a manager's former address is skipped, and named i
   assertEquals(error.message, "Cannot use m1:1: it belongs to another cluster");
   assertEquals([error.code, error.retryable], ["wrong_cluster", false]);
 });
+
+for (const timeoutMs of [undefined, 5_000]) {
+  Deno.test(`a first add without a server names the address, with timeoutMs ${timeoutMs}`, async () => {
+    const [clock, caller, random] = [new VirtualClock(), { call: refuses }, new Prng(1)];
+    const client = Client.unconnected({ bootstrap: ["m1:1"], caller, clock, random, timeoutMs });
+    const add = () => clock.settle(client.queue("mail").add(1), 60_000);
+    await assertRejects(add, TrilogError, "no manager answers at m1:1 (connection refused)");
+    client.close();
+  });
+}

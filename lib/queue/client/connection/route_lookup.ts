@@ -62,7 +62,8 @@ export function routeWithin(
   const cached = client.link.metadata.cached(topic) && client.link.routing.route(topic, partition);
   if (cached && matchesPin(cached, pin)) return cached;
   return withTimeout(client.clock, timeoutMs, pinnedRoute(client, topic, partition, pin), () => {
-    const reason = `the managers did not report the leader of ${topic}/${partition} in time`;
+    const reason = client.managers.silence ??
+      `the managers did not report the leader of ${topic}/${partition} in time`;
     return new TrilogError("unavailable", `Cannot use partition: ${reason}`);
   });
 }
