@@ -18,7 +18,7 @@ function environmentWith(variables: Record<string, string>): Disposable {
 
 const SHARED_HANDLER = () => {};
 const PROGRAMS = {
-  "is reloaded twice, with three workers": [2, async (start, pause) => {
+  "is reloaded twice, with three workers": [1, async (start, pause) => {
     for (let load = 0; load < 3; load += 1) {
       start(), start(), start();
       await pause();
@@ -37,6 +37,13 @@ const PROGRAMS = {
     start({}, SHARED_HANDLER);
     await pause();
     start({}, SHARED_HANDLER);
+  }],
+  "adds a worker for another topic of a group": [0, async (start, pause, client) => {
+    for (const topic of ["letters", "parcels"]) {
+      await client.createTopic(topic);
+      start({ group: "post" }, undefined, topic);
+      await pause();
+    }
   }],
   "adds a worker with another name": [0, async (start, pause) => {
     start();
@@ -62,11 +69,17 @@ for (const [host, variables, call, reloads] of HOSTS) {
     for (const [program, [expected, run]] of Object.entries(PROGRAMS)) {
       const [warnings, workers] = [[], []];
       Object.assign(client, { warn: (line) => warnings.push(line) });
-      const start = (options = {}, handler = () => {}) => {
-        workers.push(call(() => client.queue("mail").process(handler, options)));
+      const start = (options = {}, handler = () => {}, topic) => {
+        workers.push(
+          call(() =>
+            topic
+              ? client.process(topic, options, handler)
+              : client.queue("mail").process(handler, options)
+          ),
+        );
         return workers.at(-1);
       };
-      await cluster.settle(run(start, pause).then(pause));
+      await cluster.settle(run(start, pause, client).then(pause));
       await cluster.settle(Promise.all(workers.map((worker) => worker.stop())));
       const starts = warnings.map((line) => line.split(" still ")[0]);
       assertEquals(

@@ -189,7 +189,7 @@ export class JobProcessor {
     const prepareAgain = prepare && (() => this.untilStopped(prepare(this.stopping.signal)));
     this.worker = new Worker(access, topics, options, onConnected, prepareAgain);
     const isStopped = () => this.hasFailed || this.stopping.signal.aborted || !!access.isClosed;
-    const warnOfLeftovers = watchForLeftovers(access, options, ownHandler, isStopped);
+    const warnOfLeftovers = watchForLeftovers(access, topics, options, ownHandler, isStopped);
     this.observer = {
       onError: (error, job) => this.call("onError", options.onError, error, job),
       onDead: (error, job) => this.call("onDead", options.onDead, error, job),

@@ -6,14 +6,16 @@ import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
 /** A reload can evaluate the library again, so all its copies share one set under this key. */
 const WORKERS = Symbol.for("trilog.reloadableWorkers");
-/** A worker that starts this soon after another has become ready does not follow an edit. */
+/** A worker that starts this soon after another does not follow an edit. */
 const MIN_EDIT_MS = 250;
 
 interface ReloadableWorker {
   readonly identity: string;
   readonly handler: unknown;
   readonly isStopped: () => boolean;
-  readyAtMs: number;
+  /** When the worker became ready, or until then when it started. */
+  sinceMs: number;
+  isReported: boolean;
 }
 
 /**
@@ -22,6 +24,7 @@ interface ReloadableWorker {
  */
 export function watchForLeftovers(
   access: WorkAccess,
+  topics: readonly string[],
   { group, name = access.name }: WorkOptions,
   handler: unknown,
   isStopped: () => boolean,
@@ -29,15 +32,17 @@ export function watchForLeftovers(
   if (!isCallerReloadable()) return undefined;
   const workers = (globalThis as { [WORKERS]?: Set<ReloadableWorker> })[WORKERS] ??= new Set();
   for (const other of workers) if (other.isStopped()) workers.delete(other);
-  const identity = JSON.stringify([access.managers.bootstrap, group, name]);
+  const identity = JSON.stringify([access.managers.bootstrap, topics, group, name]);
   const earlier = [...workers].filter((other) => other.identity === identity);
   const nowMs = access.clock.monotonicMs();
-  const followsEdit = earlier.every(({ readyAtMs }) => nowMs - readyAtMs >= MIN_EDIT_MS);
-  const worker = { identity, handler, isStopped, readyAtMs: Infinity };
+  const followsEdit = earlier.every(({ sinceMs }) => nowMs - sinceMs >= MIN_EDIT_MS);
+  const worker = { identity, handler, isStopped, sinceMs: nowMs, isReported: false };
   workers.add(worker);
   return () => {
-    worker.readyAtMs = access.clock.monotonicMs();
-    if (followsEdit && earlier.some((other) => other.handler !== handler && !other.isStopped())) {
+    worker.sinceMs = access.clock.monotonicMs();
+    const oldest = earlier.find((other) => other.handler !== handler && !other.isStopped());
+    if (followsEdit && oldest !== undefined && !oldest.isReported) {
+      oldest.isReported = true;
       (access.warn ?? printWarning)(
         `An earlier worker of ${group} still runs in this development server, so jobs may run old ` +
           "code. Restart the server, and stop each worker when its module is reloaded, or run it " +
