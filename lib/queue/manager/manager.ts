@@ -43,6 +43,7 @@ import { serveRestores } from "./restore_service.ts";
 import { ReplicaMover, type ReplicaMoveSettings } from "./replica_mover.ts";
 import { UserService, type UserServiceOptions } from "./user_service.ts";
 import { ClusterViews } from "./cluster_views.ts";
+import type { BrokerRequests } from "./full_disks.ts";
 import { TopicService } from "./topic_service.ts";
 import type { Marks } from "../../base/marks.ts";
 
@@ -84,7 +85,7 @@ export interface ManagerOptions {
   /** The service that raises the cluster's feature level. */
   readonly levels?: LevelService;
   /** The client for the coordinator partitions, which coordinate groups from feature level 2 on. */
-  readonly homes?: CoordinatorAccess;
+  readonly homes?: CoordinatorAccess & BrokerRequests;
   /** The services of higher layers that run inside this manager. */
   readonly extensions: readonly ManagerExtension[];
 }

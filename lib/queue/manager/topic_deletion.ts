@@ -18,7 +18,7 @@ import {
 /** This is longer than a flush, and shorter than one attempt of a request to the managers. */
 const COORDINATOR_MS = 2_000;
 /**
- * A coordinator is skipped when it has been silent for this long. A frozen leader uses up a whole
+ * On a full disk, a coordinator is skipped after this silence. A frozen leader uses up a whole
  * request, so this needs two of them. They fit into the deadline of Kafka's DeleteTopics.
  */
 const SILENCE_MS = 3_000;
@@ -36,6 +36,7 @@ export interface TopicDeletion {
   /** The timeout of the caller's request. */
   readonly timeoutMs: number;
   readonly mayConsume: (topic: string) => boolean;
+  readonly isOnFullDisk: () => Promise<boolean>;
 }
 
 export class TopicDeletionGuard {
@@ -52,10 +53,10 @@ export class TopicDeletionGuard {
 
   /**
    * Throws if letters are still unsent after a short wait. A coordinator that stays silent is
-   * skipped with a warning, because topics must be deletable in a damaged cluster too.
+   * skipped only if the topic is on a full disk, because it may need that space to respond again.
    */
   async awaitDeadLetters(deletion: TopicDeletion): Promise<void> {
-    const { topic } = deletion;
+    const { topic, timeoutMs, isOnFullDisk } = deletion;
     const skipped: Silence[] = [];
     const lists = await Promise.all(
       Array.from({ length: COORDINATOR_PARTITIONS }, async (_, partition) => {
@@ -70,9 +71,9 @@ export class TopicDeletionGuard {
     );
     const unsent = lists.flat();
     requireLettersSent(deletion, unsent);
-    if (!skipped.every(isLasting)) {
-      const reason = "a coordinator has not said whether it has dead letters to copy. Try again";
-      throw new TrilogError("unavailable", `Cannot delete topic ${topic}: ${reason}`);
+    if (!skipped.every(isLasting)) throw silenceError(topic, true);
+    if (skipped.length > 0 && !await isOnFullDisk()) {
+      throw silenceError(topic, leavesTimeToRetry(timeoutMs));
     }
     for (const { group, count, reason } of unsent) {
       const fields = { topic, group, count, reason };
@@ -111,6 +112,14 @@ export class TopicDeletionGuard {
     if (silence === undefined) return null;
     return this.clock.monotonicMs() - silence.confirmedMs < SILENCE_MEMORY_MS ? silence : null;
   }
+}
+
+function silenceError(topic: string, retryable: boolean): TrilogError {
+  const reason = "a coordinator has not said whether it has dead letters to copy";
+  const advice = "Try again, or run `trilog explain` to see what the coordinator needs";
+  return new TrilogError("unavailable", `Cannot delete topic ${topic}: ${reason}. ${advice}`, {
+    retryable,
+  });
 }
 
 function isLasting({ sinceMs, confirmedMs }: Silence): boolean {

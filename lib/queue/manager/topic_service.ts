@@ -24,13 +24,14 @@ import {
 } from "../protocol/topics/topic_directory.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { CoordinatorAccess } from "../client/connection/coordinators.ts";
+import { type BrokerRequests, isOnFullDisk } from "./full_disks.ts";
 import { type GatedContext } from "./gate.ts";
 import { type PermissionCheck, serveCommand } from "./leadership.ts";
 import { TopicDeletionGuard } from "./topic_deletion.ts";
 
 export interface TopicServiceOptions extends GatedContext {
   /** The client for the coordinator partitions, which may hold dead letters of a topic. */
-  readonly coordinators: CoordinatorAccess | null;
+  readonly coordinators: (CoordinatorAccess & BrokerRequests) | null;
   readonly responseThrottle: ResponseThrottle;
 }
 
@@ -163,18 +164,21 @@ export class TopicService {
   }
 
   private async prepareDeletion({ name, requestId }: Named & protocol.WithRequestId, call: Call) {
-    const { machine, gate: { access } } = this.options;
-    if (this.deletionGuard === null) return;
+    const { machine, coordinators, gate: { access } } = this.options;
+    if (this.deletionGuard === null || coordinators === null) return;
     // A follower forwards the command, and may not know the topic yet.
     await this.options.leadership.barrier(call);
     const { requests, topics, restoredTopics } = machine.state;
     if (requests.has(requestId) || !topics.has(name)) return;
+    // Below this level, a topic with the internal name belongs to a user.
+    if (this.options.leadership.level < COORDINATOR_LEVEL) return;
     if (!topics.has(protocol.COORDINATOR_TOPIC)) return;
     // No letter can be read from the topic of an unfinished restore, and the backup has its jobs.
     if (restoredTopics.get(name)?.isOpen === false) return;
     await this.deletionGuard.awaitDeadLetters({
       topic: name,
       timeoutMs: call.deadlineMs,
+      isOnFullDisk: () => isOnFullDisk(coordinators, machine.state, name),
       mayConsume: (topic) => access.allows(call.principal, "consume", topic),
     });
   }

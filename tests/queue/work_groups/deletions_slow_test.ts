@@ -16,7 +16,7 @@ import { PASSWORD, World } from "../../cli/backup/world.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { ALL, blockLetters, coordinatorOf, reject, rejectAll, start } from "./letters_world.ts";
 
-for (const [frozen, forMs] of [["coordinator", 10_000], ["majority", 2_200]] as const) {
+for (const [frozen, forMs] of [["coordinator", 10_000], ["majority", 7_000]] as const) {
   Deno.test(`deletions: a topic's letters survive a ${frozen} that freezes for ${forMs} ms`, async () => {
     const world = await start();
     await rejectAll(world);
@@ -32,7 +32,7 @@ for (const [frozen, forMs] of [["coordinator", 10_000], ["majority", 2_200]] as 
   });
 }
 
-Deno.test("deletions: only the first one waits for coordinators that have no majority", async () => {
+Deno.test("deletions: coordinators without a majority are skipped only on a full disk", async () => {
   const world = await start();
   const { client, cluster } = world;
   const names = Array.from({ length: 10 }, (_, at) => `t${at}`);
@@ -40,14 +40,34 @@ Deno.test("deletions: only the first one waits for coordinators that have no maj
   await rejectAll(world);
   const stopped = cluster.deployment.brokers.slice(1);
   for (const broker of stopped) broker.stop("kill");
+  await rejectsWith(
+    "unavailable",
+    () => world.settle(client.deleteTopic("jobs")),
+    "trilog explain",
+  );
+  const [{ disk }] = cluster.deployment.brokers;
+  disk.fill(0);
+  await cluster.run(6_000);
   const startMs = client.clock.monotonicMs();
   for (const name of names) assert(await world.settle(client.deleteTopic(name)));
   assertLess(client.clock.monotonicMs() - startMs, 5_000);
 
+  disk.setCapacity(null);
   for (const broker of stopped) broker.start();
   using _ = blockLetters();
   await cluster.run(6_000);
   await rejectsWith("unavailable", () => world.settle(client.deleteTopic("jobs")), "dead jobs");
+});
+
+Deno.test("deletions: a topic is deleted after its brokers have restarted on full disks", async () => {
+  const world = await start();
+  await rejectAll(world);
+  for (const broker of world.cluster.deployment.brokers) {
+    broker.stop("kill");
+    broker.disk.fill(0);
+    broker.start();
+  }
+  assert(await world.settle(world.client.deleteTopic("jobs")));
 });
 
 Deno.test("deletions: a disk that is no longer full costs no letter", async () => {
