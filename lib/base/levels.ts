@@ -208,6 +208,10 @@ export const CLOSED_CLUSTERS_LEVEL = SIXTH_LEVEL;
 export const PASSED_RATES_LEVEL = SIXTH_LEVEL;
 /** The managers can send only the topics that have changed since a version. */
 export const CHANGED_TOPICS_LEVEL = SIXTH_LEVEL;
+/** A change of a topic's options may require that they have not changed since they were read. */
+export const CONDITIONAL_OPTIONS_LEVEL = SIXTH_LEVEL;
+/** A search may ignore the white space around JSON's punctuation. */
+export const JSON_SPACING_LEVEL = SIXTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 6;

@@ -12,7 +12,7 @@ import {
 /** A null setting keeps its value, and an option with a null value is removed. */
 export type TopicChange = Omit<
   RequestOf<typeof alterTopicMethod> & RequestOf<typeof configureTopicMethod>,
-  "requestId"
+  "requestId" | "ifChecksum"
 >;
 
 /**
@@ -27,7 +27,7 @@ export async function changeTopic(
   const alter = () =>
     send(alterTopicMethod, { requestId: newRequestId(), ...settings, partitions });
   const configure = (fields: typeof settings) =>
-    send(configureTopicMethod, { requestId: newRequestId(), ...fields, options });
+    send(configureTopicMethod, { requestId: newRequestId(), ...fields, options, ifChecksum: null });
   // A request without options also works at feature level 1.
   if (options.length === 0) return void await alter();
   if (partitions === null) return void await configure(settings);

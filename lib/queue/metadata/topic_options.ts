@@ -11,6 +11,7 @@ import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import {
   configureTopicMethod,
   createConfiguredTopicMethod,
+  optionsChecksum,
   type TopicOption,
 } from "../protocol/topics/topic_options.ts";
 import { change } from "./command.ts";
@@ -47,11 +48,15 @@ export const configureTopic = change({
   since: TOPIC_OPTIONS_LEVEL,
   audit: (fields, state) => alterTopic.audit?.({ ...fields, partitions: null }, state) ?? null,
   fields: configureTopicMethod.fields,
-  apply(state, { options, ...fields }, context) {
+  apply(state, { options, ifChecksum, ...fields }, context) {
     const { name } = fields;
+    const current = state.topicOptions.get(name) ?? [];
+    if (ifChecksum !== null && ifChecksum !== optionsChecksum(current)) {
+      const reason = "another request has changed its settings. Try again";
+      throw new TrilogError("value_differs", `Cannot alter topic ${name}: ${reason}`);
+    }
     const changed = new Set(options.map((option) => option.name));
-    const unchanged = state.topicOptions.get(name)?.filter((option) => !changed.has(option.name)) ??
-      [];
+    const unchanged = current.filter((option) => !changed.has(option.name));
     const updated = options.flatMap(({ name, value }) => value === null ? [] : [{ name, value }]);
     refuseTooMany(`alter topic ${name}`, [...unchanged, ...updated]);
     alterTopic.apply(state, { ...fields, partitions: null }, context);

@@ -119,7 +119,11 @@ async function changeTopic(
     managers.request(alterTopicMethod, { ...request, partitions: null }, CHANGE_TIMEOUT_MS);
   const options = differences(current, requested);
   const alterWithOptions = () =>
-    managers.request(configureTopicMethod, { ...request, options }, CHANGE_TIMEOUT_MS);
+    managers.request(
+      configureTopicMethod,
+      { ...request, options, ifChecksum: null },
+      CHANGE_TIMEOUT_MS,
+    );
   await withOptions(`alter topic ${name}`, options, alterWithOptions, alterRetentionOnly);
 }
 

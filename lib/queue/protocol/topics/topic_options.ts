@@ -5,8 +5,14 @@
  * include them.
  */
 
+import { utf8 } from "../../../base/encoding/bytes.ts";
 import * as t from "../../../base/encoding/codec.ts";
-import { LARGE_BATCHES_LEVEL, TOPIC_OPTIONS_LEVEL } from "../../../base/levels.ts";
+import { crc32c } from "../../../base/encoding/crc32c.ts";
+import {
+  CONDITIONAL_OPTIONS_LEVEL,
+  LARGE_BATCHES_LEVEL,
+  TOPIC_OPTIONS_LEVEL,
+} from "../../../base/levels.ts";
 import { consistency, createTopicMethod } from "../metadata.ts";
 import { changed, commandMethod, readMethod, withConclusive } from "../method.ts";
 
@@ -95,7 +101,14 @@ export const configureTopicMethod = commandMethod(
      * unchanged.
      */
     options: t.list(levelChecked(t.record({ name: t.token, value: t.nullable(t.text) }))),
+    /** The change is refused with `value_differs` unless this is the {@link optionsChecksum}. */
+    ifChecksum: t.since(CONDITIONAL_OPTIONS_LEVEL, t.nullable(t.whole), null),
   },
   changed,
   { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
 );
+
+/** Takes all options of a topic, sorted by name. The managers' state machine depends on the result. */
+export function optionsChecksum(options: readonly TopicOption[]): number {
+  return crc32c(utf8(JSON.stringify(options.map(({ name, value }) => [name, value]))));
+}

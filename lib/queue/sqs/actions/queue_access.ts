@@ -1,9 +1,10 @@
 /** This module finds and changes the queue of a request, after checking the caller's permission. */
 
+import { isUnsupportedVersion } from "../../../base/levels.ts";
 import { isValidName } from "../../../base/limits.ts";
 import type { Permission } from "../../access/access.ts";
 import { SqsQueue } from "../../client/jobs/sqs_queue.ts";
-import { configureTopicMethod } from "../../protocol/mod.ts";
+import { configureTopicMethod, optionsChecksum } from "../../protocol/topics/topic_options.ts";
 import type { ActionContext } from "../action.ts";
 import { noSuchQueueError } from "../errors.ts";
 import type { Catalog, Queue } from "./catalog.ts";
@@ -73,22 +74,32 @@ export function changeQueue(
   const name = authorizedName(context, "admin", nameInUrl(url));
   return queuesOf(context).change(
     name,
-    (catalog) => store(context, name, changesOf(existingQueue(catalog, name), catalog)),
+    (catalog) => store(context, catalog, name, changesOf(existingQueue(catalog, name), catalog)),
   );
 }
 
-/** Stores values in an existing topic, and returns the new queue. */
+/**
+ * Stores values in an existing topic, and returns the new queue. Throws `value_differs` if the
+ * topic's options are no longer those in `catalog`, provided that the managers can check that.
+ */
 export async function store(
   context: ActionContext,
+  catalog: Catalog,
   name: string,
   { MessageRetentionPeriod: retention, ...changes }: StoredChanges,
 ): Promise<Queue> {
-  await context.managers.request(configureTopicMethod, {
-    requestId: context.client.newRequestId(),
-    name,
-    retentionBytes: null,
-    retentionMs: retention ? Number(retention) * 1_000 : null,
-    options: optionChangesOf(changes),
-  }, REQUEST_MS);
+  const send = (ifChecksum: number | null) =>
+    context.managers.request(configureTopicMethod, {
+      requestId: context.client.newRequestId(),
+      name,
+      retentionBytes: null,
+      retentionMs: retention ? Number(retention) * 1_000 : null,
+      options: optionChangesOf(changes),
+      ifChecksum,
+    }, REQUEST_MS);
+  await send(optionsChecksum(catalog.topics.byName.get(name)!.options)).catch((thrown) => {
+    if (!isUnsupportedVersion(thrown)) throw thrown;
+    return send(null);
+  });
   return existingQueue(await queuesOf(context).latest(), name);
 }

@@ -54,7 +54,7 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
     // the name or the feature level is too low for SQS, so no unusable queue is created.
     const settings = { name, isFifo: false, retentionMs: 0, redrive: null };
     await new SqsQueue(context.client, settings).remove();
-    if (existing !== undefined) return await store(context, name, values);
+    if (existing !== undefined) return await store(context, catalog, name, values);
     await createTopic(context, name, values);
     isNewTopic = true;
     return existingQueue(await serverQueues.latest(), name);
@@ -113,7 +113,7 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
   await serverQueues.change(name, async (catalog) => {
     const queue = existingQueue(catalog, name);
     const messages = messagesOf(context, queue);
-    // The managers wait for dead letters too, but they skip a coordinator that does not respond.
+    // The managers wait for dead letters too, but up to 0.6.0 they skip a silent coordinator.
     if (queue.redrive !== null) {
       requireTopicDeletable(`delete queue ${name}`, await messages.flushDeadLetters(), 0);
     }
