@@ -45,15 +45,28 @@ export function searchHandlers(queue: Queue): Handlers<typeof SEARCH_ROUTES> {
 export function searchFilterOf(
   { clock }: Queue,
   { parameters }: Exchange,
-  { address, id_prefix: idPrefix, key, state, text, ...times }: ValuesOf<typeof searchConditions>,
+  conditions: ValuesOf<typeof searchConditions>,
 ): JobSearchFilter {
+  const { address, id_prefix: idPrefix, key, state, text, ignore_spacing: ignoreSpacing } =
+    conditions;
   const names = ["since", "until", "ended_since", "ended_until"] as const;
   const [since, until, endedSince, endedUntil] = names.map((name) => {
-    const ageMs = parseDuration(times[name] ?? "");
+    const ageMs = parseDuration(conditions[name] ?? "");
     // The declaration accepts what `Date.parse` does, which guesses at ambiguous dates.
     return ageMs === null ? parameters.optionalTime(name) ?? undefined : clock.wallMs() - ageMs;
   });
-  return { address, idPrefix, key, state, text, since, until, endedSince, endedUntil };
+  return {
+    address,
+    idPrefix,
+    key,
+    state,
+    text,
+    ignoreSpacing,
+    since,
+    until,
+    endedSince,
+    endedUntil,
+  };
 }
 
 export function foundJobFields(job: SearchedJob): ValueOf<typeof foundJob> {

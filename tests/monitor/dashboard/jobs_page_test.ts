@@ -238,7 +238,7 @@ Deno.test("500 schedules are searched and paged, and those with a problem come f
 Deno.test("the search box takes a text for an address only if it names a queue's topic", () => {
   assertEquals(["mail/0/7", "2030/1/31"].map((text) => conditionsOf({ text }, ["mail"])), [
     { address: "mail/0/7" },
-    { text: "2030/1/31" },
+    { text: "2030/1/31", ignore_spacing: true },
   ]);
 });
 

@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { command as job } from "../../../cmd/job.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { conditionsOf } from "../../../lib/monitor/dashboard/page/search/search_pages.js";
 import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
 import { parseCommand, resolveCommand } from "../../../lib/terminal/parse.ts";
 import { PASSWORD, World } from "../../cli/backup/world.ts";
@@ -36,6 +37,26 @@ Deno.test("the HTTP API returns pages of jobs, whose values are unchanged", () =
     assertEquals(await world.refusal("GET /jobs/search?since=job+1"), "400 invalid_argument");
     assertEquals(await world.refusal("GET /jobs/search?group=none"), "404 no_such_group");
   }));
+
+for (const [level, expected] of [[5, ["a"]], [6, ["a", "b"]]] as const) {
+  Deno.test(`the dashboard ignores the spacing of JSON if the servers can, at level ${level}`, () =>
+    RestWorld.run({ brokers: 1, level }, async (world) => {
+      await world.ok("PUT /groups/senders", { topics: ["mail"], keep_results_seconds: 600 });
+      const inputs = { a: '{"order":42}', b: '{"order": 42}', c: '{"order": 43}' };
+      for (const [id, text] of Object.entries(inputs)) await world.ok(SEND, { id, text });
+      const idsOf = async (conditions) =>
+        (await world.ok("POST /jobs/search", conditions)).jobs.map(({ id }) => id).sort();
+      const exact = { text: '"order":42' };
+      const typed = conditionsOf(exact, []);
+      assertEquals([await idsOf(exact), await idsOf(typed)], [["a"], expected]);
+      for (const _ of Object.keys(inputs)) {
+        for (const { job } of await world.take()) await world.ok(`POST ${WORK}/done`, { job });
+      }
+      const rerun = "POST /groups/senders/rerun";
+      assertEquals(await world.refusal(rerun, { ignore_spacing: true }), "400 invalid_argument");
+      assertEquals((await world.ok(rerun, typed)).added, expected.length);
+    }));
+}
 
 async function runSearch({ cluster: { deployment, program } }: World, ...words: string[]) {
   const { clock, random, sockets } = program;

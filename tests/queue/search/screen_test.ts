@@ -32,3 +32,18 @@ Deno.test("any part of a text passes the screen, in any case, composition and es
   }
   assert(!new BatchScreen({ ...ANY_JOB, text: "山田" }, false).mayMatch(utf8("山口"), true));
 });
+
+Deno.test("any part of a JSON text is found in any spacing, if the filter ignores that", () => {
+  const random = new Prng(1);
+  const tokens = '{|"order"|:|42|,|"a b"|:|[|"ü"|,|{|}|]|}'.split("|");
+  const spaced = (parts) =>
+    parts.reduce((text, part) => text + random.pick(["", " ", "\r\n\t "]) + part);
+  for (let round = 0; round < 300; round += 1) {
+    const stored = random.pick(ENCODERS)(spaced(tokens));
+    const text = spaced(tokens.slice(random.below(7), 7 + random.below(8)));
+    const filter = { ...ANY_JOB, text, ignoreSpacing: true };
+    assert(new JobMatcher(filter).hasText(stored), `${text} does not match ${stored}`);
+    assert(new BatchScreen(filter, false).mayMatch(utf8(stored), true), `${text} is screened out`);
+  }
+  assert(!new JobMatcher({ ...ANY_JOB, text: '"ab":', ignoreSpacing: true }).hasText('"a b":'));
+});

@@ -8,7 +8,11 @@ import { utf8 } from "../../../base/encoding/bytes.ts";
 import { pack } from "../../../base/encoding/msgpack.ts";
 import { GAP_HEADER, type InputState } from "../../protocol/jobs/job_history.ts";
 import type { SearchFilter } from "../../protocol/topics/search.ts";
-import { foldedText } from "../../protocol/topics/search_matching.ts";
+import {
+  foldedText,
+  JSON_PUNCTUATION,
+  withoutSpacing,
+} from "../../protocol/topics/search_matching.ts";
 
 /**
  * A part of a text without backslashes and combining marks. A backslash may or may not be escaped, and
@@ -17,6 +21,8 @@ import { foldedText } from "../../protocol/topics/search_matching.ts";
 const SIMPLE_RUN = /(?:[^\\\p{M}](?!\p{M}))+/gu;
 /** The characters that no JSON encoder escapes. */
 const NEVER_ESCAPED = /[\w ,.:@-]/;
+/** Any white space, which is escaped if the JSON is itself in a string. */
+const SPACING = String.raw`(?:[ \t\r\n]|\\[trn]|\\u000[9aAdD])*`;
 const SHORT_ESCAPES: Readonly<Record<string, string>> = {
   '"': '"',
   "/": "/",
@@ -68,14 +74,18 @@ function encodingsOf(point: string): string {
 }
 
 /** Returns a pattern for the bytes of a part of a text, in any case, composition and escaping. */
-function patternOf(text: string): RegExp | null {
-  const runs: readonly string[] = foldedText(text).match(SIMPLE_RUN) ?? [];
+function patternOf(text: string, ignoreSpacing: boolean): RegExp | null {
+  const folded = foldedText(ignoreSpacing ? withoutSpacing(text) : text);
+  const runs: readonly string[] = folded.match(SIMPLE_RUN) ?? [];
   const longest = runs.reduce((best, run) => run.length > best.length ? run : best, "");
   // Identifiers of one kind share their beginning, so the end rules out more.
-  const patterns = [...longest].slice(-MAX_PATTERN_CHARACTERS).map((character) => {
+  const patterns = [...longest].slice(-MAX_PATTERN_CHARACTERS).map((character, at, all) => {
     const forms = [character, character.toUpperCase(), OTHER_FORMS[character] ?? character]
       .flatMap((form) => [form, form.normalize("NFD")]);
-    return anyOf(forms.map((form) => Array.from(form, encodingsOf).join("")));
+    const mayFollowSpace = ignoreSpacing && at > 0 &&
+      JSON_PUNCTUATION.test(all[at - 1] + character);
+    return (mayFollowSpace ? SPACING : "") +
+      anyOf(forms.map((form) => Array.from(form, encodingsOf).join("")));
   });
   return longest === "" ? null : new RegExp(patterns.join(""));
 }
@@ -109,7 +119,7 @@ export class BatchScreen {
       };
     }
     this.required.push(...labels.map((label) => [label]));
-    this.pattern = text === null ? null : patternOf(text);
+    this.pattern = text === null ? null : patternOf(text, filter.ignoreSpacing);
   }
 
   /**

@@ -87,7 +87,8 @@ export async function prepareRerun(
 ): Promise<() => Promise<Required<RerunReport>>> {
   const tag = tagOf(options, () => client.newRequestId());
   requireKnownOptions(filter, FILTER_NAMES);
-  if (Object.values(searchQueryOf(filter).filter).every((condition) => condition === null)) {
+  const { ignoreSpacing: _, ...conditions } = searchQueryOf(filter).filter;
+  if (Object.values(conditions).every((condition) => condition === null)) {
     const reason = "the filter is empty. Name a job, or give a condition such as a state or a time";
     throw new TrilogError("invalid_argument", `Cannot run jobs again: ${reason}`);
   }

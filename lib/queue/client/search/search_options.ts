@@ -9,9 +9,9 @@ import {
   SEARCHED_STATES,
   type SearchFilter,
 } from "../../protocol/topics/search.ts";
-import { requireValidFilter } from "../../protocol/topics/search_matching.ts";
+import { JSON_PUNCTUATION, requireValidFilter } from "../../protocol/topics/search_matching.ts";
 import { parseJobAddress } from "../jobs/job_address.ts";
-import { choiceOption, integerOption, requireKnownOptions } from "../options.ts";
+import { choiceOption, flagOption, integerOption, requireKnownOptions } from "../options.ts";
 import type { JobSearchOptions } from "./search_types.ts";
 
 export const FILTER_NAMES = [
@@ -20,6 +20,7 @@ export const FILTER_NAMES = [
   "key",
   "state",
   "text",
+  "ignoreSpacing",
   "since",
   "until",
   "endedSince",
@@ -36,7 +37,7 @@ export interface SearchQuery {
 export function searchQueryOf(options: JobSearchOptions): SearchQuery {
   requireKnownOptions(options, [...FILTER_NAMES, "after", "limit"]);
   const { address, idPrefix, key, state, text, since, until, endedSince, endedUntil } = options;
-  const { after = null, limit = DEFAULT_FOUND_JOBS } = options;
+  const { ignoreSpacing = false, after = null, limit = DEFAULT_FOUND_JOBS } = options;
   if (integerOption("limit", limit, 1) > MAX_FOUND_JOBS) {
     throw invalid("limit", `a page holds at most ${MAX_FOUND_JOBS} jobs, not ${limit}`);
   }
@@ -46,6 +47,7 @@ export function searchQueryOf(options: JobSearchOptions): SearchQuery {
     key: key === undefined ? null : key instanceof Uint8Array ? key : utf8(textOption("key", key)),
     state: state === undefined ? null : choiceOption("state", state, SEARCHED_STATES),
     text: textOption("text", text) || null,
+    ignoreSpacing: flagOption("ignoreSpacing", ignoreSpacing) && JSON_PUNCTUATION.test(text ?? ""),
     sinceMs: since === undefined ? null : Math.ceil(timeOption("since", since)),
     untilMs: until === undefined ? null : Math.floor(timeOption("until", until)),
     endedSinceMs: endedSince === undefined ? null : Math.ceil(timeOption("endedSince", endedSince)),

@@ -22,6 +22,11 @@ export interface JobSearchFilter {
    * JSON has escaped a character.
    */
   readonly text?: string | undefined;
+  /**
+   * Whether `text` ignores the white space around JSON's punctuation, so that `"order":42` finds
+   * `"order": 42`. The default is false. Servers before 0.7.0 always compare the spacing.
+   */
+  readonly ignoreSpacing?: boolean | undefined;
   /** The earliest {@link FoundJob.timeMs}, as a date or in milliseconds since the Unix epoch. */
   readonly since?: Date | number | undefined;
   /** The latest {@link FoundJob.timeMs}, as a date or in milliseconds since the Unix epoch. */

@@ -1,5 +1,6 @@
 /** This module sends the next request of a source, and turns its response into steps. */
 
+import { isUnsupportedVersion } from "../../../base/levels.ts";
 import {
   entryOf,
   type EntrySummary,
@@ -58,7 +59,19 @@ export interface SourceRead {
 
 export function readSource(scope: SearchScope, source: Source, limit: number): Promise<SourceRead> {
   const { history } = source;
-  return history ? readHistory(scope, source, history, limit) : readGroup(scope, source, limit);
+  const read = history
+    ? readHistory(scope, source, history, limit)
+    : readGroup(scope, source, limit);
+  if (!scope.filter.ignoreSpacing) return read;
+  // The dashboard always sets this option, and must keep finding jobs during an upgrade.
+  return read.catch((thrown) => {
+    if (!isUnsupportedVersion(thrown)) throw thrown;
+    return readSource(
+      { ...scope, filter: { ...scope.filter, ignoreSpacing: false } },
+      source,
+      limit,
+    );
+  });
 }
 
 async function readGroup(scope: SearchScope, source: Source, limit: number): Promise<SourceRead> {

@@ -61,7 +61,7 @@ export const RERUN_ROUTES = {
       ),
     },
     rules: {
-      needsOneOf: ["address", "id", ...FILTER_NAMES],
+      needsOneOf: ["address", "id", ...FILTER_NAMES.filter((name) => name !== "ignore_spacing")],
       excludes: { address: ["id"] },
     },
     answers: {

@@ -34,6 +34,10 @@ export const searchConditions = {
   key: optional(text, "The whole key of the job."),
   state: optional(state, "The state of the job."),
   text: optional(text, "A text in the job's id, key, input, result or errors, in any letter case."),
+  ignore_spacing: optional(
+    flag,
+    "Whether `text` ignores the white space around JSON's punctuation.",
+  ),
   since: optional(timeOrAge, "The earliest `time` of the job, or a duration ago, such as `24h`."),
   until: optional(timeOrAge, "The latest `time` of the job, or a duration ago."),
   ended_since: optional(

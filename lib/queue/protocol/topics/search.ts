@@ -5,7 +5,12 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { END_TIMES_LEVEL, JOB_SEARCH_LEVEL, RETIRED_JOBS_LEVEL } from "../../../base/levels.ts";
+import {
+  END_TIMES_LEVEL,
+  JOB_SEARCH_LEVEL,
+  JSON_SPACING_LEVEL,
+  RETIRED_JOBS_LEVEL,
+} from "../../../base/levels.ts";
 import { historyGap } from "../jobs/job_history.ts";
 import { contentFields } from "../jobs/job_messages.ts";
 import { STATUS_STATES } from "../jobs/job_results.ts";
@@ -40,6 +45,8 @@ export const searchFilter = t.record({
   /** Inclusive bounds on the time of a job's finish or death. No other job meets them. */
   endedSinceMs: t.since(END_TIMES_LEVEL, t.nullable(t.whole), null),
   endedUntilMs: t.since(END_TIMES_LEVEL, t.nullable(t.whole), null),
+  /** Whether `text` also matches with other white space around JSON's punctuation. */
+  ignoreSpacing: t.since(JSON_SPACING_LEVEL, t.flag, false),
 });
 export type SearchFilter = t.Decoded<typeof searchFilter>;
 
@@ -52,6 +59,7 @@ export const ANY_JOB: SearchFilter = {
   key: null,
   state: null,
   text: null,
+  ignoreSpacing: false,
   ...ANY_TIME,
 };
 

@@ -18,6 +18,18 @@ export function foldedText(text: string): string {
   return text.normalize("NFC").toLowerCase().replaceAll("ς", "σ");
 }
 
+export const JSON_PUNCTUATION = /[{}[\]:,]/;
+
+/** Removes the white space around JSON's punctuation, also in strings, which a fragment cannot tell. */
+export function withoutSpacing(text: string): string {
+  // A pattern that looks ahead for the punctuation would take quadratic time on a run of spaces.
+  return text.replace(
+    /[ \t\r\n]+/g,
+    (spaces: string, at: number) =>
+      JSON_PUNCTUATION.test(text.charAt(at - 1) + text.charAt(at + spaces.length)) ? "" : spaces,
+  );
+}
+
 function unescaped(json: string): string {
   return json.replace(
     JSON_ESCAPE,
@@ -61,9 +73,14 @@ export function mayMatchIn(
 /** Tests the parts of a job against a filter. A test passes if the filter has no such condition. */
 export class JobMatcher {
   private readonly text: string | null;
+  /** The text without its spacing, or null if the spacing must match. */
+  private readonly compactText: string | null;
 
   constructor(readonly filter: SearchFilter) {
     this.text = filter.text === null ? null : foldedText(filter.text);
+    this.compactText = filter.ignoreSpacing && this.text !== null
+      ? withoutSpacing(this.text)
+      : null;
   }
 
   hasAddress({ topic, partition, offset }: JobPosition, count = 1): boolean {
@@ -111,12 +128,15 @@ export class JobMatcher {
 
   /** A text matches as it is stored, and also after its JSON escapes have been decoded. */
   hasText(content: string | Uint8Array | null): boolean {
-    const { text } = this;
+    const { text, compactText } = this;
     if (text === null) return true;
     if (content === null) return false;
     const stored = typeof content === "string" ? content : displayText(content);
-    return foldedText(stored).includes(text) ||
-      (stored.includes("\\") && foldedText(unescaped(stored)).includes(text));
+    const isIn = (folded: string) =>
+      folded.includes(text) ||
+      (compactText !== null && withoutSpacing(folded).includes(compactText));
+    return isIn(foldedText(stored)) ||
+      (stored.includes("\\") && isIn(foldedText(unescaped(stored))));
   }
 
   hasTextInDetails(result: string | null, errors: readonly FailedAttempt[]): boolean {

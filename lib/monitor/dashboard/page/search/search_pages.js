@@ -21,7 +21,7 @@ export const NOTHING_FOUND = { jobs: [], omissions: [], searchedBackTo: null, ne
 export function conditionsOf({ text, ...others }, topics) {
   if (text === undefined) return others;
   const isAddress = ADDRESS.test(text) && topics.includes(text.split("/")[0]);
-  return { ...others, [isAddress ? "address" : "text"]: text };
+  return { ...others, ...isAddress ? { address: text } : { text, ignore_spacing: true } };
 }
 
 /**
