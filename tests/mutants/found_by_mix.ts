@@ -185,6 +185,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "...bySeverity(explainServerMetrics(evidence))]",
     put: "]",
     breaks: "If full disks stop the managers, `explain` names no disk.",
+    killers: ["tests/monitor/explain/explain_test.ts"],
+    filter: "no majority because their disks are full",
   },
   {
     name: "compaction-reported-as-new-membership",
@@ -201,6 +203,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "Math.max(STALE_TRANSACTION_MS,",
     put: "Math.max(MAX_TRANSACTION_MS,",
     breaks: "After an unclean recovery, an ended transaction holds up readers for 15 minutes.",
+    killers: ["tests/queue/broker/transaction_participant_test.ts"],
+    filter: "its age has doubled",
   },
   {
     name: "lost-outcome-blocks-group",

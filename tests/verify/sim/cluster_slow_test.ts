@@ -16,7 +16,7 @@ const SWEEPS = [
 ] as const;
 
 /** CI meets these faults in the stored plans of the mix. */
-const IN_STORED_PLANS = ["recover", "early_loss"];
+const IN_STORED_PLANS = ["recover"];
 
 for (const [system, kinds] of sweepCases(SWEEPS, ([, [kind]]) => !IN_STORED_PLANS.includes(kind))) {
   Deno.test(`seeds of ${system} keep every promise under ${kinds.join(", ")}`, async () => {
