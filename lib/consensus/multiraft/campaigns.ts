@@ -103,9 +103,10 @@ export class CampaignLimiter<HostedReplica extends Campaigner> {
   /** The start time of each campaign that holds a slot. */
   private readonly inFlight = new Map<HostedReplica, number>();
   /**
-   * The queues of waiting replicas, in order of priority: first leaders, replicas with no first
-   * leader to defer to, and replicas that defer to another process.
+   * The queues of waiting replicas, in order of priority: first leaders that a client waits for, other
+   * first leaders, replicas with no first leader to defer to, and those that defer to another process.
    */
+  private readonly requested = new Set<HostedReplica>();
   private readonly preferred = new Set<HostedReplica>();
   private readonly others = new Set<HostedReplica>();
   private readonly deferred = new Map<ReplicaId, Set<HostedReplica>>();
@@ -243,6 +244,11 @@ export class CampaignLimiter<HostedReplica extends Campaigner> {
     return true;
   }
 
+  /** Moves a first leader ahead of the idle ones. Any other replica would split the votes. */
+  prioritize(replica: HostedReplica): void {
+    if (this.preferred.has(replica)) this.enqueue(replica, this.requested);
+  }
+
   /** Records that this process opened a replica. */
   onReplicaOpened(nowMs: number): void {
     this.openedMs = nowMs;
@@ -285,7 +291,7 @@ export class CampaignLimiter<HostedReplica extends Campaigner> {
 
   /** Returns the waiting replica that gets the next slot. */
   private next(nowMs: number): HostedReplica | undefined {
-    for (const [replica] of [this.preferred, this.others]) {
+    for (const [replica] of [this.requested, this.preferred, this.others]) {
       if (replica !== undefined) return replica;
     }
     for (const [replica] of this.deferred.values()) {

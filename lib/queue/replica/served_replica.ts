@@ -68,6 +68,7 @@ export abstract class ServedReplica implements PartitionIdentity {
       throw new TrilogError("unknown_group", `Cannot ${action} ${this.label}: ${reason}`);
     }
     if (this.replica.isLeader) return;
+    if (this.replica.isWaitingForSlot) this.replica.prioritizeCampaign();
     const leader = this.replica.leaderAddress();
     const missing = leader === undefined ? this.replica.missingQuorum() : null;
     const message = `Cannot ${action} ${this.label}: ${this.notLeaderReason(leader, missing)}`;

@@ -57,3 +57,18 @@ Deno.test("a replica waits longer for a campaign while that process keeps campai
   assertEquals(mayBegin(1_900, 2_000), false);
   assertEquals(mayBegin(3_900, 4_000), true);
 });
+
+Deno.test("a first leader that a client waits for gets the next slot, and no other replica does", () => {
+  const campaigns = limiterWithManyGroups();
+  const own = Array.from({ length: 100 }, () => ({ ...replica(), firstLeader: "b" }));
+  const deferring = replica();
+  for (const one of [...own, deferring]) campaigns.mayCampaign(one, 0);
+  for (const one of [deferring, own[99]]) campaigns.prioritize(one);
+  campaigns.forget(own[0]);
+  campaigns.tick(1, false);
+  assertEquals([own[99], own[64], deferring].map((one) => one.isWaitingForSlot), [
+    false,
+    true,
+    true,
+  ]);
+});
