@@ -57,6 +57,18 @@ Deno.test("the status names a rack that must not fail, and keeps its verdict", a
   assertEquals([faultTolerance.anyServerMayFail, rackTolerance!.anyRackMayFail], [true, false]);
 });
 
+Deno.test("the advice fits a server without a rack, and votes that no rebalancing moves", async () => {
+  const status = await statusOf(await threeOfFive());
+  const [first, second, third] = status.brokers;
+  assertEquals(rackToleranceOf({ ...status, brokers: [first, { ...second, rack: "" }, third] }), {
+    anyRackMayFail: false,
+    reason: "the rack of s2 is unknown",
+    advice: "Start every server with --rack",
+  });
+  const brokers = [...status.brokers, { ...third, replicaId: "r4", address: "s4:1", rack: "c" }];
+  assertMatch(rackToleranceOf({ ...status, brokers, partitions: [] })!.advice!, /votes to move/);
+});
+
 Deno.test("five servers survive the loss of each rack, also after a long one has moved the votes", async () => {
   const cluster = await threeOfFive();
   const { deployment } = cluster;

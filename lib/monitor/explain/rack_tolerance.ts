@@ -18,20 +18,31 @@ export type RackTolerance =
 
 /** The maximum number of racks whose loss is described. The rest are only counted. */
 const MAX_DESCRIBED_RACKS = 3;
+const MANAGERS = "the managers";
 
 /** Returns null if no broker has a rack. A manager without a broker counts as outside all racks. */
 export function rackToleranceOf(status: ClusterStatus): RackTolerance | null {
   const racks = [...new Set(status.brokers.map(({ rack }) => rack))].filter(Boolean).sort();
   if (racks.length === 0) return null;
-  const losses = racks.flatMap((rack) => {
-    const stopped = stoppedWithout(rack, status);
+  // Such a server may be in any rack, so nothing can be promised.
+  const unplaced = status.brokers.find(({ rack, alive }) => alive && !rack);
+  if (unplaced !== undefined) {
+    const reason = `the rack of ${unplaced.id} is unknown`;
+    return { anyRackMayFail: false, reason, advice: "Start every server with --rack" };
+  }
+  const stoppedByRack = racks.map((rack) => stoppedWithout(rack, status));
+  const losses = stoppedByRack.flatMap((stopped, at) => {
     if (stopped.length === 0) return [];
-    return [`the loss of rack ${printable(rack)} would stop ${listed(stopped)}`];
+    return [`the loss of rack ${printable(racks[at])} would stop ${listed(stopped)}`];
   });
   if (losses.length === 0) return { anyRackMayFail: true, reason: null, advice: null };
   const { length: omitted } = losses.splice(MAX_DESCRIBED_RACKS);
   if (omitted > 0) losses.push(`${counted(omitted, "more rack")} must not fail`);
-  return { anyRackMayFail: false, reason: losses.join("; "), advice: adviceFor(status) };
+  return {
+    anyRackMayFail: false,
+    reason: losses.join("; "),
+    advice: adviceFor(status, stoppedByRack.flat()),
+  };
 }
 
 function stoppedWithout(lost: string, status: ClusterStatus): string[] {
@@ -52,18 +63,21 @@ function stoppedWithout(lost: string, status: ClusterStatus): string[] {
   const hasStore = stopped.some(isStorePartition);
   const internalCount = stopped.length - userCount - Number(hasStore);
   return [
-    ...stops(votingManagers(status).map(({ replicaId }) => replicaId)) ? ["the managers"] : [],
+    ...stops(votingManagers(status).map(({ replicaId }) => replicaId)) ? [MANAGERS] : [],
     ...userCount > 0 ? [counted(userCount, "partition")] : [],
     ...internalCount > 0 ? [counted(internalCount, "internal partition")] : [],
     ...hasStore ? ["the key-value store"] : [],
   ];
 }
 
-function adviceFor({ brokers, managers }: ClusterStatus): string {
+function adviceFor({ brokers, managers }: ClusterStatus, stopped: readonly string[]): string {
   const racks = new Set(brokers.filter((one) => one.rack && !one.draining).map(({ rack }) => rack));
   if (racks.size < MIN_FAULT_TOLERANT_VOTERS) return "Run servers in three racks";
   if (brokers.some(({ alive }) => !alive) || managers.some(isOutOfContact)) {
     return "Start or remove the servers that are down";
+  }
+  if (stopped.every((part) => part === MANAGERS)) {
+    return "Wait for their votes to move, and upgrade any server that is older than 0.7.0";
   }
   return "If no replicas are moving, run `trilog cluster rebalance`";
 }
