@@ -3,6 +3,8 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { statusLines, statusObject } from "../../../lib/cli/shared/cluster_view.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
+import { MAX_QUEUES } from "../../../lib/queue/coordinator/work_groups/job_metrics.ts";
+import { stepFamilies } from "../../../lib/queue/coordinator/work_groups/steps/step_metrics.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { readFindings } from "../../../lib/verify/sim/mix/findings.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
@@ -67,4 +69,22 @@ Deno.test("one dead job is not blamed for the room that living ones hold", async
   await add(1, "dies");
   await add(35, "sleeps");
   assertEquals([await codes(), lines], [["job_records_large"], []]);
+});
+
+Deno.test("a queue whose dead jobs fill its room has metrics, however many queues precede it", () => {
+  const partitionWith = (name, bytes) => {
+    const table = { listIn: () => [{ from: 0, to: 1 }] };
+    const group = { name, settings: { steps: true }, sharePartitions: [{ number: 1, table }] };
+    const records = { bytes, of: () => ({}), within: () => [{ bytes }] };
+    const outbox = { dropped: new Map(), groupBytes: new Map() };
+    const sizes = { maxRecordsBytes: 100, projectedRecordsBytes: 100 };
+    return {
+      machine: { list: () => [group], group: () => group, records, outbox },
+      limits: { ...sizes, total: () => bytes, pressureOn: () => null },
+      failures: new Map(),
+    };
+  };
+  const idle = Array.from({ length: MAX_QUEUES }, (_, at) => partitionWith(`idle-${at}`, 0));
+  const families = stepFamilies([...idle, partitionWith("last", 50)], 0);
+  assert(families.some(({ name }) => name === "trilog_jobs_dead_records_ratio"));
 });

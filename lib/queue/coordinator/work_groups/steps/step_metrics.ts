@@ -2,6 +2,7 @@
 
 import { MetricCollector } from "../../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../../base/metrics.ts";
+import { DEAD_RECORDS_WARNING_RATIO } from "../../../protocol/jobs/dead_records.ts";
 import type { GroupMachine, WorkGroup } from "../../machine.ts";
 import { MAX_QUEUES } from "../job_metrics.ts";
 import type { OutboxFailure } from "../outbox/outbox_sender.ts";
@@ -25,15 +26,24 @@ export function stepFamilies(partitions: readonly LedPartition[], nowMs: number)
     const { dropped, groupBytes } = machine.outbox;
     const withSteps = machine.list().filter(({ settings }) => settings.steps);
     const dead = deadRecordsOf(machine, partition.limits);
-    // The messages of a deleted group stay in the outbox. Groups with problems come first.
+    // The messages of a deleted group stay in the outbox.
     const names = new Set([
       ...[...failures.keys(), ...dropped.keys(), ...groupBytes.keys()],
       ...withSteps.map(({ name }) => name),
     ]);
-    return [...names].map((name) => ({ partition, name, dead: dead.get(name) }));
+    return [...names].map((name) => {
+      const group = machine.group(name);
+      const hasProblem = failures.has(name) || dropped.has(name) ||
+        (dead.get(name)?.ratio ?? 0) >= DEAD_RECORDS_WARNING_RATIO ||
+        (group !== undefined && partition.limits.pressureOn(group) !== null);
+      return { partition, name, group, dead: dead.get(name), hasProblem };
+    });
   });
-  for (const { partition, name, dead } of groups.slice(0, MAX_QUEUES)) {
-    const group = partition.machine.group(name);
+  // Findings and alerts see only the groups that are exported.
+  if (groups.length > MAX_QUEUES) {
+    groups.sort((left, right) => Number(right.hasProblem) - Number(left.hasProblem));
+  }
+  for (const { partition, name, group, dead } of groups.slice(0, MAX_QUEUES)) {
     if (group?.settings.steps) addRecords(collector, partition, group, dead);
     addOutbox(collector, partition, name, nowMs);
   }
