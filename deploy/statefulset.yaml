@@ -52,6 +52,14 @@ spec:
               labelSelector:
                 matchLabels:
                   app: trilog
+      # A volume stays in its first zone. With DoNotSchedule, every node would need a zone label.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app: trilog
       securityContext:
         runAsUser: 1000
         runAsGroup: 1000
