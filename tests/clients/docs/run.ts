@@ -38,7 +38,7 @@ const NAMESPACES = ["-rn", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const PAGE_TIMEOUT_MS = 300_000;
 const TSX = "node --import tsx";
 const BROWSER = "in_browser ";
-const PYTHON_PACKAGE = /python3 -m (trilog|pytest)|\btrilog\.Client\(/;
+const PYTHON_PACKAGE = /python3 -m (trilog|pytest)|\btrilog\.(Async)?Client\(/;
 const PYTHON_FRAMEWORKS = /python3 manage\.py/;
 
 /** The optional programs that pages use, each with the arguments that test it. */
