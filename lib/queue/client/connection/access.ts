@@ -57,7 +57,7 @@ export interface PartitionAccess {
 
 /** What an append occupies in the window of its partition. */
 export interface AppendSize {
-  /** The number of log entries. */
+  /** The number of log entries, unless the leader merges them. */
   readonly entries: number;
   readonly bytes: number;
 }

@@ -14,7 +14,6 @@ import { Deadline } from "./deadline.ts";
 import { PendingAppend } from "./pending_append.ts";
 
 const MAX_REQUESTS = 256;
-const MAX_ENTRIES = 500;
 
 export class AppendWindows {
   /** The windows that have requests in flight. */
@@ -103,8 +102,9 @@ export class AppendWindow {
     if (this.isAdmitting) return;
     this.isAdmitting = true;
     for (const start of this.waiting) {
-      const isFull = this.requests >= MAX_REQUESTS || this.entries >= MAX_ENTRIES ||
-        this.bytes >= this.congestion.windowBytes;
+      const { windowBytes, windowEntries } = this.congestion;
+      const isFull = this.requests >= MAX_REQUESTS || this.entries >= windowEntries ||
+        this.bytes >= windowBytes;
       if (isFull) break;
       this.waiting.delete(start);
       start();

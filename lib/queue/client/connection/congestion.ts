@@ -15,6 +15,8 @@ export const CONGESTION_BACKOFF: BackoffRange = { firstMs: 50, longestMs: 1_000 
 const MIN_WINDOW_BYTES = 128 * 1024;
 const FIRST_WINDOW_BYTES = 512 * 1024;
 const MAX_WINDOW_BYTES = 8 * 1024 * 1024;
+const MIN_WINDOW_ENTRIES = 500;
+const MAX_WINDOW_ENTRIES = 1_500;
 /** The window grows below the first latency, and shrinks above the second. */
 const FAST_MS = 500;
 const SLOW_MS = 1_500;
@@ -26,6 +28,8 @@ export class Congestion {
   attemptMs = ATTEMPT_TIMEOUT_MS;
   /** No further request starts while this many bytes are in flight. */
   windowBytes = FIRST_WINDOW_BYTES;
+  /** The same limit for log entries. */
+  windowEntries: number = MIN_WINDOW_ENTRIES;
   /** Whether the last attempt was answered, but slowly. */
   isSlow = false;
   /** The duration of recent attempts. It rises at once, and falls gradually. */
@@ -42,6 +46,8 @@ export class Congestion {
     this.isSlow = tookMs >= FAST_MS;
     this.recentMs = Math.max(tookMs, (tookMs + this.recentMs) / 2);
     this.attemptMs = Math.min(MAX_ATTEMPT_TIMEOUT_MS, Math.max(ATTEMPT_TIMEOUT_MS, 2 * tookMs));
+    const staysFast = this.recentMs * MAX_WINDOW_ENTRIES / MIN_WINDOW_ENTRIES < FAST_MS;
+    this.windowEntries = staysFast ? MAX_WINDOW_ENTRIES : MIN_WINDOW_ENTRIES;
     if (tookMs < FAST_MS) {
       this.windowBytes = Math.min(MAX_WINDOW_BYTES, Math.max(this.windowBytes, 2 * bytes));
     } else if (tookMs > SLOW_MS) this.shrink(bytes);
@@ -55,6 +61,7 @@ export class Congestion {
     if (outcomeUnknown && tookMs >= FAST_MS && bytes > MIN_WINDOW_BYTES) this.shrink(bytes);
     this.recentMs = Math.max(tookMs, this.recentMs);
     this.isSlow = false;
+    this.windowEntries = MIN_WINDOW_ENTRIES;
     return isTimeout || code === "overloaded";
   }
 

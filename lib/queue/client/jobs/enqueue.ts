@@ -62,8 +62,11 @@ export function encodeJob(value: unknown, options: EnqueueOptions, nowMs: number
     dueAtMs: delayMs > 0 ? nowMs + delayMs : undefined,
     expiresAtMs: expiresInMs === undefined ? undefined : nowMs + delayMs + expiresInMs,
   });
+  const message = encodeMessage({ key, value: jobValue(value), headers });
+  const mayShareBytes = value instanceof Uint8Array || key instanceof Uint8Array ||
+    options.headers !== undefined;
   return {
-    message: copyMessage(encodeMessage({ key, value: jobValue(value), headers })),
+    message: mayShareBytes ? copyMessage(message) : message,
     id,
     delayMs,
     dueAtMs: delayMs > 0 ? nowMs + delayMs : 0,
