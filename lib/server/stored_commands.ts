@@ -79,7 +79,9 @@ function describePartitionCommand(bytes: Uint8Array, baseOffset: number | null):
   const step = isBatch(bytes) ? null : decodeRestoreEntry(bytes);
   if (step?.op === "load") return `restore ${counted(step.entries.length, "key")}`;
   if (step !== null) return withFields("restore", step);
-  if (!isBatch(bytes)) return describeCoordinatorCommand(bytes) ?? describeOffsetCommand(bytes);
+  if (!isBatch(bytes)) {
+    return describeCoordinatorCommand(bytes) ?? describeOffsetCommand(bytes, baseOffset);
+  }
   const { count, producerId, producerEpoch, baseSequence, compression } = readBatchHeader(bytes);
   const messages = count === 1 ? "1 message" : `${count} messages`;
   const compressionSuffix = compression === "none" ? "" : `, ${compression}`;
@@ -89,7 +91,7 @@ function describePartitionCommand(bytes: Uint8Array, baseOffset: number | null):
   return `${messages}${compressionSuffix}, ${sequence}`;
 }
 
-function describeOffsetCommand(bytes: Uint8Array): string {
+function describeOffsetCommand(bytes: Uint8Array, baseOffset: number | null = null): string {
   const command = decodeCommand(bytes);
   if (command.kind === "piece") {
     return `piece ${command.number + 1} of a large batch, ${command.bytes.length} bytes`;
@@ -98,7 +100,7 @@ function describeOffsetCommand(bytes: Uint8Array): string {
     return `resume with ${describePartitionCommand(command.batch, null)}`;
   }
   if (command.kind === "append_new_ids") {
-    return `with job ids: ${describePartitionCommand(command.batch, null)}`;
+    return `with job ids: ${describePartitionCommand(command.batch, baseOffset)}`;
   }
   if (command.kind === "append_outbox") {
     const source = `batch ${command.number} from the outbox of coordinator ${command.coordinator}`;

@@ -167,7 +167,8 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Remembered `request_id`s of one partition",
       `${count(MAX_REQUESTS)} (${size(limits.partitionRequestsBytes)})`,
       `Ids are forgotten after only ${time(limits.minRequestMemoryMs)}. If the table is ` +
-      "still full, new requests get status 503 with `Retry-After`.",
+      "still full, new requests get status 503 with `Retry-After`. Each " +
+      "[job with an id](../jobs/ids.md#limits) counts as one request.",
     ],
   ],
 }, {

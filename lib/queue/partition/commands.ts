@@ -466,6 +466,16 @@ export function catchRefusal(action: () => Packable): Packable {
   }
 }
 
+/** Runs a check of the state machine before a proposal, and words a refusal as its response would. */
+export function withRewording<T>(check: () => T): T {
+  try {
+    return check();
+  } catch (thrown) {
+    if (!(thrown instanceof TrilogError)) throw thrown;
+    throw new TrilogError(thrown.code, reworded(thrown.message));
+  }
+}
+
 function unwrapResponse(packed: Packable): Packable {
   if (Array.isArray(packed) && packed[0] === 0) return packed[1];
   if (Array.isArray(packed) && packed[0] === 1 && isErrorCode(packed[1])) {

@@ -42,6 +42,7 @@ import {
   produceResponse,
   type ProduceResult,
   summaryResponse,
+  withRewording,
 } from "./commands.ts";
 import { decodeIdPage, IdTable, keysOf, MAX_ID_EXPIRY_MS } from "./id_table.ts";
 import { type EntryRange, type Location, OffsetIndex } from "./offset_index.ts";
@@ -459,12 +460,14 @@ export class PartitionMachine implements StateMachine {
    * refused.
    */
   requireCapacity(header: BatchHeader, timeMs: number): void {
-    if (header.producerId !== NO_PRODUCER) this.senderTable(header).requireCapacity(header, timeMs);
+    if (header.producerId === NO_PRODUCER) return;
+    withRewording(() => this.senderTable(header).requireCapacity(header, timeMs));
   }
 
   /** Like {@link requireCapacity}, but also throws `storage_full` if there is no room for an id. */
   requireCapacityForId(header: BatchHeader, idHash: Uint8Array, timeMs: number): void {
-    if (this.ids.find(idHash, timeMs) !== null || this.originalOf(header, timeMs) !== null) return;
+    if (this.ids.find(idHash, timeMs) !== null) return;
+    if (withRewording(() => this.originalOf(header, timeMs)) !== null) return;
     this.ids.requireCapacity(idHash, timeMs);
   }
 
