@@ -64,6 +64,7 @@ processes.test("a fourth and a fifth broker that join under load automatically g
 processes.test("with --rebalance off only the command rebalances, and it also moves manually placed replicas", async (harness) => {
   const cluster = await started(harness, 3, 4, ["--rebalance", "off"]);
   await cluster.runOk(["cluster", "move", "t/0", "--to", "b3,b2,b1"]);
+  await eventually("the first broker to lead", async () => (await cluster.leader("t")).id === "b3");
   cluster.addBroker("b4");
   await cluster.ready();
   assertEquals((await loads(cluster)).b4, [0, 0]);

@@ -137,6 +137,9 @@ Deno.test("a broker is declared dead after the timeout, and alive after its next
   await managers.heartbeat("b2");
   await managers.advance(2 * second);
   assertEquals(await managers.aliveBrokers(), ["b1", "b2"]);
+  managers.elect("m2");
+  await managers.advance(second);
+  assertEquals(await managers.aliveBrokers(), ["b1", "b2"], "a new leader knows it too");
   await managers.heartbeat("b3");
   await managers.advance(second + 10);
   assertEquals(await managers.aliveBrokers(), ["b1", "b2", "b3"]);
