@@ -23,7 +23,7 @@ producer.send(topic, b"by " + mechanism.encode()).get(30)
 
 /** Starts a cluster in which the user `shop` may write to and read from `orders`. */
 async function started(harness: Harness) {
-  const cluster = await QueueCluster.started(harness);
+  const cluster = await QueueCluster.started(harness, { managers: 1 });
   await cluster.createTopic("orders");
   await cluster.createTopic("secrets");
   const directory = harness.temporaryDirectory();

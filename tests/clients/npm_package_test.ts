@@ -131,7 +131,7 @@ for (const [how, source] of sweepCases(SOURCES, ([, source]) => source === archi
     // Start the command as npx does, but without npm's processes, which do not forward SIGTERM.
     const command = join(project, "node_modules", ".bin", "trilog");
     const flags = ["--data", join(project, "data"), "--base-port", String(portBlock())];
-    const up = startIn(harness, project, command, "up", "--json", ...flags);
+    const up = startIn(harness, project, command, "up", "--json", "--managers=1", ...flags);
     const { text } = await up.line("stdout", /^\{/);
     const { bootstrap } = JSON.parse(text);
     const create = ["topic", "create", "orders", "--bootstrap", bootstrap];

@@ -54,11 +54,11 @@ skippedIf(ignore).test("the Python package passes pytest against real servers", 
   };
   if (SELECTED_TEST !== undefined) return runSelectedTest(harness, await pythonWithTools(), env);
   // The tests of the command mostly wait for leases and timeouts, so they run beside the others.
-  const parts = ["test_command", "test_pool", "test_applications"];
-  parts.push(`not (${parts.join(" or ")})`);
+  const files = ["command", "pool", "applications"].map((name) => `tests/test_${name}.py`);
+  const parts = [...files.map((file) => [file]), files.map((file) => `--ignore=${file}`)];
   const results = await Promise.allSettled(parts.map((part) => {
     const flags = ["-o", "pythonpath=tests", "--basetemp", harness.temporaryPath("pytest")];
-    return runTool(["pytest", "-q", "-k", part, ...flags], env);
+    return runTool(["pytest", "-q", ...part, ...flags], env);
   }));
   for (const result of results) if (result.status === "rejected") throw result.reason;
 });

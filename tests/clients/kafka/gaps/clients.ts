@@ -68,7 +68,7 @@ async function pythonCommand(client: string): Promise<string[] | null> {
   const packages = Object.entries(PYTHON).map((entry) => entry.join("=="));
   const installing = installOnce(directory, packages, async () => {
     await outputOf([python, "-m", "venv", directory]);
-    await outputOf([join(directory, "bin/pip"), "install", "--no-compile", ...packages]);
+    await outputOf([join(directory, "bin/pip"), "install", ...packages]);
   });
   if (!await hasDownloaded("the Kafka clients for Python", installing)) return null;
   return [join(directory, "bin/python"), join(SOURCES, "consumers.py"), client];
