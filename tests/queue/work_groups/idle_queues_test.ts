@@ -7,6 +7,7 @@ import { MetadataState } from "../../../lib/queue/metadata/state.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const MINUTE_MS = 60_000;
+const OPTIONS = { managers: 1, hasOracles: false, checksInvariants: true };
 
 /** Creates queues that have each run one job, and returns their waiting workers. */
 function createQueues(cluster: VirtualCluster, from: number, to: number) {
@@ -46,7 +47,7 @@ async function workPerMinute(cluster: VirtualCluster) {
 }
 
 Deno.test("idle queues: periodic work does not grow with their number", async () => {
-  const cluster = await VirtualCluster.start(1);
+  const cluster = await VirtualCluster.start(1, OPTIONS);
   const [few, many] = [16, 48];
   const workers = await createQueues(cluster, 0, few);
   await cluster.run(35_000);
@@ -67,7 +68,7 @@ Deno.test("idle queues: periodic work does not grow with their number", async ()
 });
 
 Deno.test("idle queues: jobs, delays and the expiry of results are on time after a long rest", async () => {
-  const cluster = await VirtualCluster.start(2);
+  const cluster = await VirtualCluster.start(2, OPTIONS);
   const queue = cluster.program.client.queue("mail", { keepResultsMs: 100_000 });
   let startedMs = 0;
   queue.process(() => startedMs = cluster.nowMs);
