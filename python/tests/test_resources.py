@@ -161,6 +161,16 @@ def test_many_threads_share_few_sockets(server, name, few_permits):
     assert pool.num_connections <= 5
 
 
+def test_the_result_of_an_ended_job_does_not_queue_behind_other_waits(client, name, monkeypatch):
+    queue, patiences = client.queue(name), []
+    job = queue.add(1)
+    queue.cancel(address=job.address)
+    monkeypatch.setattr(queue._transport._pool().long_polls, "acquire", patiences.append)
+    with fails_with("job_failed"):
+        job.result(PATIENCE)
+    assert patiences == [0]
+
+
 def test_a_cancelled_request_passes_its_permit_on():
     async def main():
         permits = _permits.AsyncPermits(1)

@@ -91,6 +91,9 @@ class _Wait:
         since = self._began if condition.get("wait_seconds") else None
         path = self._queue.group_path("job")
         request = Request("GET", path, fields, limit, timeout, waiting_since=since)
+        if since is not None and self._last is None:
+            # The job may have ended already, so the first read must not queue behind other waits.
+            request = dataclasses.replace(request, short_poll_timeout=self._timeout)
         try:
             response = yield from self._handle._send(request, self._pin)
         except TrilogError as error:

@@ -24,6 +24,8 @@ _SHORTEST_INTERVAL_SECONDS = 0.25
 def patience_of(long_poll: Request, waiting: int) -> float:
     """Returns how long a long poll waits for a permit, if `waiting` others do so too."""
     assert long_poll.waiting_since is not None and long_poll.fields is not None
+    if long_poll.short_poll_timeout is not None:
+        return 0
     age = time.monotonic() - long_poll.waiting_since
     interval = min(max(_SHORTEST_INTERVAL_SECONDS, age), max(1, waiting / _SHORT_POLLS_PER_SECOND))
     return min(interval * random.uniform(0.75, 1.25), float(long_poll.fields["wait_seconds"]))
@@ -40,7 +42,11 @@ def shortened(long_poll: Request, waited_seconds: float) -> Request:
 def as_short_poll(long_poll: Request) -> Request:
     fields = {**(long_poll.fields or {}), "wait_seconds": 0}
     return dataclasses.replace(
-        long_poll, fields=fields, response_timeout=RESPONSE_TIMEOUT, waiting_since=None
+        long_poll,
+        fields=fields,
+        response_timeout=RESPONSE_TIMEOUT,
+        timeout=long_poll.short_poll_timeout or long_poll.timeout,
+        waiting_since=None,
     )
 
 

@@ -71,6 +71,8 @@ class Request:
     is_inconclusive: Callable[[Fields], bool] | None = None
     #: For the long poll of a wait for a job, the monotonic time at which that wait began.
     waiting_since: float | None = None
+    #: With this timeout, a short poll replaces the long poll unless a permit is free at once.
+    short_poll_timeout: float | None = None
     #: The only cluster that may serve the request. The default is the client's present one.
     cluster: str | None = None
     #: It replaces `timeout`, and also ends an attempt.
