@@ -1,6 +1,7 @@
 /** These tests check that a sleeping coordinator acts on time. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { CheckTimer } from "../../../lib/queue/coordinator/work_groups/check_timer.ts";
 import { ask, filled, resultOf, TAKE } from "./work_world.ts";
 
 /** Returns a world whose only job is running, and whose reads wait as long as real ones. */
@@ -58,4 +59,15 @@ Deno.test("the invariant finds a due time that the timer omits, and a sweep make
   assertThrows(() => world.leader.checkInvariants(), Error, "wakes when a job is due");
   assertEquals((await ask(world, "b", { ...TAKE, maxWaitMs: 20_000 })).length, 1);
   assert(world.nowMs < 6_100);
+});
+
+Deno.test("a timer that cannot be earlier asks for no due times, although checks take time", () => {
+  let [nowMs, questions, fire] = [0, 0, () => {}];
+  const clock = { monotonicMs: () => nowMs, after: (_, run) => (fire = run, { cancel() {} }) };
+  const timer = new CheckTimer(clock, () => (questions += 1, 50), () => nowMs += 0.3);
+  timer.checkSoon();
+  nowMs = 50;
+  fire();
+  for (; nowMs < 100; nowMs += 1) timer.update();
+  assertEquals(questions, 1);
 });

@@ -39,8 +39,9 @@ export class CheckTimer {
 
   /** Must be called after every event that may have made something due sooner. */
   update(): void {
-    if (this.isStopped || this.dueMs <= this.checkedMs + MIN_CHECK_INTERVAL_MS) return;
     const nowMs = this.clock.monotonicMs();
+    // Asking visits every group and worker, which is in vain if no check could be earlier.
+    if (!this.isEarlier(this.earliestMs(nowMs))) return;
     const delayMs = this.dueInMs();
     if (delayMs !== null) this.advanceTo(Math.min(nowMs + delayMs, this.sweepDueMs), nowMs);
   }
@@ -55,9 +56,17 @@ export class CheckTimer {
     this.timer?.cancel();
   }
 
+  private earliestMs(nowMs: number): number {
+    return Math.max(nowMs, this.checkedMs + MIN_CHECK_INTERVAL_MS);
+  }
+
+  private isEarlier(dueMs: number): boolean {
+    return !this.isStopped && dueMs <= this.dueMs - TIMER_ERROR_MS;
+  }
+
   private advanceTo(wantedMs: number, nowMs: number): void {
-    const dueMs = Math.max(wantedMs, nowMs, this.checkedMs + MIN_CHECK_INTERVAL_MS);
-    if (this.isStopped || dueMs > this.dueMs - TIMER_ERROR_MS) return;
+    const dueMs = Math.max(wantedMs, this.earliestMs(nowMs));
+    if (!this.isEarlier(dueMs)) return;
     this.timer?.cancel();
     this.dueMs = dueMs;
     this.timer = this.clock.after(dueMs - nowMs, () => this.fire());
