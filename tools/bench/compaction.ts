@@ -89,6 +89,7 @@ async function compact(client: Client, servers: readonly RunningProcess[], topic
     retentionBytes: null,
     retentionMs: null,
     options: [{ name: "cleanup.policy", value: "compact" }],
+    ifChecksum: null,
   }, TIMEOUT_MS);
   const logged = (message: string): Promise<LogLine> =>
     eventually(`the log line "${message}"`, () => {

@@ -47,6 +47,10 @@ export class InstantCoordinators implements CoordinatorAccess {
     this.managers = { request: (method, request) => fixture.call(method, request) };
   }
 
+  askServer(address: string): Promise<never> {
+    return Promise.reject(new TrilogError("unavailable", `Cannot reach ${address}: it is a fake`));
+  }
+
   readonly partitionRequest = (async (
     topic: string,
     coordinatorPartition: number,

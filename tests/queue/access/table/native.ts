@@ -96,7 +96,8 @@ const newTopic = async (user: UserSession) => {
   return { name: await objects.missingTopic(user), partitions: 1, settings, options: [] };
 };
 const scratchTopic = async (user: UserSession) => {
-  return { name: await objects.scratchTopic(user), ...unchanged, partitions: null, options: [] };
+  const name = await objects.scratchTopic(user);
+  return { name, ...unchanged, partitions: null, options: [], ifChecksum: null };
 };
 const otherUser = ({ cluster }: UserSession) => {
   return { user: "x", verifiers: cluster.verifiers("x"), grants: [] };
