@@ -102,7 +102,7 @@ export const EXCUSES = {
     page: "jobs/queue-details.md",
     sentence: "SQS's `PurgeQueue` frees all ids of its topic.",
   },
-  late_retry: { page: "jobs/rest.md", sentence: "is repeated unchanged within a minute" },
+  late_retry: { page: "http-api.md", sentence: "repeat it unchanged within a minute" },
   late_row: {
     page: "jobs/queue-details.md",
     sentence: "A row can therefore arrive too late in only two ways",
@@ -115,7 +115,7 @@ export const EXCUSES = {
   suspended_ticks: {
     page: "operations/upgrade.md",
     sentence:
-      "Below level 4, such a jump or a long outage of a single server delays ticks for an " +
+      "**Below level 4**, such a jump or a long outage of a single server delays ticks for an " +
       "hour, and a tick that was sent early silences its schedule until its time.",
   },
   postponed_expiry: {
