@@ -38,6 +38,11 @@ export class DueJobs {
     readonly order: "time" | "offset",
   ) {}
 
+  /** If this is false, {@link remaining} yields nothing. */
+  get mayHaveJobs(): boolean {
+    return this.at < this.ranges.length;
+  }
+
   /** Returns the number of listed jobs, but stops counting at `limit`. */
   size(limit: number): number {
     let size = 0;
@@ -52,7 +57,9 @@ export class DueJobs {
    * of this queue's jobs.
    */
   refill(round: Round): void {
-    this.isComplete = false;
+    // Most queues of a partition, such as those of retries and other priorities, are usually empty.
+    this.isComplete = this.ranges.length === 0 && this.table.sizeOf(this.classes) === 0;
+    if (this.isComplete) return;
     const { windowRanges } = round.limits;
     const enoughJobs = windowRanges * ENOUGH_JOBS_PER_RANGE;
     if (this.ranges.length - this.at >= windowRanges / 2) return;

@@ -66,7 +66,7 @@ export class ReadAhead {
   readForQueues(): void {
     const { order, clock } = this.options;
     for (const [due, window] of this.windows) {
-      if (!this.mayRead(window) || !window.isLow(due.remaining())) continue;
+      if (!due.mayHaveJobs || !this.mayRead(window) || !window.isLow(due.remaining())) continue;
       if (this.large.expectedBytes > 0) {
         this.readNextJob(due, window);
         continue;

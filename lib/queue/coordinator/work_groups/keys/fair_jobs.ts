@@ -63,6 +63,10 @@ export class FairJobs extends DueJobs implements LineQueue {
     return this.nextLine === null ? 0 : this.jobCount;
   }
 
+  override get mayHaveJobs(): boolean {
+    return true;
+  }
+
   override refill(): void {
     this.isComplete = true;
     this.startsInRound = 0;

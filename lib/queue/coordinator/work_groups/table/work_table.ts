@@ -426,7 +426,7 @@ export class WorkTable {
     return Object.values(this.totals).some((total) => total > 0) ? { ...this.totals } : null;
   }
 
-  private sizeOf(classes: number): number {
+  sizeOf(classes: number): number {
     let size = 0;
     for (let left = classes; left !== 0; left &= left - 1) {
       size += this.classSizes[31 - Math.clz32(left & -left)];
