@@ -12,7 +12,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     name: "fourth-server-stops-workflows",
     file: "lib/queue/coordinator/service/table_limits.ts",
     find: "partOfShare(name, budget.shareBytes(name), otherSizes(name))",
-    put: "budget.shareBytes(name) / (hosted.length < 16 ? 16 : 1)",
+    put: "budget.shareBytes(name) / ([...this.partitions()].length < 16 ? 16 : 1)",
     breaks:
       "A broker that lacks one coordinator partition gives the others a sixteenth of the room.",
   },

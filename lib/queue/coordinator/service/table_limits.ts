@@ -5,7 +5,11 @@
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
-import { MEMORY_SHARES, type TableReport } from "../../../base/load/memory_budget.ts";
+import {
+  MEMORY_SHARES,
+  type MemoryBudget,
+  type TableReport,
+} from "../../../base/load/memory_budget.ts";
 import {
   FAIR_SPANS_FACTOR,
   type LeaderLimits,
@@ -35,6 +39,16 @@ interface Measurement {
   readonly fairCount: number;
 }
 
+/** Everything that can change the limits of one leader. */
+interface Usage {
+  readonly budget: MemoryBudget;
+  readonly recordsBytes: number;
+  /** The reports of the other replicas, on this broker and on the other members. */
+  readonly reports: readonly TableReport[];
+  /** The sums over the partitions that this broker leads. */
+  readonly counts: Pick<Measurement, "busyCount" | "debouncedCount" | "fairCount">;
+}
+
 /** The limits of one leader. `refresh` changes `limits` in place, because many parts refer to it. */
 export interface LeaderBudget {
   readonly limits: LeaderLimits;
@@ -54,13 +68,20 @@ export class TableLimits {
     const limits = { ...partition.machine.limits, maxWindowBytes: Infinity };
     let refreshedAtMs = -Infinity;
     let hasChangedSpans = true;
+    let lastUsage: Usage | null = null;
+    let spans = 0;
     const refresh = () => {
       const nowMs = this.clock.monotonicMs();
       if (nowMs - refreshedAtMs < REUSE_MS) return;
       refreshedAtMs = nowMs;
-      const { spans, ...lowered } = this.limitsOf(partition);
-      Object.assign(limits, lowered);
-      const { tables, fairCount } = this.measured(partition);
+      const usage = this.usageOf(partition, nowMs);
+      if (lastUsage === null || !isSameUsage(usage, lastUsage)) {
+        const next = this.limitsOf(partition, usage);
+        Object.assign(limits, next.lowered);
+        spans = next.spans;
+        lastUsage = usage;
+      }
+      const { tables, fairCount } = this.measured(partition, nowMs);
       const changesSpans = fairCount > 0 ||
         spans - bytesIn(tables, "job_states") / SPAN_BYTES < limits.tableSpans;
       if (changesSpans || hasChangedSpans) divideSpans(partition.machine, spans);
@@ -70,26 +91,42 @@ export class TableLimits {
     return { limits, refresh };
   }
 
-  private limitsOf(partition: CoordinatorPartition) {
+  private usageOf(partition: CoordinatorPartition, nowMs: number): Usage {
+    const { memory, machine } = partition;
+    const reports: TableReport[] = [];
+    const counts = { busyCount: 0, debouncedCount: 0, fairCount: 0 };
+    for (const hosted of this.partitions()) {
+      const { tables, busyCount, debouncedCount, fairCount } = this.measured(hosted, nowMs);
+      if (hosted !== partition) reports.push(tables);
+      // After a restart the elections end one by one, and a window that has been read does not shrink.
+      if (!hosted.replica.isLeader && hosted.replica.raft.leader) continue;
+      counts.busyCount += busyCount;
+      counts.debouncedCount += debouncedCount;
+      counts.fairCount += fairCount;
+    }
+    reports.push(...memory.reportedTables());
+    return {
+      budget: memory.smallestBudget(),
+      recordsBytes: machine.records.bytes,
+      reports,
+      counts,
+    };
+  }
+
+  private limitsOf(partition: CoordinatorPartition, usage: Usage) {
     const { limits } = partition.machine;
-    const budget = partition.memory.smallestBudget();
-    const hosted = [...this.partitions()];
-    const reports = hosted.map((one) => this.measured(one).tables);
-    const others = latestReports([...reports, ...partition.memory.reportedTables()])
-      .filter((report) => report.partition !== partition.partition);
+    const { budget, recordsBytes, reports, counts: { busyCount, debouncedCount, fairCount } } =
+      usage;
+    const others = latestReports(reports).filter((report) =>
+      report.partition !== partition.partition && report.sizes.some((bytes) => bytes > 0)
+    );
     const otherSizes = (name: DividedShare) => others.map((report) => bytesIn(report, name));
     const partOf = (name: DividedShare) =>
       partOfShare(name, budget.shareBytes(name), otherSizes(name));
-    // After a restart the elections end one by one, and a window that has been read does not shrink.
-    const led = hosted.filter(({ replica }) => replica.isLeader || !replica.raft.leader)
-      .map((one) => this.measured(one));
-    const busyCount = led.reduce((sum, one) => sum + one.busyCount, 0);
-    const debouncedCount = led.reduce((sum, one) => sum + one.debouncedCount, 0);
     const keysBytes = budget.shareBytes("debounced_keys") / Math.max(1, debouncedCount);
-    const fairCount = led.reduce((sum, one) => sum + one.fairCount, 0);
     const cacheBytes = budget.shareBytes("read_ahead") / Math.max(1, busyCount);
     const maxWindowBytes = Math.max(MIN_WINDOW_BYTES, Math.floor(cacheBytes / WINDOWS_PER_CACHE));
-    return {
+    const lowered = {
       resultsBytes: Math.min(limits.resultsBytes, partOf("results")),
       failuresBytes: Math.min(limits.failuresBytes, partOf("failures")),
       openIdsBytes: Math.min(limits.openIdsBytes, partOf("open_ids")),
@@ -97,7 +134,7 @@ export class TableLimits {
       projectedRecordsBytes: proportionalPart(
         budget.shareBytes("job_records"),
         otherSizes("job_records"),
-        partition.machine.records.bytes,
+        recordsBytes,
       ),
       outboxBytes: Math.min(limits.outboxBytes, partOf("outbox")),
       groupsBytes: Math.min(limits.groupsBytes, budget.shareBytes("groups")),
@@ -106,13 +143,12 @@ export class TableLimits {
       windowBytes: Math.min(limits.windowBytes, maxWindowBytes),
       maxWindowBytes,
       lineBytes: Math.min(MAX_LINE_BYTES, budget.shareBytes("key_lines") / Math.max(1, fairCount)),
-      spans: partOf("job_states") / SPAN_BYTES,
     };
+    return { lowered, spans: partOf("job_states") / SPAN_BYTES };
   }
 
-  private measured(partition: CoordinatorPartition): Measurement {
+  private measured(partition: CoordinatorPartition, atMs: number): Measurement {
     const { machine, machine: { revision } } = partition;
-    const atMs = this.clock.monotonicMs();
     const last = this.measurements.get(partition);
     if (last && (last.revision === revision || atMs - last.atMs < REUSE_MS)) return last;
     const busyCount = machine.allSharePartitions()
@@ -130,6 +166,15 @@ export class TableLimits {
     this.measurements.set(partition, measurement);
     return measurement;
   }
+}
+
+function isSameUsage(left: Usage, right: Usage): boolean {
+  return left.budget === right.budget && left.recordsBytes === right.recordsBytes &&
+    left.counts.busyCount === right.counts.busyCount &&
+    left.counts.debouncedCount === right.counts.debouncedCount &&
+    left.counts.fairCount === right.counts.fairCount &&
+    left.reports.length === right.reports.length &&
+    left.reports.every((report, at) => report === right.reports[at]);
 }
 
 /**
