@@ -202,7 +202,9 @@ function tally(
   const counts = new Map<string, number>();
   for (const { partitions } of topics) {
     for (const partition of partitions) {
-      for (const id of new Set(idsOf(partition))) counts.set(id, (counts.get(id) ?? 0) + 1);
+      idsOf(partition).forEach((id, at, ids) => {
+        if (ids.indexOf(id) === at) counts.set(id, (counts.get(id) ?? 0) + 1);
+      });
     }
   }
   return counts;
