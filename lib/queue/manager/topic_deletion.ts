@@ -18,7 +18,7 @@ import {
 /** This is longer than a flush, and shorter than one attempt of a request to the managers. */
 const COORDINATOR_MS = 2_000;
 /**
- * On a full disk, a coordinator is skipped after this silence. A frozen leader uses up a whole
+ * No coordinator is skipped after a shorter silence than this. A frozen leader uses up a whole
  * request, so this needs two of them. They fit into the deadline of Kafka's DeleteTopics.
  */
 const SILENCE_MS = 3_000;
@@ -37,6 +37,8 @@ export interface TopicDeletion {
   readonly timeoutMs: number;
   readonly mayConsume: (topic: string) => boolean;
   readonly isOnFullDisk: () => Promise<boolean>;
+  /** Whether a coordinator partition has lost all its replicas, and with them its dead jobs. */
+  readonly isLost: (partition: number) => boolean;
 }
 
 export class TopicDeletionGuard {
@@ -53,11 +55,12 @@ export class TopicDeletionGuard {
 
   /**
    * Throws if letters are still unsent after a short wait. A coordinator that stays silent is
-   * skipped only if the topic is on a full disk, because it may need that space to respond again.
+   * skipped only if it is lost, or if the topic is on a full disk, whose space it may need.
    */
   async awaitDeadLetters(deletion: TopicDeletion): Promise<void> {
-    const { topic, timeoutMs, isOnFullDisk } = deletion;
+    const { topic, timeoutMs, isOnFullDisk, isLost } = deletion;
     const skipped: Silence[] = [];
+    let mayReturn = false;
     const lists = await Promise.all(
       Array.from({ length: COORDINATOR_PARTITIONS }, async (_, partition) => {
         const known = this.silenceOf(partition);
@@ -66,13 +69,14 @@ export class TopicDeletionGuard {
         const result = known !== null && isLasting(known) ? known : await request;
         if (!("reason" in result)) return result;
         skipped.push(result);
+        mayReturn ||= !isLost(partition);
         return [];
       }),
     );
     const unsent = lists.flat();
     requireLettersSent(deletion, unsent);
     if (!skipped.every(isLasting)) throw silenceError(topic, true);
-    if (skipped.length > 0 && !await isOnFullDisk()) {
+    if (mayReturn && !await isOnFullDisk()) {
       throw silenceError(topic, leavesTimeToRetry(timeoutMs));
     }
     for (const { group, count, reason } of unsent) {

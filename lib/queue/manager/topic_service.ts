@@ -163,6 +163,15 @@ export class TopicService {
     });
   }
 
+  private isCoordinatorLost(partition: number): boolean {
+    const { state } = this.options.machine;
+    const record = state.topics.get(protocol.COORDINATOR_TOPIC)?.partitions[partition];
+    if (record === undefined) return false;
+    // Both lists are empty from a recovery until the survivor's first report.
+    const voters = record.voters.length > 0 ? record.voters : record.initialMembers;
+    return voters.length > 0 && voters.every((id) => state.brokerOf(id) === undefined);
+  }
+
   private async prepareDeletion({ name, requestId }: Named & protocol.WithRequestId, call: Call) {
     const { machine, coordinators, gate: { access } } = this.options;
     if (this.deletionGuard === null || coordinators === null) return;
@@ -179,6 +188,7 @@ export class TopicService {
       topic: name,
       timeoutMs: call.deadlineMs,
       isOnFullDisk: () => isOnFullDisk(coordinators, machine.state, name),
+      isLost: (partition) => this.isCoordinatorLost(partition),
       mayConsume: (topic) => access.allows(call.principal, "consume", topic),
     });
   }

@@ -70,6 +70,25 @@ Deno.test("deletions: a topic is deleted after its brokers have restarted on ful
   assert(await world.settle(world.client.deleteTopic("jobs")));
 });
 
+Deno.test("deletions: a coordinator is skipped once all its disks have been replaced", async () => {
+  const world = await start();
+  await rejectAll(world);
+  const replace = (brokers) => {
+    for (const broker of brokers) broker.stop("kill");
+    for (const broker of brokers) {
+      broker.wipe();
+      broker.start();
+    }
+    return world.cluster.run(15_000);
+  };
+  const deletion = () => world.settle(world.client.deleteTopic("jobs"));
+  const [last, ...others] = world.cluster.deployment.brokers;
+  await replace(others);
+  await rejectsWith("unavailable", deletion, "trilog explain");
+  await replace([last]);
+  assert(await deletion());
+});
+
 Deno.test("deletions: a disk that is no longer full costs no letter", async () => {
   const world = await start();
   await rejectAll(world);
