@@ -3,6 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { Host } from "../../lib/consensus/multiraft/host.ts";
 import { Replica } from "../../lib/consensus/multiraft/replica.ts";
+import { Node } from "../../lib/consensus/node/node.ts";
+import { Reconciler } from "../../lib/queue/broker/replicas/reconciler.ts";
 import { FetchService } from "../../lib/queue/broker/fetch/fetching.ts";
 import { LeaderWatch } from "../../lib/queue/client/connection/leader_watch.ts";
 import { WorkGroupCoordinator } from "../../lib/queue/coordinator/work_groups/coordinator.ts";
@@ -29,6 +31,8 @@ async function startQueue(handler = () => "done") {
 
 const COUNTED = {
   ticks: [Host.prototype, "tick"],
+  nodeTicks: [Node.prototype, "tick"],
+  replicaChecks: [Reconciler.prototype, "check"],
   checks: [WorkGroupCoordinator.prototype, "check"],
   reads: [FetchService.prototype, "fetch"],
   calls: [LeaderWatch.prototype, "watch"],
@@ -61,6 +65,37 @@ Deno.test("jobs cause no wake-ups, and each takes one read and four calls with i
   assert(idle.ticks <= 102 && busy.ticks <= 102, seen);
   // A sample for the dashboard calls each of the 16 coordinators.
   assert(busy.reads === 50 && busy.calls <= 4 * 50 + 20, seen);
+});
+
+Deno.test("an idle server ticks rarely, and takes none of its waits for a pause", async () => {
+  const { cluster, queue } = await startQueue();
+  const { host } = cluster.deployment.brokers[0].server;
+  const idle = await countsDuring(cluster, () => {});
+  assert(idle.ticks <= 40 && idle.nodeTicks <= 20 && idle.replicaChecks <= 20, Deno.inspect(idle));
+  const { pausedMs } = host;
+  for (let waitMs = 0; waitMs < 500; waitMs += 110) {
+    while (!host.idleMode.isOn) await cluster.run(10);
+    await cluster.run(waitMs);
+    await cluster.settle(queue.add(null).then((job) => job.result()));
+    await cluster.run(110);
+    assert(!host.idleMode.isOn && !host.hasWoken, "the reconciler has not seen the woken groups");
+  }
+  assertEquals(host.pausedMs, pausedMs);
+});
+
+Deno.test("an idle server is late after a long pause, but not after one delayed tick", async () => {
+  const { cluster } = await startQueue();
+  const { process, server: { host, loopDelay } } = cluster.deployment.brokers[0];
+  for (const [pauseMs, isLate] of [[120, false], [2_000, true]]) {
+    await cluster.run(host.nextTickMs - host.options.clock.monotonicMs() - 1);
+    process.pause();
+    await cluster.run(pauseMs);
+    process.resume();
+    await cluster.run(10);
+    assertEquals([loopDelay.isLate, host.idleMode.isOn], [isLate, false]);
+    await cluster.run(5_000);
+    assert(!loopDelay.isLate);
+  }
 });
 
 Deno.test("a running job causes no wake-ups and no reads", async () => {

@@ -32,9 +32,13 @@ export class EventLoopDelay {
     return this.means.toSorted((left, right) => left - right)[SUSTAINED_INTERVALS >> 1];
   }
 
-  /** Records that a timer which was due at `dueMs` runs now. */
-  record(dueMs: number, nowMs: number): void {
-    this.weightedSum += Math.max(0, nowMs - dueMs) * (nowMs - this.lastMs);
+  /**
+   * Records that a timer which was due at `dueMs` runs now. Its delay stands for at most `coveredMs`
+   * before that, so that one rare timer of an idle process does not count as overload.
+   */
+  record(dueMs: number, nowMs: number, coveredMs: number = Infinity): void {
+    const sinceMs = Math.max(this.lastMs, dueMs - coveredMs);
+    this.weightedSum += Math.max(0, nowMs - dueMs) * (nowMs - sinceMs);
     this.lastMs = nowMs;
     if (nowMs - this.intervalStartMs < INTERVAL_MS) return;
     this.means.unshift(Math.round(this.weightedSum / (nowMs - this.intervalStartMs)));

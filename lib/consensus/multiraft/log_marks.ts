@@ -39,6 +39,10 @@ export class LogMarks {
 
   constructor(private readonly active: ReadonlySet<Replica>, private readonly tickMs: number) {}
 
+  get isIdle(): boolean {
+    return this.waiting.length + this.requested.size + this.recent.size === 0;
+  }
+
   request(replica: Replica, nowMs: number): void {
     const recent = this.recent.get(replica);
     if (recent !== undefined) recent.isRequestedAgain = true;

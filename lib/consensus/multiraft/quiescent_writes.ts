@@ -43,6 +43,10 @@ export class QuiescentWrites {
     private readonly onAnnounced: (replica: Replica, nowMs: number) => void,
   ) {}
 
+  get isIdle(): boolean {
+    return this.leaders.size === 0;
+  }
+
   /** Returns whether a quiescent replica handles an input without waking. */
   admit(replica: Replica, input: Input, nowMs: number): boolean {
     if (!replica.writesWhileQuiescent || replica.divergence.wantsChecksums) return false;

@@ -70,6 +70,12 @@ export class StarvationMonitor {
     return this.isLate(nowMs) ? nowMs - this.lastTickMs - this.plannedDelayMs : 0;
   }
 
+  /** Records that a tick which was not due yet has been moved, so that the wait is no pause. */
+  replan(nowMs: number, dueMs: number): void {
+    this.lastTickMs = nowMs;
+    this.plannedDelayMs = dueMs - nowMs;
+  }
+
   /** Records a tick. Returns the adjustment to apply to timeouts, or undefined if there is none. */
   tick(nowMs: number): Starvation | undefined {
     const pausedMs = this.overdueMs(nowMs);

@@ -8,7 +8,6 @@ import type { Timer } from "../../base/time/clock.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { RateLimitedLog } from "../../base/logging/rate_limited_log.ts";
-import { every } from "../../base/async/periodic.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { NO_MEMBERS, withLevel } from "../raft/membership.ts";
@@ -298,7 +297,8 @@ export class Node {
     rpc.handle(STATUS_METHOD, () => nodeStatusCodec.encode(this.status()));
     this.process.listen();
     void this.enterCluster();
-    this.tickTimer = every(this.options.clock, 100, () => this.tick());
+    const mayRaiseLevel = () => this.replica?.level !== this.process.maxLevel;
+    this.tickTimer = this.process.host.idleMode.every(100, mayRaiseLevel, () => this.tick());
   }
 
   private async enterCluster(): Promise<void> {

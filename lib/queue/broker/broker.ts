@@ -467,7 +467,7 @@ export class Broker {
   private serve(): void {
     this.registerHandlers();
     this.process.listen();
-    this.reconciler.start();
+    this.reconciler.start(this.process.host.idleMode);
     void this.managerLink.run();
     // The links of a server that has a manager are checked by that manager's pings.
     if (this.options.neighbour === undefined && !this.options.server) this.managerProbes.start();

@@ -8,10 +8,11 @@
  */
 
 import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
-import { sleep, TIME_SLICE_MS, type Timer } from "../../../base/time/clock.ts";
+import { sleep, TIME_SLICE_MS } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
-import { every } from "../../../base/async/periodic.ts";
+import type { PeriodicTask } from "../../../base/async/periodic.ts";
+import type { IdleMode } from "../../../consensus/multiraft/idle_mode.ts";
 import { type AssignedReplica, type Assignments, COORDINATOR_TOPIC } from "../../protocol/mod.ts";
 import { votersOf } from "../../protocol/cluster/voters.ts";
 import type { Membership, RaftStatus, ReplicaId } from "../../../consensus/raft/types.ts";
@@ -127,7 +128,7 @@ export class Reconciler {
   private hasUrgentChange = false;
   private reportedMs = -Infinity;
   private stopped = false;
-  private checkTimer: Timer | null = null;
+  private checkTimer: PeriodicTask | null = null;
   private readonly rebuildTasks: BackgroundTasks;
   private readonly recoveryTasks: BackgroundTasks;
 
@@ -141,8 +142,13 @@ export class Reconciler {
     );
   }
 
-  start(): void {
-    this.checkTimer = every(this.options.clock, CHECK_INTERVAL_MS, () => this.check());
+  start(idleMode: IdleMode): void {
+    this.checkTimer = idleMode.every(CHECK_INTERVAL_MS, () => this.hasWork, () => this.check());
+  }
+
+  private get hasWork(): boolean {
+    return this.active.size + this.changed.size + this.reassigned.size > 0 ||
+      this.hasUrgentChange || this.options.clock.monotonicMs() + RECONCILE_MS >= this.fullPlanDueMs;
   }
 
   stop(): void {
@@ -171,6 +177,7 @@ export class Reconciler {
     if (!this.options.assignments.update(assignments)) return;
     if (!isIncremental) this.fullPlanDueMs = -Infinity;
     else for (const { raftGroupId } of assignments.replicas) this.reassigned.add(raftGroupId);
+    this.checkTimer?.reschedule();
     this.refuseClients();
     this.reconcileSoon();
   }
