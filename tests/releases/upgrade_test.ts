@@ -245,9 +245,9 @@ fromOld(
     // A group member of the old release commits continuously.
     const load = new Load(cluster, "logs", "--group", "g", "--session-timeout", "60s");
     await load.waitUntilConsumed();
-    for (const servers of [cluster.managers, cluster.brokers]) {
-      await Promise.all(servers.map((server) => replace(harness, server, present, false)));
-    }
+    // The old consumer ends if no manager answers for five seconds, so a majority must stay.
+    for (const server of cluster.managers) await replace(harness, server, present, false);
+    await Promise.all(cluster.brokers.map((server) => replace(harness, server, present, false)));
     await settled(cluster);
     await waitForLevelOutput(
       HAS_RISEN,
