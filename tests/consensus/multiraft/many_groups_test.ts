@@ -87,6 +87,19 @@ Deno.test("hundreds of new groups elect one leader each", async () => {
   assertOneEach(sum(terms), 200);
 });
 
+Deno.test("a process without peers elects its leaders without waiting for groups to quiesce", async () => {
+  const groups = Array.from({ length: 200 }, (_, at) => `g${at}`);
+  const cluster = new TestCluster(1, groups, 1, { quiesceAfterMs: 1_000 });
+  const countLeaders = () => groups.filter((group) => cluster.leader(group)).length;
+  await cluster.elected("g0");
+  await cluster.run(500);
+  assertEquals(countLeaders(), groups.length);
+  cluster.reboot(cluster.nodes);
+  await cluster.elected("g0");
+  await cluster.run(500);
+  assertEquals(countLeaders(), groups.length);
+});
+
 Deno.test("after all processes are killed, each group elects its previous leader in one term", async () => {
   const { crowd: cluster, terms, leaders } = await quiescentCluster(200);
   cluster.reboot(cluster.nodes);
