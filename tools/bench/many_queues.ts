@@ -189,7 +189,8 @@ async function measure(build: Build, count: number, mark: string | null): Promis
   const targets = {
     "a creation costs at most twice as much":
       Math.max(ratio("creationMs"), ratio("creationProcessorMs")) <= 2,
-    "a scrape is complete within 2 s": many.scrapeMs <= 2_000 && many.scrapedQueues === count,
+    "a scrape is complete within 2 s": Math.max(few.scrapeMs, many.scrapeMs) <= 2_000 &&
+      few.scrapedQueues === FEW_QUEUES && many.scrapedQueues === count,
     "a backup takes at most 12 times as long": ratio("backupMs") <= 12,
     "a restart takes at most 12 times as long": ratio("restartMs") <= 12,
   };

@@ -496,7 +496,13 @@ export class Broker {
     const { fetching: { waiting }, reconciler: { electionsWon } } = this;
     const { compaction } = this.maintenance.retention;
     const ledPartitions = this.replicas.ledPartitions();
-    const committedOffsets = await collectOffsetMetrics(this.coordinatorLink, ledPartitions);
+    const hostsCoordinators = this.process.host.isAlone &&
+      this.servedReplica(COORDINATOR_TOPIC, 0) !== undefined;
+    const committedOffsets = await collectOffsetMetrics(
+      this.coordinatorLink,
+      ledPartitions,
+      hostsCoordinators,
+    );
     const counts = { waiting, leaderships: electionsWon, ...compaction.totals };
     const brokerFamilies = this.metrics.families(ledPartitions, committedOffsets, counts);
     const dataInfo = labelledMetric("trilog_data_info", [[[this.options.logDirectory ?? ""], 1]]);

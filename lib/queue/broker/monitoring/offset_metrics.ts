@@ -23,15 +23,18 @@ export interface OffsetMetrics extends Omit<PartitionProgress, "raftGroupId"> {
 
 /**
  * Returns all committed offsets in the given partitions, by Raft group id. Offsets whose
- * coordinator is unavailable are omitted.
+ * coordinator is unavailable are omitted. A broker that hosts the coordinators knows that they exist
+ * before `link` is ready, which can take ten seconds after a start.
  */
 export async function collectOffsetMetrics(
   link: CoordinatorLink,
   partitions: readonly ServedPartition[],
+  hostsCoordinators: boolean,
 ): Promise<Map<string, OffsetMetrics>> {
   const metrics: Map<string, OffsetMetrics> = offsetMetricsInPartitions(partitions);
   // The coordinator partitions store work groups regardless of the partition's feature level.
-  const raftGroupIds = partitions.filter((partition) => link.isReady || usesCoordinators(partition))
+  const asksForAll = link.isReady || hostsCoordinators;
+  const raftGroupIds = partitions.filter((partition) => asksForAll || usesCoordinators(partition))
     .map(({ raftGroupId }) => raftGroupId);
   const { access: coordinators } = link;
   if (raftGroupIds.length === 0 || coordinators === null) return metrics;
