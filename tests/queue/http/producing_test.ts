@@ -62,7 +62,7 @@ Deno.test("if a partition can remember no more requests, new ones get 503 and ar
     "unavailable",
     "1",
   ]);
-  assertStringIncludes(response.message, `the partition took ${MAX_REQUESTS} requests`);
+  assertStringIncludes(response.message, `the limit of ${MAX_REQUESTS} requests`);
   assertEquals(machine.endOffset, 0);
 });
 
