@@ -56,9 +56,9 @@ async function shareWorld(level: number = THIRD_LEVEL) {
     settle(changeShareGroup(host, "g", [{ name, value }]));
   await set("share.auto.offset.reset", "earliest");
   const { ShareFetch } = shareHandlers(host);
-  const member = (memberId: string) => {
+  const member = (memberId: string, peer = PEER) => {
     const connection = new AbortController();
-    const context = { version: 2, clientId: null, peer: { ...PEER, signal: connection.signal } };
+    const context = { version: 2, clientId: null, peer: { ...peer, signal: connection.signal } };
     let epoch = 0;
     /**
      * Fetches, and acknowledges the message with `type`. Returns the acknowledgement's error code
@@ -248,6 +248,19 @@ Deno.test("a member gets an error if the topic of its message was deleted", asyn
   await fetch();
   topics.clear();
   assertEquals(await fetch(ACCEPT), [kafkaError.unknownTopicId, null]);
+});
+
+Deno.test("a member gets an error if it loses its permission during an acknowledgement", async () => {
+  const { member, host: { topicIds } } = await shareWorld();
+  let isAllowed = true;
+  const { fetch } = member("a", { ...PEER, allows: () => isAllowed });
+  await fetch();
+  const { idsOf } = topicIds;
+  topicIds.idsOf = (names) => {
+    isAllowed = false;
+    return idsOf(names);
+  };
+  assertEquals(await fetch(ACCEPT), [kafkaError.topicAuthorizationFailed, null]);
 });
 
 Deno.test("an acknowledgement that did not reach the coordinator is sent again", async () => {

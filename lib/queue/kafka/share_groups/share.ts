@@ -276,6 +276,8 @@ class ShareRequests {
         const lostPartitionKeys = applyRenewals(session, renewed, response, nowMs);
         for (const key of lostPartitionKeys) errorCodes.set(key, kafkaError.invalidRecordState);
       }
+      // A permission that was revoked during the lookups has kept its topic out of the request.
+      await this.refuseForbidden(errorCodes, context);
     } catch (thrown) {
       session.unconfirmed.push(...results);
       for (const key of errorCodes.keys()) errorCodes.set(key, kafkaErrorOf(thrown));
