@@ -5,6 +5,7 @@
 
 import { displayText } from "../../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
+import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
 import {
   entryOf,
   gapOf,
@@ -80,7 +81,8 @@ export class HistoryAudit {
     const atAddress = messages.sentTo(QUEUE)
       .filter(({ address }) => address?.partition === partition && address.offset === offset);
     if (input === "missing") {
-      const mayBeGone = (message: Message) => messages.excuseForLoss(message) !== null;
+      const mayBeGone = (message: Message) =>
+        messages.excuseForLoss(message) !== null || this.mayHaveGoneBack(message);
       const isExcused = summary.count > 1 || atAddress.length === 0 || atAddress.some(mayBeGone);
       return isExcused ? null : "has no input, although nothing may have deleted it";
     }
@@ -93,6 +95,12 @@ export class HistoryAudit {
         isIdOfRerun(id, message)) &&
       (summary.state !== "done" || details.result === JSON.stringify(message.id));
     return isSame ? null : `has the input of ${message.id}, but not its key, id and result`;
+  }
+
+  /** A group that returns to an earlier state copies jobs again whose messages it had released. */
+  private mayHaveGoneBack({ call: { startMs } }: Message): boolean {
+    const partition = coordinatorPartitionOf(QUEUE);
+    return this.world.history.lossOf(COORDINATOR_TOPIC, partition, [startMs, Infinity]) !== null;
   }
 
   private problemOfDetails({ summary, details }: HistoryEntry): string | null {
