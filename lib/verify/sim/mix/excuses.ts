@@ -103,6 +103,11 @@ export const EXCUSES = {
     sentence: "SQS's `PurgeQueue` frees all ids of its topic.",
   },
   late_retry: { page: "http-api.md", sentence: "repeat it unchanged within a minute" },
+  late_letter: {
+    page: "jobs/failures.md",
+    sentence: "**A letter can be stored twice** if a failure interrupts its copying for more " +
+      "than ten minutes, or one minute under load.",
+  },
   late_row: {
     page: "jobs/queue-details.md",
     sentence: "A row can therefore arrive too late in only two ways",

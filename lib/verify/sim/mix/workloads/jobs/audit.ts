@@ -4,6 +4,7 @@
  */
 
 import { textOf } from "../../../../../base/encoding/bytes.ts";
+import { limits } from "../../../../../base/limits.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import { Attempts } from "./attempts.ts";
 import { DeliveryJudge, TOLERANCE_MS } from "./judge.ts";
@@ -180,6 +181,16 @@ class JobAudit {
     return this.ledger.world.messages.excuseForGap(DEAD_LETTERS, startMs);
   }
 
+  /** Counts the stops of the cluster after which a partition may have forgotten a job's letter. */
+  private longStops({ message: { call: { startMs } } }: Job): number {
+    const { history, plan: { cluster } } = this.ledger.world;
+    const isSmall = cluster.limits?.partitionRequestsBytes !== undefined ||
+      (cluster.memory && (cluster.memory.shares?.includes("senders") ?? true));
+    const memoryMs = isSmall ? limits.minRequestMemoryMs : limits.requestMemoryMs;
+    return history.periodsBetween(["sleep", "outage"], startMs, Infinity)
+      .filter(({ fromMs, toMs }) => toMs - fromMs > memoryMs).length;
+  }
+
   private judgeLetters(job: Job, letters: readonly Letter[], isListed: boolean): void {
     const { ledger, attempts } = this;
     const { nowMs } = ledger.world;
@@ -189,10 +200,13 @@ class JobAudit {
     const spent = attempts.spentBy(job, nowMs);
     const mayLack = !isListed || this.lostLetter(job) !== null ||
       ledger.valuesOf("deadLetters", job.message.call.startMs).includes(null);
+    const copies = letters.length - deaths;
+    const isRepeated = deaths > 0 && copies > 0 && copies <= this.longStops(job);
+    if (isRepeated) ledger.world.judge.excuse("late_letter");
     ledger.require(
       [job],
       (letters.length > 0 || mayLack) && letters.every(({ tries }) => tries <= spent) &&
-        (letters.length <= deaths || (deaths > 0 && this.lostLetter(job) !== null)),
+        (copies <= 0 || isRepeated || (deaths > 0 && this.lostLetter(job) !== null)),
       "Each death of a job has one dead letter",
       () => `has the letters of attempts [${letters.map(({ tries }) => tries)}]`,
     );
