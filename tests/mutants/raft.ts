@@ -313,7 +313,7 @@ export const raftMutants: readonly Mutant[] = [
     find: "    for (const ready of this.unsynced) ready.last = Math.min(ready.last, last);\n",
     put: "",
     breaks: "The sync of a log tail that has since been replaced marks the new tail as durable.",
-    killers: [RANDOM],
+    killers: [LOG],
   },
   {
     name: "removed-tail-leaves-its-membership",

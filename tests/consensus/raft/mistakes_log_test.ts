@@ -75,6 +75,19 @@ Deno.test("an append and its duplicate are acknowledged only when the entries ar
   assertEquals(sent(cluster, "append_response", "2").map((answer) => answer.match), [1, 1]);
 });
 
+Deno.test("the sync of a replaced tail does not make the new tail durable", () => {
+  const cluster = new Cluster();
+  cluster.receive(append("1", "2", { entries: [commandAt(1, 1), commandAt(2, 1)] }));
+  cluster.take("2");
+  const prev = { index: 1, term: 1 };
+  cluster.receive(append("3", "2", { term: 2, prev, entries: [commandAt(2, 2)] }));
+  cluster.take("2");
+  cluster.sync("2", 1);
+  assertEquals(cluster.status("2").synced, 1);
+  cluster.sync("2");
+  assertEquals(cluster.status("2").synced, 2);
+});
+
 Deno.test("stepping down within a term keeps the vote", () => {
   const cluster = Cluster.ledBy("1");
   const { term } = cluster.status("1");
