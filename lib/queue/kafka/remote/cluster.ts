@@ -52,6 +52,8 @@ export class RemoteCluster {
   id: string | null = null;
   private readonly connections = new Map<string, Promise<RemoteConnection>>();
   private brokers = new Map<number, string>();
+  /** The addresses whose last request has failed. */
+  private readonly failing = new Set<string>();
   private readonly attemptTimeoutMs: number;
   /**
    * The node id of each partition's leader, by topic. The id is negative if the partition has no
@@ -152,16 +154,27 @@ export class RemoteCluster {
     version: number,
     request: KafkaRequestInput<Name>,
   ): Promise<DecodedKafkaResponse<Name>> {
-    return await (await this.connect(address)).call(name, version, request);
+    try {
+      const response = await (await this.connect(address)).call(name, version, request);
+      this.failing.delete(address);
+      return response;
+    } catch (thrown) {
+      this.failing.add(address);
+      throw thrown;
+    }
   }
 
-  /** Sends a request to one broker after another until one responds. */
+  /**
+   * Sends a request to one broker after another until one responds. Those that have failed come last,
+   * because each silent broker costs a whole timeout.
+   */
   async callAnyBroker<Name extends ApiName>(
     name: Name,
     version: number,
     request: KafkaRequestInput<Name>,
   ): Promise<DecodedKafkaResponse<Name>> {
-    const addresses = new Set([...this.brokers.values(), ...this.options.bootstrap]);
+    const known = new Set([...this.brokers.values(), ...this.options.bootstrap]);
+    const addresses = known.difference(this.failing).union(known);
     let failure: TrilogError | null = null;
     for (const address of addresses) {
       try {

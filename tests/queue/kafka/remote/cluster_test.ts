@@ -1,6 +1,6 @@
 /** These tests check the client for external Kafka clusters. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { systemClock } from "../../../../lib/base/time/system_clock.ts";
 import type { Socket } from "../../../../lib/consensus/net/socket.ts";
 import { writeResponse } from "../../../../lib/queue/kafka/wire/frames.ts";
@@ -45,6 +45,24 @@ Deno.test("attack: a target cluster reports a partition index far beyond its num
   await cluster.refresh();
   assertEquals(cluster.partitionCount("t"), 2);
   cluster.close();
+});
+
+Deno.test("a broker that has failed is asked after the others", async () => {
+  const dialed: string[] = [];
+  const connect = (address: string) => {
+    dialed.push(address);
+    return Promise.resolve(answering(new Uint8Array(0)));
+  };
+  const cluster = new RemoteCluster({
+    bootstrap: ["a:9092", "b:9092", "c:9092"],
+    clock: new VirtualClock(),
+    sockets: { connect },
+    user: null,
+    newNonce: () => "",
+  });
+  await assertRejects(() => cluster.callAt("a:9092", "ApiVersions", 0, {}));
+  await assertRejects(() => cluster.refresh());
+  assertEquals(dialed, ["a:9092", "b:9092", "c:9092", "a:9092"]);
 });
 
 for (const isPipelined of [false, true]) {
