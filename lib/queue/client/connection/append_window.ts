@@ -13,8 +13,6 @@ import { Congestion, CONGESTION_BACKOFF } from "./congestion.ts";
 import { Deadline } from "./deadline.ts";
 import { PendingAppend } from "./pending_append.ts";
 
-const MAX_REQUESTS = 256;
-
 export class AppendWindows {
   /** The windows that have requests in flight. */
   private readonly windows = new Map<string, AppendWindow>();
@@ -102,8 +100,8 @@ export class AppendWindow {
     if (this.isAdmitting) return;
     this.isAdmitting = true;
     for (const start of this.waiting) {
-      const { windowBytes, windowEntries } = this.congestion;
-      const isFull = this.requests >= MAX_REQUESTS || this.entries >= windowEntries ||
+      const { windowBytes, windowEntries, windowRequests } = this.congestion;
+      const isFull = this.requests >= windowRequests || this.entries >= windowEntries ||
         this.bytes >= windowBytes;
       if (isFull) break;
       this.waiting.delete(start);

@@ -17,6 +17,8 @@ const FIRST_WINDOW_BYTES = 512 * 1024;
 const MAX_WINDOW_BYTES = 8 * 1024 * 1024;
 const MIN_WINDOW_ENTRIES = 500;
 const MAX_WINDOW_ENTRIES = 1_500;
+const MIN_WINDOW_REQUESTS = 16;
+const MAX_WINDOW_REQUESTS = 256;
 /** The window grows below the first latency, and shrinks above the second. */
 const FAST_MS = 500;
 const SLOW_MS = 1_500;
@@ -30,6 +32,8 @@ export class Congestion {
   windowBytes = FIRST_WINDOW_BYTES;
   /** The same limit for log entries. */
   windowEntries: number = MIN_WINDOW_ENTRIES;
+  /** The same limit for requests. */
+  windowRequests: number = MAX_WINDOW_REQUESTS;
   /** Whether the last attempt was answered, but slowly. */
   isSlow = false;
   /** The duration of recent attempts. It rises at once, and falls gradually. */
@@ -48,6 +52,8 @@ export class Congestion {
     this.attemptMs = Math.min(MAX_ATTEMPT_TIMEOUT_MS, Math.max(ATTEMPT_TIMEOUT_MS, 2 * tookMs));
     const staysFast = this.recentMs * MAX_WINDOW_ENTRIES / MIN_WINDOW_ENTRIES < FAST_MS;
     this.windowEntries = staysFast ? MAX_WINDOW_ENTRIES : MIN_WINDOW_ENTRIES;
+    // A slow answer counts too, because slow disks need many requests to share each sync.
+    this.windowRequests = Math.min(MAX_WINDOW_REQUESTS, this.windowRequests + 1);
     if (tookMs < FAST_MS) {
       this.windowBytes = Math.min(MAX_WINDOW_BYTES, Math.max(this.windowBytes, 2 * bytes));
     } else if (tookMs > SLOW_MS) this.shrink(bytes);
@@ -57,8 +63,11 @@ export class Congestion {
   recordFailure({ code, outcomeUnknown }: TrilogError, tookMs: number, bytes: number): boolean {
     const isTimeout = code === "deadline_exceeded" && tookMs > ATTEMPT_TIMEOUT_MS - FAST_MS;
     if (isTimeout) this.recordLatency(tookMs, bytes);
-    // The bytes may have blocked the leader until it was replaced, and would block the next one too.
-    if (outcomeUnknown && tookMs >= FAST_MS && bytes > MIN_WINDOW_BYTES) this.shrink(bytes);
+    // The window may have blocked the leader, and would block the server that is tried next too.
+    if (outcomeUnknown && tookMs >= FAST_MS) {
+      if (bytes > MIN_WINDOW_BYTES) this.shrink(bytes);
+      this.windowRequests = Math.max(MIN_WINDOW_REQUESTS, this.windowRequests / 2);
+    }
     this.recentMs = Math.max(tookMs, this.recentMs);
     this.isSlow = false;
     this.windowEntries = MIN_WINDOW_ENTRIES;
