@@ -66,6 +66,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: 'error.code === "wrong_cluster"',
     put: '["wrong_cluster", "no_such_topic"].includes(error.code)',
     breaks: "A send gets QueueDoesNotExist, although its message was stored and received.",
+    killers: ["tests/queue/client/unknown_outcomes_test.ts"],
+    filter: "a missing topic",
   },
   {
     name: "drift-of-a-pause-outvotes-the-clock",
