@@ -76,6 +76,8 @@ export interface HttpResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
+  /** The body in UTF-8, if many connections receive it and must not each hold a copy. */
+  readonly sharedBytes?: Uint8Array;
   /** Chunks that are streamed after the body, until they end or the client disconnects. */
   readonly parts?: AsyncIterable<string>;
 }

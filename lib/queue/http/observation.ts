@@ -8,6 +8,7 @@
  * Only the leader of a partition reports its metrics, so sums across servers are correct.
  */
 
+import { utf8 } from "../../base/encoding/bytes.ts";
 import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";
 import { metric } from "../../base/metric_catalog.ts";
 import { type MetricFamily, prometheusText } from "../../base/metrics.ts";
@@ -49,9 +50,10 @@ export function observationHandlers(
     const metrics = await scrapeCluster(queue, observation, exchange);
     const role = metrics.find((item) => item.server === server)?.role ?? "manager";
     metrics.push({ role, server, families: httpFamilies() });
-    return await formatMetrics(metrics, queue.clock);
+    const body = await formatMetrics(metrics, queue.clock);
+    return { ...text(body, PROMETHEUS), sharedBytes: utf8(body) };
   };
-  let running: Promise<string> | null = null;
+  let running: Promise<HttpResponse> | null = null;
   return {
     "GET /health": (exchange: Exchange) => health(observation, exchange),
     "GET /health/live": () => Promise.resolve(success({ manager: server, live: true })),
@@ -59,7 +61,7 @@ export function observationHandlers(
     async "GET /metrics"(exchange: Exchange) {
       // A request that waited for its turn behind a silent server would have no time left.
       running ??= scrape(exchange).finally(() => running = null);
-      return text(await running, PROMETHEUS);
+      return await running;
     },
   };
 }

@@ -499,9 +499,10 @@ export class HttpServer {
   }
 
   /** Begins a response, and returns the bytes of its body. */
-  private sendHead(response: ServerResponse, { status, headers, body }: HttpResponse): Uint8Array {
+  private sendHead(response: ServerResponse, answer: HttpResponse): Uint8Array {
     if (this.closing) response.shouldKeepAlive = false;
-    const bytes = utf8(body);
+    const { status, headers } = answer;
+    const bytes = answer.sharedBytes ?? utf8(answer.body);
     const { socket } = response;
     if (socket !== null) this.recordSending(socket, bytes);
     response.writeHead(status, {
