@@ -14,7 +14,6 @@ import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import { requireKnownOptions } from "../options.ts";
 import { tolerateUnhandled } from "../system_rejections.ts";
 import type { AttemptTrace } from "../tracing/attempt_trace.ts";
-import { stepKeyOf } from "../workers/idempotency_key.ts";
 import type { Requeue } from "../workers/job.ts";
 import { PermanentError } from "../workers/job_errors.ts";
 import { CallFailures } from "./call_failures.ts";
@@ -22,6 +21,7 @@ import type { ChildJob, ChildSource } from "./child_job.ts";
 import { MessageList, messageOf, outgoingOf } from "./message_list.ts";
 import { MessageScopes, type Scope } from "./message_scopes.ts";
 import { RaceWatch } from "./race_watch.ts";
+import { StepArgument } from "./step_argument.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
 import { type DeliveredStep, type EndedStep, invalidCall, StepNames } from "./step_names.ts";
 import { StepOrder } from "./step_order.ts";
@@ -276,12 +276,12 @@ export class JobSteps {
     const { clock, job } = this.host;
     const startedMs = clock.monotonicMs();
     this.failedDuringWait.delete(name);
-    const stepOf = (scope: Scope): RunningStep => ({
-      get idempotencyKey() {
-        return stepKeyOf(job.idempotencyKey, name);
-      },
-      send: (topic, value, options = {}) => this.send(topic, value, options, scope),
-    });
+    const stepOf = (scope: Scope): RunningStep =>
+      new StepArgument(
+        job,
+        name,
+        (to, value, options = {}) => this.send(to, value, options, scope),
+      );
     try {
       return await this.scopes.runStep(name, (scope) => run(stepOf(scope)), async (result, own) => {
         task.race = null;
