@@ -59,8 +59,10 @@ def test_handlers_run_side_by_side_under_gevent(client, name, command, write_app
 def test_each_job_and_hook_has_a_copy_of_the_context_of_the_application(client, name, work):
     blocking, asynchronous = (client.queue(f"{name}-{number}", retries=0) for number in range(2))
     tenants, seen = contextvars.ContextVar("tenants"), []
+    flask = contextvars.ContextVar("flask.app_ctx", default=None)
 
     def observe_and_change(*ignored):
+        assert flask.get() is None
         tags = sentry_sdk.get_isolation_scope()._tags
         seen.append((str(round(decimal.Decimal("2.665"), 2)), *tenants.get(), tags["set_by"]))
         decimal.getcontext().rounding = decimal.ROUND_DOWN
@@ -76,6 +78,7 @@ def test_each_job_and_hook_has_a_copy_of_the_context_of_the_application(client, 
     with decimal.localcontext() as context, sentry_sdk.isolation_scope() as scope:
         context.rounding = decimal.ROUND_HALF_UP
         scope.set_tag("set_by", "import")
+        flask.set(object())
         token = tenants.set(["public"])
         work(blocking, asynchronous)
         tenants.reset(token)

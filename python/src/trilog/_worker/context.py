@@ -7,6 +7,8 @@ import copy
 _NOT_INHERITED = (
     # Django keeps its connections to caches in these, and selects the thread of its queries.
     *("asgiref.local", "thread_sensitive_context", "deadlock_context"),
+    # Flask-SQLAlchemy has one session for each of these, so jobs would commit each other's changes.
+    *("flask.app_ctx", "flask.request_ctx"),
     # This is OpenTelemetry's active span.
     "current_context",
     *("trilog_attempt", "trilog_scope", "trilog_task_job"),
