@@ -27,6 +27,8 @@ def run(job):
         job.log(job.data["log"])
     if "fail" in job.data:
         divide(job.data["fail"])
+    if "reject" in job.data:
+        raise trilog.PermanentError(job.data["reject"])
     if "hold_lock" in job.data:
         # Functions of a PyDLL do not release the interpreter's lock.
         ctypes.PyDLL(None).sleep(job.data["hold_lock"])

@@ -148,6 +148,13 @@ def test_a_worker_process_prints_lines_until_there_is_a_history_and_sends_them_w
     assert stored_lines(server, name, f"{name}/0/1") == ["b"]
 
 
+def test_a_worker_process_escapes_the_control_characters_of_a_traceback(client, name, command):
+    worker = command("sample_app:blocking")
+    client.queue(name).add({"reject": "é\x1b[2J\u202e"})
+    worker.await_output("PermanentError: é\\u{1b}[2J\\u{202e}\n")
+    assert "\x1b" not in worker.output
+
+
 def test_a_job_or_all_that_match_a_filter_run_again(client, name, work):
     queue = client.queue(name, history=True)
     queue.handler(lambda job: job.data * 2)

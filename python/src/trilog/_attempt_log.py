@@ -41,6 +41,10 @@ def text_of(value: object) -> str:
         return "[a value that cannot be converted to text]"
 
 
+def without_controls(line: str) -> str:
+    return _CONTROLS.sub(lambda match: f"\\u{{{ord(match[0]):x}}}", line)
+
+
 def counted_lines(count: int) -> str:
     return f"{count:,} line{'' if count == 1 else 's'}"
 
@@ -169,7 +173,6 @@ class AttemptLog:
 
     def _print(self, texts: Iterator[str]) -> None:
         for text in texts:
-            printable = _CONTROLS.sub(lambda match: f"\\u{{{ord(match[0]):x}}}", text)
             # The stream may be closed or missing, or have an encoding that lacks a character.
             with contextlib.suppress(Exception):
-                sys.stderr.write(f"{self._address}: {printable}\n")
+                sys.stderr.write(f"{self._address}: {without_controls(text)}\n")

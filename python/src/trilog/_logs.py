@@ -6,6 +6,7 @@ import sys
 from contextvars import ContextVar
 
 from ._attempt import Attempt
+from ._attempt_log import without_controls
 from ._options import Fields
 
 running_attempt: ContextVar[Attempt | None] = ContextVar("trilog_attempt", default=None)
@@ -82,17 +83,25 @@ def enable_worker_log() -> None:
     logging.getLogger("trilog").disabled = False
 
 
+class _StderrFormatter(logging.Formatter):
+    """An exception may quote a job's input, whose control characters a terminal would obey."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        # `formatException` is not called if another handler has formatted the record first.
+        text = super().format(record)
+        return "\n".join(map(without_controls, text.split("\n"))) if record.exc_text else text
+
+
 def log_to_stderr() -> None:
     """This adds no handler if the application has configured logging for more than its jobs."""
     root, handlers = logging.getLogger(), logging.getLogger("trilog").handlers
     if all(isinstance(handler, logging.NullHandler | JobLogHandler) for handler in handlers):
         stderr = logging.StreamHandler()
         stderr.addFilter(_is_not_on_stderr)
-        form = "%(asctime)s %(levelname)s %(message)s"
+        stderr.setFormatter(_StderrFormatter("%(asctime)s %(levelname)s %(message)s"))
         if not root.handlers:
-            logging.basicConfig(level=logging.INFO, format=form, handlers=[stderr])
+            logging.basicConfig(level=logging.INFO, handlers=[stderr])
         elif all(isinstance(handler, JobLogHandler) for handler in root.handlers):
-            stderr.setFormatter(logging.Formatter(form))
             root.addHandler(stderr)
             if root.level == logging.WARNING:
                 root.setLevel(logging.INFO)
