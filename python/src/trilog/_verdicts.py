@@ -40,6 +40,14 @@ def members_of(error: Any) -> Iterator[BaseException]:
         yield error
 
 
+def chain_of(error: BaseException | None) -> list[BaseException]:
+    chain: dict[int, BaseException] = {}
+    while error is not None and id(error) not in chain:
+        chain[id(error)] = error
+        error = error.__cause__ or error.__context__
+    return list(chain.values())
+
+
 def _verdict_of_one(attempt: Attempt, error: BaseException) -> Verdict:
     if isinstance(error, PermanentError):
         return Verdict("reject", error)

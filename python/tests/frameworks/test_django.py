@@ -434,8 +434,9 @@ def test_the_default_policy_governs_exceptions_and_timeouts(tasks, work, name, o
     assert attempts == expected
 
 
-def test_tasks_wait_while_their_database_is_down(tasks, work, name, postgres, caplog):
-    with backend_of(name):
+@pytest.mark.parametrize("middleware", [[], ["shop.tasks.in_transaction"]])
+def test_tasks_wait_while_their_database_is_down(tasks, work, name, postgres, caplog, middleware):
+    with backend_of(name, {"retries": 0}, middleware=middleware):
         results = [tasks.increment.using(queue_name=name).enqueue(one) for one in range(5)]
         connection.close()
         postgres.stop()
@@ -448,11 +449,12 @@ def test_tasks_wait_while_their_database_is_down(tasks, work, name, postgres, ca
     assert outcomes == [("FAILED", 1)] + [("SUCCESSFUL", 1)] * 4
 
 
-def test_a_task_loses_no_attempt_while_connecting_hangs(tasks, work, name):
+def test_a_task_loses_no_attempt_while_connecting_hangs(tasks, work, name, caplog):
     has_recovered, attempts, wrapper = threading.Event(), [], type(django.db.connections["default"])
     connect = wrapper.get_new_connection
 
     def fail_and_then_hang(self, parameters):
+        attempts.append(parameters)
         if len(attempts) == 1:
             raise self.Database.OperationalError("refused")
         has_recovered.wait()
@@ -460,14 +462,32 @@ def test_a_task_loses_no_attempt_while_connecting_hangs(tasks, work, name):
 
     with backend_of(name), mock.patch.object(wrapper, "get_new_connection", fail_and_then_hang):
         results = [tasks.increment.using(queue_name=name).enqueue(one) for one in range(2)]
-        task_queue(name).middleware(lambda job: contextlib.nullcontext(attempts.append(job)))
         work(task_queue(name))
         try:
-            eventually(lambda: len(attempts) > 2)
+            eventually(lambda: "an attempt to connect has no response yet" in caplog.text)
         finally:
             has_recovered.set()
         outcomes = sorted((result.status, result.attempts) for result in map(finished, results))
     assert outcomes == [("FAILED", 1), ("SUCCESSFUL", 1)]
+
+
+def test_a_failed_commit_in_middleware_has_the_retries_of_its_task(tasks, name):
+    @contextlib.contextmanager
+    def commit(job):
+        yield
+        raise django.db.OperationalError("could not serialize access")
+
+    with backend_of(name, retry={"times": 2, "on": "django.db.OperationalError"}):
+        task_queue(name).middleware(commit)
+        run = run_job(task_queue(name), {"task": "shop.tasks.increment", "args": [1]})
+    assert len(run.errors) == 3
+
+
+def test_a_rerun_reports_the_id_that_enqueue_has_returned(tasks, work, name):
+    with backend_of(name):
+        work(queue := task_queue(name))
+        result = finished(tasks.flaky.using(queue_name=name).enqueue(0))
+        assert queue.rerun(f"{name}/0/0").result(PATIENCE)["value"] == result.id
 
 
 def test_a_coroutine_can_read_a_result_in_the_outbox_with_a_blocking_call(tasks, name):

@@ -8,15 +8,7 @@ import sys
 from dataclasses import dataclass
 from typing import Any
 
-from .._verdicts import members_of
-
-
-def chain_of(error: BaseException | None) -> list[BaseException]:
-    chain: dict[int, BaseException] = {}
-    while error is not None and id(error) not in chain:
-        chain[id(error)] = error
-        error = error.__cause__ or error.__context__
-    return list(chain.values())
+from .._verdicts import chain_of, members_of
 
 
 @dataclass(frozen=True)

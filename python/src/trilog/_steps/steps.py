@@ -23,8 +23,8 @@ from .._json import convert
 from .._options import Fields, SendOptions
 from .._records import NewMessage, Step
 from .._requests import Operation, Request, is_outage
-from .._verdicts import verdict_of
-from .failures import Failures, chain_of
+from .._verdicts import chain_of, verdict_of
+from .failures import Failures
 from .messages import MessageList, Scope, Scopes, encoded, recipient_of, warn_unless_json
 from .names import Ended, Names, step_key
 from .waits import Wait, require_room_for_children

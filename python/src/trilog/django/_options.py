@@ -13,6 +13,7 @@ from .._job import Job
 from .._options import Duration
 from .._queue import Queue
 from ._connections import clean_connections
+from ._outages import DatabaseOutages
 from ._retries import Policy, policy_of_option
 from ._schedules import check_schedule
 
@@ -51,7 +52,13 @@ class Options:
             if name not in self._queues:
                 queue = self._connect().queue(name, **self.queue_settings.get(name, {}))
                 queue.handler(handler)
-                queue._definition.check_schedule = check_schedule
+                definition = queue._definition
+                definition.check_schedule = check_schedule
+                definition.client_middleware = [
+                    clean_connections,
+                    DatabaseOutages().guard,
+                    *definition.client_middleware,
+                ]
                 self._queues[name] = queue
             return self._queues[name]
 
@@ -59,7 +66,6 @@ class Options:
         """The client reads its secrets, which a command such as `collectstatic` may not have."""
         if self._client is None:
             client = Client(**{"timeout": _TIMEOUT_SECONDS, **self._given.get("client", {})})
-            client.middleware(clean_connections)
             for path in self._given.get("middleware", ()):
                 client.middleware(import_string(path))
             self._client = client

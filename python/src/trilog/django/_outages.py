@@ -1,9 +1,11 @@
 """Keeps the tasks of a queue from failing one after another while their database is down."""
 
+import contextlib
 import logging
 import math
 import threading
 import time
+from collections.abc import Iterator
 from concurrent.futures import Future, wait
 from typing import Any
 
@@ -11,8 +13,9 @@ from django.db import Error, InterfaceError, OperationalError, connections
 
 from .._attempt import Attempt
 from .._errors import Release
+from .._job import Job
 from .._logs import escaped
-from .._verdicts import members_of
+from .._verdicts import chain_of, members_of
 from ._connections import with_own_connection
 
 log = logging.getLogger("trilog")
@@ -33,13 +36,24 @@ class DatabaseOutages:
         self._lock = threading.Lock()
         self._warned_at = -math.inf
 
-    def record_failure(self, error: BaseException) -> None:
+    @contextlib.contextmanager
+    def guard(self, job: Job[Any]) -> Iterator[None]:
+        """This middleware must enclose the application's, which may use the database too."""
+        self._release_during_outage(job._attempt)
+        try:
+            yield
+        except BaseException as error:
+            self._record_failure(error)
+            raise
+
+    def _record_failure(self, error: BaseException) -> None:
         """It must run in the task's thread, because only its connections know which has failed."""
-        if any(map(_may_be_connection_error, members_of(error))):
+        causes = (cause for member in members_of(error) for cause in chain_of(member))
+        if any(isinstance(cause, OperationalError | InterfaceError) for cause in causes):
             used = connections.all(initialized_only=True)
             self._suspects.update([one.alias for one in used if one.errors_occurred])
 
-    def release_during_outage(self, attempt: Attempt) -> None:
+    def _release_during_outage(self, attempt: Attempt) -> None:
         pause = min(_PAUSE_SECONDS, (attempt.terms.get("timeout_seconds") or math.inf) / 4)
         for alias in self._suspects.copy():
             if (reason := self._why_unavailable(alias, pause)) is not None:
@@ -71,17 +85,6 @@ class DatabaseOutages:
             self._warned_at = time.monotonic()
             text = "The tasks of %s wait until database %s accepts connections: %s"
             log.warning(text, queue, alias, escaped(reason))
-
-
-def _may_be_connection_error(error: BaseException | None) -> bool:
-    """The task may have wrapped it in an exception of its own."""
-    seen = set()
-    while error is not None and id(error) not in seen:
-        if isinstance(error, OperationalError | InterfaceError):
-            return True
-        seen.add(id(error))
-        error = error.__cause__ or error.__context__
-    return False
 
 
 def _probe(connection: Any) -> str | None:

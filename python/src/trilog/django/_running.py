@@ -16,11 +16,10 @@ from ._api import base, normalize_json, signals
 from ._calls import NO_CALL, Call, ResultId, in_django_time, update
 from ._failures import stack_heading
 from ._invocation import invoke, release_during_grace
-from ._outages import DatabaseOutages
 from ._retries import apply_retries
 
 
-def run_task(backend: Any, queue: str, outages: DatabaseOutages, job: Job[Any]) -> Fields | None:
+def run_task(backend: Any, queue: str, job: Job[Any]) -> Fields | None:
     if (call := Call.of(job.data)) is None:
         raise PermanentError(f"Cannot run the job: {NO_CALL}")
     try:
@@ -29,7 +28,6 @@ def run_task(backend: Any, queue: str, outages: DatabaseOutages, job: Job[Any]) 
         release_during_grace(job._attempt, error)
         # An unknown task has the queue's retries, because a worker of the next release may know it.
         raise
-    outages.release_during_outage(job._attempt)
     result = _running_result(call, task, job)
     job._attempt.stack_heading = stack_heading(timezone.now())
     apply_retries(task.func, backend.declared.retry, job._attempt)
@@ -40,11 +38,12 @@ def run_task(backend: Any, queue: str, outages: DatabaseOutages, job: Job[Any]) 
         # The task may change these, which are copies of the call's arguments.
         returned = invoke(task, job, [*context, *result.args], result.kwargs)
         # Another attempt would repeat the work, and return a value with the same defect.
-        job._attempt.retry_for = ()
+        retry_for, job._attempt.retry_for = job._attempt.retry_for, ()
         value = _normalized(returned)
         stored = _stored(call, value) if job._attempt.terms["keeps_results"] else None
+        # Middleware can still fail, as when it commits the task's transaction.
+        job._attempt.retry_for = retry_for
     except BaseException as error:
-        outages.record_failure(error)
         if job.is_final_failure(error):
             path = f"{type(error).__module__}.{type(error).__qualname__}"
             text = "".join(traceback.format_exception(error))
@@ -58,7 +57,8 @@ def run_task(backend: Any, queue: str, outages: DatabaseOutages, job: Job[Any]) 
 
 
 def _running_result(call: Call, task: Any, job: Job[Any]) -> Any:
-    digits = (job.id or "").removeprefix("outbox-").replace("-", "")
+    # A rerun reports the id that `enqueue` has returned, because the application knows no other.
+    digits = (job.id or "").partition("~rerun-")[0].removeprefix("outbox-").replace("-", "")
     # The job of a schedule or of another program has no such id.
     id = ResultId.parse(f"{task.queue_name}:{digits}")
     now = timezone.now()

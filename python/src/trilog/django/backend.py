@@ -24,7 +24,6 @@ from ._api import BaseTaskBackend, InvalidTask, normalize_json, signals
 from ._calls import QUEUE_NAME, Call, ResultId, remember_task
 from ._keys import key_of
 from ._options import Options, options_of
-from ._outages import DatabaseOutages
 from ._results import find_row, missing, result_of_job, result_of_row
 from ._running import run_task
 
@@ -63,7 +62,7 @@ class TrilogBackend(BaseTaskBackend):
 
     def queue(self, name: str) -> Queue[Any, Any]:
         """Returns the queue that holds the tasks with this `queue_name`."""
-        return self.declared.queue(name, functools.partial(run_task, self, name, DatabaseOutages()))
+        return self.declared.queue(name, functools.partial(run_task, self, name))
 
     def validate_task(self, task: Any) -> None:
         """Raises Django's error for an invalid task, also if no queue can have its `queue_name`."""

@@ -169,6 +169,10 @@ def report_final_failures(job):
         raise
 
 
+def in_transaction(job):
+    return transaction.atomic()
+
+
 def report(task_result, **ignored):
     print("signal", task_result.id, task_result.status, flush=True)
 
