@@ -180,11 +180,11 @@ export const JOB_SEARCH_LEVEL = FIFTH_LEVEL;
 /** A coordinator finds the jobs that have a key. */
 export const KEY_FILTER_LEVEL = FIFTH_LEVEL;
 
-/** The sixth level is not released, so its state machines may still change. */
+/** The sixth level is released. */
 export const SIXTH_LEVEL = 6;
+
 /** Entries name the requests that get jobs, and record how long jobs have been without a worker. */
 export const LOST_DELIVERIES_LEVEL = SIXTH_LEVEL;
-
 /** A parent may wait for its dead children until they are retried or removed. */
 export const REPAIRABLE_CHILDREN_LEVEL = SIXTH_LEVEL;
 /** A search selects jobs by the time of their finish or death. */
@@ -193,7 +193,6 @@ export const END_TIMES_LEVEL = SIXTH_LEVEL;
 export const RETIRED_JOBS_LEVEL = SIXTH_LEVEL;
 /** A coordinator's responses carry a warning that workers log. */
 export const WORKER_WARNINGS_LEVEL = SIXTH_LEVEL;
-
 /** A message that a job sends to a queue object or an event object keeps its key in every group. */
 export const STABLE_SENT_KEYS_LEVEL = SIXTH_LEVEL;
 /** A restore gives the cluster a new range of offsets, in which its later queues begin too. */
