@@ -169,6 +169,7 @@ Deno.test("flags that do not fit are refused, without showing a secret", () => {
     [`${URL_FLAGS} --reject-status 200`, "from 300 to 599"],
     [`${URL_FLAGS} --batch 2`, "one job at a time"],
     [`${URL_FLAGS} --url-ca ${secretFile}`, "not in PEM format"],
+    ["--url http://127.0.0.1:10080/hush", "blocks port 10080"],
     ["--url file:///hush", "http:// or https://"],
     ["--url http://ann:hush@127.0.0.1/", "a user or a password"],
     [`--url http://127.0.0.1/ --secret-file ${short}`, "line 1 is not whsec_"],
@@ -191,17 +192,6 @@ Deno.test("a damaged CA certificate is a usage error", () => {
     const create = () => new DenoEndpoint(new URL("https://127.0.0.1/"), text);
     assertEquals(assertThrows(create, TrilogError, "Cannot use --url-ca").code, "usage");
   }
-});
-
-Deno.test("a blocked port stops the worker, and costs no attempt", async () => {
-  // The runtime refuses this request without opening a connection.
-  using endpoint = new DenoEndpoint(new URL("http://127.0.0.1:10080/"), null);
-  const posted = endpoint.post({ headers: {}, body: utf8("") }, 1, new AbortController().signal);
-  const error = await assertRejects(() => posted, TrilogError, "port 10080");
-  const world = new HandlerWorld(1);
-  const { ended } = startWork(world, "", () => error);
-  await world.settle(assertRejects(() => ended, TrilogError, "port 10080"));
-  assertEquals(outcomesOf(world), [["release", null, undefined]]);
 });
 
 Deno.test("NO_PROXY=* applies to an endpoint with an IP address", async () => {

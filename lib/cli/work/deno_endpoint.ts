@@ -7,7 +7,6 @@ import type { WebhookRequest } from "./webhook_request.ts";
 
 /** Many servers close an idle connection after five seconds, which would fail a request in flight. */
 const IDLE_CONNECTION_MS = 2_000;
-const BLOCKED_PORT = /Requests to port \d+ are blocked/;
 
 /** The runtime reads `NO_PROXY` when it creates a client, and matches `*` only with host names. */
 function newHttpClient(options: Deno.CreateHttpClientOptions): Deno.HttpClient {
@@ -61,11 +60,7 @@ export class DenoEndpoint implements Endpoint, Disposable {
       }
       return { status, headers, body: concatBytes(chunks) };
     } catch (thrown) {
-      const reason = this.reasonOf(thrown as Error);
-      if (!BLOCKED_PORT.test(reason)) throw new Error(reason);
-      const message = `Cannot post jobs to port ${this.url.port}: the Fetch standard reserves it ` +
-        "for another protocol. Move the endpoint to another port";
-      throw new TrilogError("usage", message);
+      throw new Error(this.reasonOf(thrown as Error));
     }
   }
 

@@ -11,6 +11,14 @@ import { signingKeysOf } from "./webhook_request.ts";
 const DEFAULT_REQUEST_TIMEOUT_MS = 30_000;
 const MAX_EXIT_STATUS = 255;
 const FIRST_FAILURE_STATUS = 300;
+/** The runtime sends no request to these ports: https://fetch.spec.whatwg.org/#port-blocking */
+const BLOCKED_PORTS = [
+  ...[0, 1, 7, 9, 11, 13, 15, 17, 19, 20, 21, 22, 23, 25, 37, 42, 43, 53, 69, 77, 79, 87, 95, 101],
+  ...[102, 103, 104, 109, 110, 111, 113, 115, 117, 119, 123, 135, 137, 139, 143, 161, 179, 389],
+  ...[427, 465, 512, 513, 514, 515, 526, 530, 531, 532, 540, 548, 554, 556, 563, 587, 601, 636],
+  ...[989, 990, 993, 995, 1719, 1720, 1723, 2049, 3659, 4045, 4190, 5060, 5061, 6000, 6566, 6665],
+  ...[6666, 6667, 6668, 6669, 6679, 6697, 10080],
+];
 
 export const endpointFlags = {
   url: {
@@ -79,6 +87,9 @@ function parseUrl(text: string): URL {
   const url = URL.parse(text);
   if (url === null || !["http:", "https:"].includes(url.protocol)) {
     throw usage("--url must be a URL that begins with http:// or https://");
+  }
+  if (url.port !== "" && BLOCKED_PORTS.includes(Number(url.port))) {
+    throw usage(`the Fetch standard blocks port ${url.port}. Move the endpoint to another port`);
   }
   if (url.username === "" && url.password === "") return url;
   throw usage("--url must not contain a user or a password. Let the endpoint check the signature");

@@ -22,10 +22,7 @@ export interface EndpointResponse {
 }
 
 export interface Endpoint {
-  /**
-   * Follows no redirect, and stops reading the body as soon as it has more than `maxBytes`. Rejects
-   * with `usage` if no request to this endpoint can ever be sent.
-   */
+  /** Follows no redirect, and stops reading the body as soon as it has more than `maxBytes`. */
   post(request: WebhookRequest, maxBytes: number, signal: AbortSignal): Promise<EndpointResponse>;
 }
 
@@ -75,10 +72,6 @@ export class JobPoster implements JobRunner {
         this.report(job, `was aborted: ${errorReason(job.signal.reason)}`);
         // After the group's timeout the failure has been reported, so this only waits for it.
         return verdict("failed", job.release());
-      }
-      if (thrown instanceof TrilogError && thrown.code === "usage") {
-        await job.release();
-        throw thrown;
       }
       if (!timeout.signal.aborted) this.pause(OVERLOAD_PAUSE_MS);
       const reason = timeout.signal.aborted
