@@ -100,6 +100,14 @@ export function setGroup(
       ...reset.map((text) => `reset: ${text}`),
       ...settingsLines(group, topics, settings),
     ]);
+    if (flags.keepDead !== undefined && settings.deadLetters === null) {
+      await output.terminal.flush();
+      printError(
+        output.terminal,
+        "warning: --keep-dead has no effect until you set --dead-letters. Without that topic, " +
+          "dead jobs stay until you retry or cancel them",
+      );
+    }
     return 0;
   });
 }

@@ -109,6 +109,7 @@ Deno.test("commands say queue for a queue, and group or topic for a stream", () 
       "schedule show TOPIC none",
       "schedule delete TOPIC nightly",
     ];
+    assertStringIncludes(await run(world, "group set mail --keep-dead 1h"), "has no effect until");
     for (const line of lines) {
       assertNamesQueue(await run(world, line.replace(/GROUP|TOPIC/, "mail")));
       const ofStream = await run(world, line.replace("GROUP", "readers").replace("TOPIC", "logs"));
