@@ -67,6 +67,19 @@ Deno.test("a release stores the running steps and starts no other, even if its h
     await worker.stop({ graceMs: 0 });
   }));
 
+Deno.test("a catch that gives up on every error does not turn a step's release into a death", () =>
+  smallScenario(async ({ client, wait }) => {
+    const ends = [() => wait(200), () => fail(new Error("no address"))].map((mail, at) => {
+      let calls = 0;
+      return endOf(client, `q${at}`, (job) =>
+        Promise.all([
+          job.step("mail", mail),
+          job.step("ship", () => wait(100).then(() => ++calls > 1 || job.release())),
+        ]).then(() => "done", (cause) => fail(new PermanentError(`${calls} calls`, { cause }))));
+    });
+    assertEquals(await Promise.all(ends), ["done", "0 calls"]);
+  }));
+
 Deno.test("a retry behind a limiter never stores its step, and repeats no other if it is returned", () =>
   smallScenario(async ({ client, wait }) => {
     const withoutContext = AsyncLocalStorage.snapshot();

@@ -54,6 +54,10 @@ export class CallFailures {
     });
   }
 
+  isFromCall(error: unknown): boolean {
+    return this.positions.has(error as object);
+  }
+
   /** Returns a step's `PermanentError` that `thrown`, the attempt's error, has kept from the handler. */
   hiddenBy(thrown: unknown): PermanentError | null {
     const hidden = this.overtakenBy(thrown).find(({ race }) => !race.isObserved || race.isCombined);
@@ -65,7 +69,8 @@ export class CallFailures {
     const [failure] = this.overtakenBy(thrown);
     if (failure === undefined) return null;
     return `has ignored the PermanentError of step ${visible(failure.name)}, which followed ` +
-      `another error and may have been caught: ${asError(failure.error).message}`;
+      `another error and may have been caught: ${asError(failure.error).message}. To make ` +
+      "the job dead at once, pass the step itself to Promise.all";
   }
 
   private overtakenBy(thrown: unknown): Failure[] {

@@ -133,7 +133,8 @@ export class JobSteps {
           "effect. A race cannot end a wait, so give the wait a timeout of its own",
       );
     }
-    const hasResult = "output" in ending && this.requested === null;
+    const followsRequest = this.requested !== null;
+    const hasResult = "output" in ending && !followsRequest;
     if (hasResult && this.waitName !== null) {
       const reason = `its handler returned during wait ${visible(this.waitName)}. Await every ` +
         "wait, and pass none to Promise.race";
@@ -144,7 +145,9 @@ export class JobSteps {
     if (this.order.isBusy) await this.idle();
     this.isOver = true;
     if (this.mistake !== null) throw this.mistake.error;
-    if ("error" in ending || this.requested !== null) return this.endWithoutResult(ending);
+    if ("error" in ending || this.requested !== null) {
+      return this.endWithoutResult(ending, followsRequest);
+    }
     if (this.scopes.attempt.messages.length > 0) await this.prepare(this.scopes.attempt);
     if (this.host.job.endReason !== null) return ending.output;
     this.scopes.complete();
@@ -153,9 +156,11 @@ export class JobSteps {
   }
 
   /** A `PermanentError` prevails over a requested retry or release, and that over other errors. */
-  private endWithoutResult(ending: Ending): void {
+  private endWithoutResult(ending: Ending, followsRequest: boolean): void {
     const error = "error" in ending ? ending.error : this.requested?.error;
-    if ("error" in ending && error instanceof PermanentError) throw error;
+    // A request rejects the step that made it, and a `catch` may answer that with an error of its own.
+    const mayBeReaction = followsRequest && !this.failures.isFromCall(error);
+    if ("error" in ending && error instanceof PermanentError && !mayBeReaction) throw error;
     const hidden = this.failures.hiddenBy(error);
     if (hidden !== null) throw hidden;
     const warning = this.failures.warningAbout(error);
