@@ -189,7 +189,7 @@ export const LOST_DELIVERIES_LEVEL = SIXTH_LEVEL;
 export const REPAIRABLE_CHILDREN_LEVEL = SIXTH_LEVEL;
 /** A search selects jobs by the time of their finish or death. */
 export const END_TIMES_LEVEL = SIXTH_LEVEL;
-/** A coordinator cancels the dead originals of reruns. */
+/** A coordinator cancels the dead originals of reruns, and skips the remaining ones in a retry. */
 export const RETIRED_JOBS_LEVEL = SIXTH_LEVEL;
 /** A coordinator's responses carry a warning that workers log. */
 export const WORKER_WARNINGS_LEVEL = SIXTH_LEVEL;

@@ -223,7 +223,7 @@ function changeJobs(
       ...idOptions,
       includeMissingErrors: flags.includeMissingErrors,
       onWarning: (warning) => received.push(warning),
-    }, (warning) => missingErrorsIndex = received.push(warning) - 1);
+    }, { onMissingErrors: (warning) => missingErrorsIndex = received.push(warning) - 1 });
     const warnings = await warningsInQueueTerms(client, group, received);
     if (jobs + freedIds === 0 && reference !== null) {
       throw await unchangedError(client, action, group, reference);

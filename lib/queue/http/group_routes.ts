@@ -114,8 +114,9 @@ async function changeJobs(
     includeMissingErrors: input.include_missing_errors,
     onWarning: (warning) => warnings.push(warning),
     ...action === "cancel" && { freeId: input.free_id, freeFinishedId: input.free_finished_id },
-  });
-  if (action === "retry" && count === 0 && (input.address ?? input.id) !== undefined) {
+  }, { state: input.state });
+  const isUnconditional = (input.address ?? input.id) !== undefined && input.state === undefined;
+  if (action === "retry" && count === 0 && isUnconditional) {
     warnings.push(
       `No dead, delayed or suspended job has this ${input.address ? "address" : "id"}. ` +
         "To run a finished job again, use rerun",

@@ -123,6 +123,36 @@ Deno.test("an original with a parent, children or signals stays dead, and runs a
     assertMatch(printed.join(), /q\/0\/2 was run again. Did not cancel 1 job with unconsumed/);
   }));
 
+Deno.test("a retry by a filter skips an original that stays dead, unless its rerun is cancelled", () =>
+  smallScenario(async ({ client, wait, printed }) => {
+    const ran = [];
+    await using app = shop(client, { partitions: 3 }, ({ id, data }) => {
+      ran.push(data);
+      if (id?.endsWith("-dies")) throw new Error("still down");
+    });
+    const { queue } = app;
+    const repeat = async (tag, ...job) => {
+      const original = await app.kill(...job);
+      await original.signal("paid");
+      const rerun = await queue.rerun(original.address, { tag });
+      await wait(3_000);
+      return [original.address, rerun.address];
+    };
+    const [done] = await repeat("t", "done");
+    await repeat("t", "no id", {});
+    await repeat("dies", "both dead");
+    await queue.cancel((await repeat("dies", "cancelled"))[1]);
+    await repeat("t", "old", { id: "a", uniqueForMs: 1_000 });
+    await app.kill("reused id", { id: "a" });
+    ran.length = 0;
+    assertEquals(await queue.retry({ error: "down" }), 3);
+    assertMatch(printed.at(-1), / 4 dead jobs were not retried, because .* been run again/);
+    await wait(1_000);
+    assertEquals(ran.sort(), ["both dead", "cancelled", "reused id"]);
+    assertEquals((await client.jobs("q").change("retry", done, {}, DEAD)).count, 0);
+    assertEquals(await queue.retry(done), 1);
+  }));
+
 const REPAIRS = [
   (client) => rerunJobs(client, "q", DEAD),
   (client) => rerunJob(client, "q", { id: "a" }, {}, DEAD),
@@ -190,6 +220,7 @@ Deno.test("an older server leaves the original dead, and the report says so", ()
         const { added, stillDead } = await app.queue.rerun(DEAD);
         assertEquals([added, ...listed(stillDead)], [count, "old_server q/0/0"]);
       }
+      assertEquals(await app.queue.retry(DEAD), 1);
     },
     FIFTH_LEVEL,
     { managers: 1, brokers: 1 },

@@ -104,6 +104,8 @@ Deno.test("jobs are listed, retried and cancelled by address, id and filter", ()
       assertEquals(await world.refusal(`POST ${GROUP}/jobs/cancel`, body), "400 invalid_argument");
     }
     assertEquals(await world.ok(`POST ${GROUP}/jobs/retry`, { error: "No a" }), { count: 1 });
+    const inOtherState = { address: "mail/0/2", state: "delayed" };
+    assertEquals(await world.ok(`POST ${GROUP}/jobs/retry`, inOtherState), { count: 0 });
     assertEquals(await world.ok(`POST ${GROUP}/jobs/cancel`, { id: "id b" }), {
       count: 1,
       freed_ids: 1,

@@ -110,8 +110,9 @@ Deno.test("a filter for an error reports the jobs whose errors were evicted, or 
     await fail("timeout 1", "timeout 2", "timeout 3");
     await fillFailureLog(client, jobs);
     await fail("timeout 4", "declined");
-    await jobs.list({ error: "timeout", onWarning });
-    assertEquals(await jobs.retry({ error: "timeout" }, { onWarning }), 1);
+    client.warn = onWarning;
+    await jobs.list({ error: "timeout" });
+    assertEquals(await jobs.retry({ error: "timeout" }), 1);
     assertEquals(warnings.map((text) => text.split(",")[0]), [
       "3 failed jobs may match but were not listed",
       "3 failed jobs may match but were not retried",

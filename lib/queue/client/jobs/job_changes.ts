@@ -55,6 +55,14 @@ export interface NamedJob {
   readonly idHolder?: string | undefined;
 }
 
+/** The options that only the command line and the HTTP API use. */
+export interface InternalChangeOptions {
+  /** Replaces `onWarning` for the warning about jobs whose errors are not stored. */
+  readonly onMissingErrors?: JobCancelOptions["onWarning"];
+  /** A referenced job is changed only if a filter with this state would change it. */
+  readonly state?: JobFilter["state"];
+}
+
 export interface JobChangeResult {
   /** The number of jobs that were retried or cancelled. */
   readonly count: number;
@@ -79,6 +87,8 @@ export class JobChange {
   private isCheckIncomplete = false;
   /** The number of jobs that were not cancelled because they run in an ordered group. */
   private refused = 0;
+  private skipsOriginals = false;
+  private skippedOriginals = 0;
   private keepsIds = false;
   private mayBeStale = false;
   private followsScan = false;
@@ -87,14 +97,19 @@ export class JobChange {
     private readonly access: GroupAccess,
     private readonly action: JobAction,
     private readonly options: JobCancelOptions,
-    /** Replaces `onWarning` for the warning about jobs whose errors are not stored. */
-    private readonly onMissingErrors?: JobCancelOptions["onWarning"],
+    private readonly internal: InternalChangeOptions = {},
   ) {}
+
+  private get warn(): (warning: string) => void {
+    return this.options.onWarning ?? this.access.warn;
+  }
 
   async run(jobs: JobReference | JobFilter): Promise<JobChangeResult> {
     this.validate(jobs);
     const { access, action } = this;
-    const requirePermission = () => access.call(changeJobsMethod, { action, jobs: [] });
+    const state = isReference(jobs) ? this.internal.state : jobs.state ?? "dead";
+    this.skipsOriginals = action === "retry" && state === "dead";
+    const requirePermission = () => this.send([], false);
     try {
       if (action === "cancel") await this.protectOtherSubscriptions();
       if (isReference(jobs)) await this.changeReferenced(jobs);
@@ -107,7 +122,8 @@ export class JobChange {
     // A caller that may only inspect jobs is refused even if none matches.
     if (this.result.count === 0) await requirePermission();
     this.warnAboutOtherGroups();
-    if (this.mayBeStale) this.options.onWarning?.(staleRetryWarning(access.group));
+    if (this.mayBeStale) this.warn(staleRetryWarning(access.group));
+    if (this.skippedOriginals > 0) this.warn(skippedOriginalsWarning(this.skippedOriginals));
     return this.result;
   }
 
@@ -181,6 +197,7 @@ export class JobChange {
     const isRunning = ({ job }: typeof found[number]) => Number(job?.state === "running");
     found.sort((one, other) => isRunning(other) - isRunning(one));
     for (const { position, idHolder, job } of found) {
+      if (this.internal.state !== undefined && job?.state !== this.internal.state) continue;
       const id = freesId
         ? givenId ?? (job && (await readDetails(access.client, [job]))[0].id)
         : null;
@@ -196,7 +213,7 @@ export class JobChange {
 
   /** Changes the jobs that match a query, one page at a time. */
   private async changeMatching({ query, key }: Conditions): Promise<void> {
-    const { access, action, options: { includeMissingErrors, freeId, onWarning } } = this;
+    const { access, action, options: { includeMissingErrors, freeId } } = this;
     if (freeId && includeMissingErrors) {
       throw invalid("free the ids of jobs with missing errors", "cancel them by state or topic");
     }
@@ -208,7 +225,7 @@ export class JobChange {
       throw new TrilogError("outcome_unknown", message, { retryable: false });
     }
     if (includeMissingErrors) return;
-    const warn = this.onMissingErrors ?? onWarning;
+    const warn = this.internal.onMissingErrors ?? this.warn;
     await warnAboutMissingErrors(access, { query, key }, VERBS[action], warn);
   }
 
@@ -254,10 +271,10 @@ export class JobChange {
   }
 
   private warnAboutKey(byKey: KeySelection): void {
-    const { access, action, refused, options: { onWarning = access.warn } } = this;
-    for (const warning of byKey.warnings(VERBS[action])) onWarning(warning);
+    const { action, refused, warn } = this;
+    for (const warning of byKey.warnings(VERBS[action])) warn(warning);
     if (refused === 0) return;
-    onWarning(
+    warn(
       `${counted(refused, "running job")} with this key ${refused === 1 ? "was" : "were"} not ` +
         "cancelled, because the group is ordered",
     );
@@ -279,11 +296,19 @@ export class JobChange {
 
   private async change(jobs: readonly ExpectedJobs[]) {
     if (jobs.length === 0) return { changed: 0, refused: 0 };
-    const counts = await this.access.call(changeJobsMethod, { action: this.action, jobs });
+    const counts = await this.send(jobs, this.skipsOriginals).catch((thrown) => {
+      if (!this.skipsOriginals || !isUnsupportedVersion(thrown)) throw thrown;
+      return this.send(jobs, false);
+    });
+    this.skippedOriginals += counts.originals;
     this.result.count += counts.changed;
     this.mayBeStale ||= counts.mayBeStale;
     this.refused += counts.refused;
     return counts;
+  }
+
+  private send(jobs: readonly ExpectedJobs[], skipsOriginals: boolean) {
+    return this.access.call(changeJobsMethod, { action: this.action, jobs, skipsOriginals });
   }
 
   /** Frees the id of a job that this group has finished, unless `id` is null. */
@@ -362,9 +387,9 @@ export async function warnAboutMissingErrors(
   access: GroupAccess,
   { query, key }: Conditions,
   verb: string,
-  onWarning: JobCancelOptions["onWarning"],
+  onWarning: (warning: string) => void,
 ): Promise<void> {
-  if (query.error === null || onWarning === undefined) return;
+  if (query.error === null) return;
   const byKey = key && new KeySelection(access, key, query);
   let count = 0;
   try {
@@ -428,6 +453,14 @@ function isReference(jobs: JobReference | JobFilter): jobs is JobReference {
 
 function requireNoneRefused({ state }: Query, { refused }: { readonly refused: number }): void {
   if (refused > 0 && state === "running") throw runningInOrder("cancel running jobs");
+}
+
+function skippedOriginalsWarning(count: number): string {
+  const [were, they] = count === 1
+    ? ["was", "it or a job with its id has"]
+    : ["were", "they or jobs with their ids have"];
+  return `${counted(count, "dead job")} ${were} not retried, because ${they} been run again. ` +
+    "Cancel such a job by its address, or retry that address to repeat its work";
 }
 
 function notFreedError(address: string, cause: TrilogError): TrilogError {

@@ -37,6 +37,7 @@ import {
 import { formatJobAddress, parseJobAddress, parseJobReference } from "./job_address.ts";
 import {
   type GroupAccess,
+  type InternalChangeOptions,
   type JobAction,
   JobChange,
   type JobChangeResult,
@@ -149,6 +150,7 @@ export class JobGroup {
   /** @internal */
   async listPage(options: JobListOptions): Promise<JobPage & { readonly isIncomplete: boolean }> {
     const { after = null, limit = DEFAULT_PAGE_JOBS, onWarning, ...filter } = options;
+    const warn = onWarning ?? this.access.warn;
     if (integerOption("limit", limit, 1) > MAX_LISTED_JOBS) {
       throw invalid("list jobs", `a page holds at most ${MAX_LISTED_JOBS} jobs, not ${limit}`);
     }
@@ -159,9 +161,9 @@ export class JobGroup {
       ? await this.pageOf({ ...query, after: position }, limit, selection)
       : await selection.list(position, limit);
     const jobs = await readDetails(this.client, page.jobs, this.read);
-    for (const warning of selection.warnings("listed")) (onWarning ?? this.access.warn)(warning);
+    for (const warning of selection.warnings("listed")) warn(warning);
     if (position === null) {
-      await warnAboutMissingErrors(this.access, { query, key }, "listed", onWarning);
+      await warnAboutMissingErrors(this.access, { query, key }, "listed", warn);
     }
     const next = jobs.length < page.jobs.length
       ? jobs.at(-1)!.address
@@ -233,8 +235,8 @@ export class JobGroup {
   /**
    * Makes dead, delayed or suspended jobs ready now, and returns their number. A dead job gets all its
    * retries again. A suspended job goes on waiting, unless a deployment has removed its wait. A
-   * filter without a state selects only dead jobs. A retried job keeps its errors, and one that is
-   * past its expiry expires instead of running.
+   * filter without a state selects only dead jobs, and every filter skips those with a recent rerun.
+   * A retried job keeps its errors, and one that is past its expiry expires instead of running.
    */
   async retry(jobs: JobReference | JobFilter, options: JobRetryOptions = {}): Promise<number> {
     return (await this.change("retry", jobs, options)).count;
@@ -256,9 +258,9 @@ export class JobGroup {
     action: JobAction,
     jobs: JobReference | JobFilter,
     options: JobCancelOptions,
-    onMissingErrors?: JobCancelOptions["onWarning"],
+    internal?: InternalChangeOptions,
   ): Promise<JobChangeResult> {
-    return new JobChange(this.access, action, options, onMissingErrors).run(jobs);
+    return new JobChange(this.access, action, options, internal).run(jobs);
   }
 
   /**

@@ -124,8 +124,8 @@ export interface JobListOptions extends JobFilter {
   /** The maximum number of jobs, from 1 to 1,000. Defaults to 100. */
   readonly limit?: number | undefined;
   /**
-   * Is told, for the first page, if `error` leaves out jobs whose errors are not stored. It is also
-   * told if `key` leaves out jobs whose keys are unknown, which is otherwise printed.
+   * Receives the warnings that are otherwise printed, such as those about jobs that a filter leaves
+   * out because their errors or keys are unknown.
    */
   readonly onWarning?: ((warning: string) => void) | undefined;
 }
@@ -138,9 +138,8 @@ export interface JobRetryOptions {
    */
   readonly includeMissingErrors?: boolean | undefined;
   /**
-   * Is told if a filter with `error` has skipped jobs whose errors are not stored, and if another
-   * group has not finished a cancelled job. Without it, neither is checked. It is also told which
-   * jobs a filter with `key` has left out, which is otherwise printed.
+   * Receives the warnings that are otherwise printed, such as those about jobs that a filter has
+   * skipped. With it, `cancel` also checks whether another group may still run a cancelled job.
    */
   readonly onWarning?: ((warning: string) => void) | undefined;
 }

@@ -55,6 +55,7 @@ import { restorableResults, savedIds, savedResults } from "./result_backup_servi
 import { followTopic } from "./added_partitions.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 import { serveKeySearch } from "./key_search_service.ts";
+import { withoutOriginals } from "./rerun_lookup.ts";
 import { serveRetirements } from "./retirement_service.ts";
 import { noSuchPartition } from "./work_service.ts";
 
@@ -296,9 +297,14 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   }
   const hold = coordinator.early.briefEndOfHold(name, `${request.action} jobs`);
   if (hold !== null) await hold;
-  let counts = { changed: 0, refused: 0, mayBeStale: false };
+  let counts = { changed: 0, refused: 0, mayBeStale: false, originals: 0 };
   await coordinator.changeInRound((changes) => {
-    counts = applyAction(machine.group(name)!, request, replica.logTimeMs(), changes);
+    const { jobs, originals } = request.skipsOriginals
+      ? withoutOriginals(group.context(), request.jobs)
+      : { jobs: request.jobs, originals: 0 };
+    const nowMs = replica.logTimeMs();
+    const applied = applyAction(machine.group(name)!, { ...request, jobs }, nowMs, changes);
+    counts = { ...applied, originals };
   }, group.checkOf(() => group.requireToConsume()));
   return counts;
 }

@@ -225,7 +225,7 @@ const changeJobs = {
 
 const retriedState = optional(
   word("dead", "delayed", "suspended"),
-  "Selects by state. The default is dead.",
+  "Selects by state. A filter's default is dead, which skips jobs with a recent rerun.",
 );
 
 export const GROUP_ROUTES = {
@@ -331,6 +331,10 @@ export const GROUP_ROUTES = {
   "POST /groups/{group}/jobs/retry": {
     ...changeJobs,
     takes: { ...changeJobs.takes, state: retriedState },
+    rules: {
+      ...changeJobs.rules,
+      excludes: { ...changeJobs.rules.excludes, address: ["id", "topic", "error", "key"] },
+    },
     operation: "retryJobs",
     does: "make dead, delayed or suspended jobs ready now",
   },

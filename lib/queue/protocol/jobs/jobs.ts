@@ -13,6 +13,7 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   PER_KEY_LEVEL,
+  RETIRED_JOBS_LEVEL,
 } from "../../../base/levels.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
 import { PRIORITIES, settingsUpdate } from "./work.ts";
@@ -154,6 +155,8 @@ export const changeJobsMethod = method(
     group: t.name,
     action: t.word("retry", "cancel"),
     jobs: t.list(expectedJobs),
+    /** Whether to skip the dead jobs whose work a rerun has taken over. */
+    skipsOriginals: t.since(RETIRED_JOBS_LEVEL, t.flag, false),
   },
   {
     changed: t.whole,
@@ -161,6 +164,8 @@ export const changeJobsMethod = method(
     refused: t.whole,
     /** Whether dead jobs of a debounced group were retried, which may overwrite newer work. */
     mayBeStale: t.since(DEBOUNCE_LEVEL, t.flag, false),
+    /** The number of dead jobs that `skipsOriginals` has left out. */
+    originals: t.since(RETIRED_JOBS_LEVEL, t.whole, 0),
   },
   MANAGE,
 );

@@ -309,6 +309,7 @@ const jobRequest = async (user: UserSession) => ({
   ...{ state: null, error: null, after: null, limit: 1, from: 0, isPaused: false },
   ...{
     action: "retry" as const,
+    skipsOriginals: false,
     jobs: [],
     page: { texts: [], records: [], results: [], ids: [], unrecordedUntilMs: null },
     sharePartition: 0,

@@ -36,7 +36,7 @@ export async function retryEach(jobs, change = changeJobs) {
     for (const { group, address } of pending) {
       if (failures.has(group)) continue;
       try {
-        const { count } = await change(group, "retry", { address });
+        const { count } = await change(group, "retry", { address, state: "dead" });
         retried += count;
         remaining -= 1;
       } catch (error) {
@@ -51,7 +51,9 @@ export async function retryEach(jobs, change = changeJobs) {
     throw new Error(`${[...new Set(failures.values())].join(". ")}. ${text} ${rest}.`);
   }
   const others = jobs.length - retried;
-  return others === 0 ? text : `${text} ${countJobs(others)} had left the list of dead jobs.`;
+  return others === 0
+    ? text
+    : `${text} ${countJobs(others)} had been run again, or had left the list of dead jobs.`;
 }
 
 /** Shows the dead children in a timeline. It lists them unless the timeline is shown too. */
