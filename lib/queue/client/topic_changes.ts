@@ -1,6 +1,7 @@
 /** This module sends the requests that alter a topic, for the library and the command line. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import {
   alterTopicMethod,
@@ -39,4 +40,22 @@ export async function changeTopic(
     const message = `Cannot finish altering topic ${name}: ${reason}`;
     throw new TrilogError("outcome_unknown", message, { cause });
   });
+}
+
+/** Repeats a read and its conditional write while other requests change the topic in between. */
+export async function repeatAfterConflict<T>(
+  clock: Clock,
+  timeoutMs: number,
+  change: () => Promise<T>,
+): Promise<T> {
+  const endMs = clock.monotonicMs() + timeoutMs;
+  while (true) {
+    try {
+      return await change();
+    } catch (thrown) {
+      const { code, message } = toTrilogError(thrown);
+      if (code !== "value_differs") throw thrown;
+      if (clock.monotonicMs() >= endMs) throw new TrilogError("unavailable", message);
+    }
+  }
 }

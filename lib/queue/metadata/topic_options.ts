@@ -51,7 +51,9 @@ export const configureTopic = change({
   apply(state, { options, ifChecksum, ...fields }, context) {
     const { name } = fields;
     const current = state.topicOptions.get(name) ?? [];
-    if (ifChecksum !== null && ifChecksum !== optionsChecksum(current)) {
+    const isCurrent = ifChecksum === null || ifChecksum === optionsChecksum(current) ||
+      ifChecksum === optionsChecksum(current, state.topics.get(name)?.settings);
+    if (!isCurrent) {
       const reason = "another request has changed its settings. Try again";
       throw new TrilogError("value_differs", `Cannot alter topic ${name}: ${reason}`);
     }

@@ -340,3 +340,22 @@ Deno.test("settings are described and altered, as a whole or one by one", async 
   assertEquals(await described(limits), { "retention.bytes": "-1", "retention.ms": "0" });
   assertEquals(await alter(false, setting("retention.ms", "1", 2)), kafkaError.invalidConfig);
 });
+
+Deno.test("concurrent changes of different settings are all kept", async () => {
+  const admin = new Administrator();
+  await admin.create("a");
+  const alterAtOnce = async (values: Record<string, string>) => {
+    await Promise.all(
+      withConfigs(values).configs.map((config) => {
+        const resources = [{ resourceType: 2, resourceName: "a", configs: [config] }];
+        return admin.ask("IncrementalAlterConfigs", { resources, validateOnly: false });
+      }),
+    );
+    const described = await admin.describe("a", Object.keys(values));
+    assertEquals(Object.fromEntries(described.map(({ name, value }) => [name, value])), values);
+  };
+  await alterAtOnce({ "retention.ms": "5000", "retention.bytes": "7", "segment.ms": "9000" });
+  await alterAtOnce({ "cleanup.policy": "compact", "retention.ms": "6000" });
+  // Retention must delete nothing from a topic that is only compacted.
+  assertEquals(admin.topic("a")!.settings, { retentionBytes: 0, retentionMs: 0 });
+});

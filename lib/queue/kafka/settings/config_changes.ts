@@ -3,7 +3,10 @@
  * and share groups can be changed. The settings of brokers are read-only.
  */
 
-import { alterTopicMethod, configureTopicMethod } from "../../protocol/mod.ts";
+import { isUnsupportedVersion } from "../../../base/levels.ts";
+import { repeatAfterConflict } from "../../client/topic_changes.ts";
+import { alterTopicMethod } from "../../protocol/mod.ts";
+import { configureTopicMethod, optionsChecksum } from "../../protocol/topics/topic_options.ts";
 import type { ClusterView } from "../cluster/cluster_view.ts";
 import {
   changedConfig,
@@ -62,7 +65,9 @@ export function configChangeHandlers(
     if (resourceType === ResourceType.group) return await changeGroup(host, resource, options);
     if (resourceType !== ResourceType.topic) return changeOtherResource(resource, options);
     requirePermission(options.context, "admin", name);
-    await changeTopic(host, resource, await configs.read(view, name), options);
+    await repeatAfterConflict(host.clock, CHANGE_TIMEOUT_MS, async () => {
+      await changeTopic(host, resource, await configs.read(view, name), options);
+    });
   };
   const handler = (replacesAll: boolean) =>
   async (
@@ -118,13 +123,15 @@ async function changeTopic(
   const alterRetentionOnly = () =>
     managers.request(alterTopicMethod, { ...request, partitions: null }, CHANGE_TIMEOUT_MS);
   const options = differences(current, requested);
-  const alterWithOptions = () =>
-    managers.request(
-      configureTopicMethod,
-      { ...request, options, ifChecksum: null },
-      CHANGE_TIMEOUT_MS,
-    );
-  await withOptions(`alter topic ${name}`, options, alterWithOptions, alterRetentionOnly);
+  const configure = (ifChecksum: number | null) =>
+    managers.request(configureTopicMethod, { ...request, options, ifChecksum }, CHANGE_TIMEOUT_MS);
+  const currentOptions = [...current.options].map(([name, value]) => ({ name, value }));
+  try {
+    await configure(optionsChecksum(currentOptions, current.settings));
+  } catch (thrown) {
+    if (!isUnsupportedVersion(thrown)) throw thrown;
+    await withOptions(`alter topic ${name}`, options, () => configure(null), alterRetentionOnly);
+  }
 }
 
 async function changeGroup(

@@ -13,7 +13,7 @@ import {
   LARGE_BATCHES_LEVEL,
   TOPIC_OPTIONS_LEVEL,
 } from "../../../base/levels.ts";
-import { consistency, createTopicMethod } from "../metadata.ts";
+import { consistency, createTopicMethod, type TopicSettings } from "../metadata.ts";
 import { changed, commandMethod, readMethod, withConclusive } from "../method.ts";
 
 /** If this option is `true`, a high `max.message.bytes` takes effect. See `message_limit.ts`. */
@@ -101,14 +101,19 @@ export const configureTopicMethod = commandMethod(
      * unchanged.
      */
     options: t.list(levelChecked(t.record({ name: t.token, value: t.nullable(t.text) }))),
-    /** The change is refused with `value_differs` unless this is the {@link optionsChecksum}. */
+    /** The change is refused with `value_differs` unless this is a current {@link optionsChecksum}. */
     ifChecksum: t.since(CONDITIONAL_OPTIONS_LEVEL, t.nullable(t.whole), null),
   },
   changed,
   { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
 );
 
-/** Takes all options of a topic, sorted by name. The managers' state machine depends on the result. */
-export function optionsChecksum(options: readonly TopicOption[]): number {
-  return crc32c(utf8(JSON.stringify(options.map(({ name, value }) => [name, value]))));
+/**
+ * Takes all options of a topic, sorted by name. With `settings`, the checksum covers the retention
+ * limits too. The managers' state machine depends on the result.
+ */
+export function optionsChecksum(options: readonly TopicOption[], settings?: TopicSettings): number {
+  const pairs = options.map(({ name, value }) => [name, value]);
+  const retention = settings ? [settings.retentionBytes, settings.retentionMs] : [];
+  return crc32c(utf8(JSON.stringify([...pairs, ...retention])));
 }

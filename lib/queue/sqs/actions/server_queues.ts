@@ -3,9 +3,9 @@
  * queue share. Sending, receiving and deleting need the managers only for a queue's first routes.
  */
 
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Client } from "../../client/client.ts";
 import type { TopicDirectory, Topics } from "../../client/connection/topic_directory.ts";
+import { repeatAfterConflict } from "../../client/topic_changes.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import type { ActionContext } from "../action.ts";
 import { noSuchQueueError } from "../errors.ts";
@@ -65,27 +65,14 @@ export class ServerQueues {
 
   /** Runs the changes of a queue one after another, so that each sees the result of the last. */
   change<T>(name: string, change: (catalog: Catalog) => Promise<T>): Promise<T> {
-    const result = Promise.resolve(this.changes.get(name)).then(() => this.applyToLatest(change));
+    const result = Promise.resolve(this.changes.get(name)).then(() =>
+      repeatAfterConflict(this.client.clock, REQUEST_MS, () => this.latest().then(change))
+    );
     const ended: Promise<unknown> = result.catch(() => {}).then(() =>
       this.changes.get(name) === ended && this.changes.delete(name)
     );
     this.changes.set(name, ended);
     return result;
-  }
-
-  /** Repeats a change whose queue another server has changed first. */
-  private async applyToLatest<T>(change: (catalog: Catalog) => Promise<T>): Promise<T> {
-    const { clock } = this.client;
-    const endMs = clock.monotonicMs() + REQUEST_MS;
-    while (true) {
-      try {
-        return await change(await this.latest());
-      } catch (thrown) {
-        const { code, message } = toTrilogError(thrown);
-        if (code !== "value_differs") throw thrown;
-        if (clock.monotonicMs() >= endMs) throw new TrilogError("unavailable", message);
-      }
-    }
   }
 
   private catalogOf(topics: Topics): Catalog {
