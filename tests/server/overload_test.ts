@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { limits } from "../../lib/base/limits.ts";
+import { statusLines } from "../../lib/cli/shared/cluster_view.ts";
 import { explainCluster } from "../../lib/monitor/explain/cluster.ts";
 import { request } from "../../lib/verify/sim/deployment/http.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
@@ -76,6 +77,9 @@ for (const pauseMs of [300, 1_500]) {
       ]]);
       await cluster.run(400);
     }
+    const { status, contacts } = await cluster.settle(readEvidence(cluster));
+    const [headline] = statusLines(status, false, Infinity, null, contacts);
+    assertStringIncludes(headline, "SUSPECT: s3 is short of processor time;");
     stop();
     if (pauseMs > 1_000) machine.process.pause();
     await cluster.run(15_000);

@@ -35,10 +35,10 @@ import { waitForFaultTolerance } from "./status_wait.ts";
 const UNRESPONSIVE_AFTER_MS = 1_000;
 const CLEAR_SCREEN = utf8("\x1b[H\x1b[2J");
 /**
- * The timeout for each server's report on its followers. It is long because `--wait` needs every
- * report, and a server with many partitions is slow to produce one.
+ * The timeout for each server's metrics. It is long because a server that is overloaded or has many
+ * partitions is slow to produce them, and would otherwise pass as healthy.
  */
-const FOLLOWER_REPORT_TIMEOUT_MS = 3_000;
+const REPORT_TIMEOUT_MS = 3_000;
 
 interface StatusFlags {
   readonly watch: boolean;
@@ -57,7 +57,10 @@ export async function showStatus(
   if (flags.wait && flags.watch) throw usage("--wait and --watch cannot be used together");
   if (!flags.wait && flags.timeout !== undefined) throw usage("--timeout needs --wait");
   if (flags.wait) return await waitAndShow(output, flags.timeout, callManager, caller);
-  const poll = () => readView(callManager, caller, outputWidth(output.terminal));
+  // A watch would take a long wait for metrics for the silence of the managers.
+  const timeouts = flags.watch ? {} : { metricsMs: REPORT_TIMEOUT_MS };
+  const poll = async () =>
+    viewOf(await readEvidence(callManager, caller, timeouts), outputWidth(output.terminal));
   if (flags.watch) return await watchStatus(poll, output, flags.every);
   const { object, lines } = await poll();
   await printResult(output, object, lines);
@@ -77,7 +80,7 @@ async function waitAndShow(
   const { terminal, signal } = output;
   const result = await waitForFaultTolerance({
     clock: systemClock,
-    read: () => readEvidence(callManager, caller, FOLLOWER_REPORT_TIMEOUT_MS),
+    read: () => readEvidence(callManager, caller, { serverMs: REPORT_TIMEOUT_MS }),
     report: (reason) => printError(terminal, `waiting: ${reason}`),
     timeoutMs,
     signal,
@@ -126,23 +129,19 @@ async function readPartition(callManager: ManagerCall, topic: string, partition:
   throw new TrilogError("no_such_topic", `Cannot watch ${topic}/${partition}: it was deleted`);
 }
 
-async function readView(callManager: ManagerCall, caller: Caller, width: number) {
-  return viewOf(await readEvidence(callManager, caller), width);
-}
-
 /**
  * Queries the managers and then each server, and returns their responses as `Evidence`, which is
- * the input for assessing the cluster's health. `serverTimeoutMs` is the timeout for each server.
+ * the input for assessing the cluster's health. The timeouts apply to each server.
  */
 async function readEvidence(
   callManager: ManagerCall,
   caller: Caller,
-  serverTimeoutMs?: number,
+  { serverMs, metricsMs }: { readonly serverMs?: number; readonly metricsMs?: number },
 ): Promise<Evidence> {
   const [status, stale] = await readStatus(callManager);
   if (stale) return evidenceOf(status, { stale });
   return evidenceOf(status, {
-    contacts: await readContacts(status, serverCaller(caller), serverTimeoutMs),
+    contacts: await readContacts(status, serverCaller(caller), serverMs, metricsMs),
   });
 }
 
@@ -166,7 +165,7 @@ function failureView(thrown: unknown) {
 
 /** Refreshes the status until the signal aborts, even while no manager responds. */
 async function watchStatus(
-  startPoll: () => ReturnType<typeof readView>,
+  startPoll: () => Promise<ReturnType<typeof viewOf>>,
   { json, terminal, signal }: OutputContext,
   intervalMs: number,
 ): Promise<number> {

@@ -15,7 +15,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { counted } from "../../base/text/units.ts";
 import { FINDINGS } from "./catalog/mod.ts";
-import type { Impairment } from "./fitness_findings.ts";
+import type { Impairment } from "./evidence.ts";
 import { growthOf } from "./growth.ts";
 
 /** The cluster states as scripts see them, each with the exit status of `cluster status`. */

@@ -235,3 +235,9 @@ export function orHealthy(
 export function isProblem({ level }: Pick<Finding, "level">): boolean {
   return level === "suspect" || level === "trouble";
 }
+
+/** A fault of a server that is running, as a phrase for the summary of a cluster. */
+export interface Impairment {
+  readonly level: Finding["level"];
+  readonly text: string;
+}

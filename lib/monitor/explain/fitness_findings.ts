@@ -4,7 +4,8 @@ import { limits } from "../../base/limits.ts";
 import { listed } from "../../base/text/listed.ts";
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
-import type { Contact, Evidence, Finding } from "./evidence.ts";
+import type { Contact, Evidence, Finding, Impairment } from "./evidence.ts";
+import { explainOverloads } from "./overload_findings.ts";
 
 export interface BrokenLink {
   /** The names of the two servers, in alphabetical order. */
@@ -75,12 +76,6 @@ export function explainSlowDisks({ contacts }: Evidence): Finding[] {
   }));
 }
 
-/** A fault of a server that is running, as a phrase for the summary of a cluster. */
-export interface Impairment {
-  readonly level: Finding["level"];
-  readonly text: string;
-}
-
 export function impairmentsOf({ contacts }: Pick<Evidence, "contacts">): Impairment[] {
   const links = brokenLinksOf({ contacts }).map(({ ends }) => ({
     level: codeAndLevel("link_broken").level,
@@ -91,5 +86,7 @@ export function impairmentsOf({ contacts }: Pick<Evidence, "contacts">): Impairm
     const { level } = codeAndLevel(disk?.isFull ? "disk_refuses_data" : "disk_slow");
     return [{ level, text: `the disk of ${id} is ${disk?.isFull ? "full" : "slow"}` }];
   });
-  return [...links, ...disks];
+  const overloads = explainOverloads({ contacts })
+    .map(({ level, subject }) => ({ level, text: `${subject} is short of processor time` }));
+  return [...links, ...disks, ...overloads];
 }

@@ -40,6 +40,6 @@ export function overloadOf(id: string, { contacts }: Pick<Evidence, "contacts">)
   return null;
 }
 
-export function explainOverloads(evidence: Evidence): Finding[] {
+export function explainOverloads(evidence: Pick<Evidence, "contacts">): Finding[] {
   return [...evidence.contacts.keys()].flatMap((id) => overloadOf(id, evidence) ?? []);
 }
