@@ -386,7 +386,8 @@ groups:
           summary: "Jobs of queue {{ $labels.group }} wait in {{ $labels.topic }}"
           description: >-
             A job has been ready for 300 s in a queue that has workers and is not paused. Add
-            workers, or raise the queue's limits with `trilog group set`.
+            workers, or raise the queue's limits with `trilog group set`. If jobs hang, give it a
+            timeout.
 
       - alert: TrilogJobsHaveNoWorker
         expr: |

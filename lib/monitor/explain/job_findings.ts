@@ -24,6 +24,8 @@ import { explainHistory } from "./history_findings.ts";
 import { explainSteps } from "./step_findings.ts";
 import { inQueueTerms, queueKindOf } from "../../queue/protocol/jobs/queue_terms.ts";
 
+const HANGING_KEY_ADVICE = ". If the running jobs of a key hang, give the group a timeout";
+
 /** Restricts a diagnosis to one topic or one group. */
 export interface JobScope {
   readonly topic?: string | undefined;
@@ -221,7 +223,7 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
     ...codeAndLevel("jobs_behind"),
     text: `Group ${group} is ${roundedDuration(behindMs)} behind, and ${jobs}${inTopic(queue)}`,
     advice: `Add workers${group === topic ? "" : " for this topic"}, or check the group's ` +
-      "rate and concurrency limits",
+      `rate and concurrency limits${queue.unthrottledMs === null ? "" : HANGING_KEY_ADVICE}`,
     command: command(`group describe ${group}`),
   };
 }

@@ -52,7 +52,8 @@ export const JOB_FINDINGS = {
       severity: "warning",
       summary: "Jobs of queue {{ $labels.group }} wait in {{ $labels.topic }}",
       description: `A job has been ready for ${BACKLOG_SECONDS} s in a queue that has workers ` +
-        "and is not paused. Add workers, or raise the queue's limits with `trilog group set`.",
+        "and is not paused. Add workers, or raise the queue's limits with `trilog group set`. " +
+        "If jobs hang, give it a timeout.",
     },
   },
   jobs_no_worker: {

@@ -300,8 +300,12 @@ export class JobSupply implements JobSource {
     return this.partitions.get(number)?.lines?.isFull ?? false;
   }
 
-  throttledAtMs({ number }: SharePartition): number {
-    return this.partitions.get(number)?.lines?.throttledAtMs ?? -Infinity;
+  throttledAtMs({ group, number }: SharePartition): number {
+    const lines = this.partitions.get(number)?.lines;
+    if (!lines) return -Infinity;
+    // Without a timeout, jobs that hang would keep their key at its limit for ever.
+    const mayHang = this.options.machine.group(group)?.settings.timeoutMs === 0;
+    return Math.min(lines.throttledAtMs, mayHang ? lines.stuckSinceMs : Infinity);
   }
 
   /** See {@link checkLines}. */

@@ -21,6 +21,8 @@ export class KeyState {
   waiting = 0;
   /** The leased jobs, and the cancelled ones whose workers may still run them. */
   running = 0;
+  /** The log time at which this leader last saw a job take one of its slots. */
+  slotTakenAtMs = 0;
   cancelled = 0;
   upcoming = 0;
   /** Whether it is at one of its limits. */

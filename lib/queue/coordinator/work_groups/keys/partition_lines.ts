@@ -91,6 +91,18 @@ export class PartitionLines implements LineOwner, ReadLines {
     return this.queues.some(({ overflowFrom }) => overflowFrom < Infinity);
   }
 
+  /** The log time since which due jobs of some key have waited behind the same running jobs. */
+  get stuckSinceMs(): number {
+    let sinceMs = Infinity;
+    for (const { lines } of this.queues) {
+      for (const { key } of lines.all) {
+        if (key.running === 0 || this.keys.freeSlots(key) > 0) continue;
+        sinceMs = Math.min(sinceMs, key.slotTakenAtMs);
+      }
+    }
+    return sinceMs;
+  }
+
   get maxBytes(): number {
     return this.options.limits.lineBytes ?? MAX_LINE_BYTES;
   }
@@ -294,6 +306,7 @@ export class PartitionLines implements LineOwner, ReadLines {
     if (place === undefined) places.delete(offset);
     else places.set(offset, place);
     keys.bytes += (places.pageCount - formerPages) * PAGE_BYTES;
+    if (place?.state === "running") place.key.slotTakenAtMs = this.nowMs;
     if (place?.state === "due") place.add(offset, wasRead);
     if (former?.state === "due") former.recordRemoval(offset);
     if (former?.state === "due" && former.size === 0) this.removeLine(former);
