@@ -1,8 +1,10 @@
 /** PURE. This module names the topics that fill a broker's disk, and the command that bounds the largest. */
 
+import { limits } from "../../base/limits.ts";
 import { listed } from "../../base/text/listed.ts";
 import { counted, roundedSize } from "../../base/text/units.ts";
 import { groupLabel } from "../../queue/protocol/jobs/queue_terms.ts";
+import { COORDINATOR_PARTITIONS } from "../../queue/protocol/mod.ts";
 import { isUserPartition } from "./cluster_state.ts";
 import { clientCommand } from "./commands.ts";
 import type { Contact, Evidence } from "./evidence.ts";
@@ -10,6 +12,10 @@ import type { QueueReport } from "./job_reports.ts";
 
 const MIB = 2 ** 20;
 const MAX_NAMED_TOPICS = 3;
+/** Deleting from topics that hold less than this would not relieve even a full disk. */
+const MIN_STORED_BYTES = 4 * MIB;
+/** A partition with less than two segments of the default size may have none that can be deleted. */
+const TWO_SEGMENTS_BYTES = 128 * MIB;
 
 interface StoredTopic {
   readonly name: string;
@@ -30,10 +36,16 @@ interface Remedy {
 export function diskContentsOf(
   server: string,
   evidence: Evidence,
-): { readonly fact: string; readonly advice: string; readonly command: string } | null {
-  const topics = topicsOn(server, evidence).slice(0, MAX_NAMED_TOPICS)
-    .map((topic) => ({ ...topic, ...remedyFor(topic, evidence.contacts.get(server)!, evidence) }));
-  if (topics.length === 0) return null;
+): { readonly fact: string; readonly advice: string; readonly command: string | null } | null {
+  const [stored, contact] = [topicsOn(server, evidence), evidence.contacts.get(server)!];
+  if (stored.length === 0) return null;
+  const storedBytes = stored.reduce((sum, { bytes }) => sum + bytes, 0);
+  if (storedBytes < Math.max(MIN_STORED_BYTES, contact.freeBytes ?? 0)) {
+    const fact = `its topics hold only ${roundedSize(storedBytes)}`;
+    return { fact, advice: "Free some disk space, or enlarge the disk", command: null };
+  }
+  const topics = stored.slice(0, MAX_NAMED_TOPICS)
+    .map((topic) => ({ ...topic, ...remedyFor(topic, contact, evidence) }));
   const sizes = topics.map(({ name, bytes, holds }) =>
     `${name} (${roundedSize(bytes)}${holds === undefined ? "" : `, with ${holds}`})`
   );
@@ -56,11 +68,11 @@ function topicsOn(server: string, { status }: Evidence): StoredTopic[] {
   })).sort((left, right) => right.bytes - left.bytes);
 }
 
-/** A size limit would delete unfinished jobs, so a topic with workers never gets one. */
+/** A size limit would delete unfinished jobs, so a topic that may hold jobs never gets one. */
 function remedyFor(topic: StoredTopic, contact: Contact, evidence: Evidence): Remedy {
   const { name } = topic;
   const queues = evidence.jobs?.queues.filter((queue) => queue.topic === name) ?? [];
-  if (queues.length === 0) return sizeLimit(topic, evidence);
+  if (queues.length === 0) return remedyWithoutGroups(topic, evidence);
   const contacts = [...evidence.contacts.values()];
   if (contacts.some(({ disk }) => disk?.keepingFinishedJobs.includes(name))) {
     return {
@@ -73,7 +85,9 @@ function remedyFor(topic: StoredTopic, contact: Contact, evidence: Evidence): Re
   const unread = contacts.flatMap(({ lags = [] }) => lags).filter((lag) => lag.topic === name)
     .reduce((sum, { messages }) => sum + messages, 0);
   const backlog = Math.max(unread, ...queues.map(livingJobs));
-  if (deadest.dead > backlog) return deadJobs(topic, deadest, contact, evidence);
+  // Finished jobs stay until their segment is deleted, and a few dead ones are not to blame for that.
+  const mayFillTopic = deadest.dead * limits.messageBytes >= topic.bytes / 2;
+  if (deadest.dead > backlog && mayFillTopic) return deadJobs(topic, deadest, contact, evidence);
   return {
     holds: backlog > 0 ? counted(backlog, "unfinished job") : undefined,
     action:
@@ -81,6 +95,35 @@ function remedyFor(topic: StoredTopic, contact: Contact, evidence: Evidence): Re
       "use. To see what they wait for",
     commands: [`explain ${name}`],
   };
+}
+
+function remedyWithoutGroups(topic: StoredTopic, evidence: Evidence): Remedy {
+  const { name } = topic;
+  if (evidence.jobs?.unclaimed.some((report) => report.topic === name)) {
+    return {
+      holds: "jobs that no group has started",
+      action: `start the workers of ${name}, or delete it if nothing needs it. For details`,
+      commands: [`explain ${name}`],
+    };
+  }
+  if (knowsAllQueues(evidence)) return sizeLimit(topic, evidence);
+  return {
+    action:
+      `limit the size of ${name} unless it holds jobs, which a coordinator has not reported ` +
+      "(see docs/operations/troubleshooting.md#a-disk-is-full). To see its settings",
+    commands: [`topic describe ${name}`],
+  };
+}
+
+/** A queue looks like a stream unless the leader of its coordinator has returned its metrics. */
+function knowsAllQueues({ status, contacts, jobs }: Evidence): boolean {
+  const reporting = status.brokers.filter(({ id }) => {
+    const contact = contacts.get(id);
+    return contact?.failure === null && !contact.lacksMetrics;
+  });
+  return jobs !== undefined && status.partitions
+    .filter((one) => !isUserPartition(one) && one.partition < COORDINATOR_PARTITIONS)
+    .every(({ leader }) => reporting.some(({ replicaId }) => replicaId === leader));
 }
 
 function livingJobs(
@@ -91,10 +134,14 @@ function livingJobs(
 
 function sizeLimit({ name, largestPartitionBytes }: StoredTopic, { jobs }: Evidence): Remedy {
   const output = jobs?.outputs.find(({ topic }) => topic === name);
+  const alternative = largestPartitionBytes < TWO_SEGMENTS_BYTES
+    ? ". Only whole segments are deleted, so if this frees nothing, set a short " +
+      "--retention-time or delete the topic"
+    : "";
   return {
     holds: output && `the ${output.kind.replace("_", " ")} of ${output.group}`,
     action: `limit the size of ${name}, which deletes its oldest messages even if they are ` +
-      "unread or unfinished",
+      `unread or unfinished${alternative}`,
     commands: [`topic alter ${name} --retention-bytes ${sizeFlag(largestPartitionBytes / 2)}`],
   };
 }
@@ -118,7 +165,7 @@ function deadJobs(
       holds,
       action:
         `discard the dead jobs of ${label}. \`trilog group set\` with ${bound} bounds later ones`,
-      commands: [`job cancel ${group} --state dead`],
+      commands: [`job cancel ${group} --state dead --topic ${name}`],
     };
   }
   const size = sizeFlag(Math.min(bytes, freeBytes ?? Infinity) / 2);

@@ -11,17 +11,23 @@ const MIB = 2 ** 20;
 const CASES = [
   [
     "plain",
-    /1 dead job/,
-    "topic create plain.dead --retention-bytes 50MiB && " +
+    /4 dead jobs/,
+    "topic create plain.dead --retention-bytes 2MiB && " +
     "group set plain --dead-letters plain.dead --keep-dead 1h",
   ],
-  ["plain", /1 dead job/, "job cancel plain --state dead", { isFull: true }],
-  ["flows", /1 dead job/, "job cancel flows --state dead"],
-  ["letters", /the dead letters of flows/, "topic alter letters --retention-bytes 400MiB"],
-  ["ends", /the outcomes of flows/, "topic alter ends --retention-bytes 400MiB"],
+  ["plain", /4 dead jobs/, "job cancel plain --state dead --topic plain", { isFull: true }],
+  ["flows", /4 dead jobs/, "job cancel flows --state dead --topic flows"],
+  ["letters", /the dead letters of flows/, "topic alter letters --retention-bytes 4MiB"],
+  ["ends", /the outcomes of flows/, "topic alter ends --retention-bytes 4MiB"],
   ["kept", /stay when they are finished/, "topic alter kept --until-done on"],
   ["waiting", /1 unfinished job/, "explain waiting"],
-  ["stream", /stream \(1.56GiB$/, "topic alter stream --retention-bytes 400MiB"],
+  ["stream", /stream \(16MiB$/, "topic alter stream --retention-bytes 4MiB"],
+  ["stream", /hold only 16/, undefined, { freeMib: 900 }],
+  ["plain", /hold only 1/, undefined, { sizeMib: 1, freeMib: 0, isFull: true }],
+  ["plain", /plain \(60MiB$/, "explain plain", { sizeMib: 60, isFull: true }],
+  ["unclaimed", /no group has started/, "explain unclaimed"],
+  ["waiting", /waiting \(8MiB$/, "topic describe waiting", { coordinator: null }],
+  ["waiting", /waiting \(8MiB$/, "topic describe waiting", { coordinator: "silent" }],
 ];
 
 Deno.test("a filling disk is explained by its largest topic, with a complete command", async () => {
@@ -34,21 +40,27 @@ Deno.test("a filling disk is explained by its largest topic, with a complete com
   for (const [name, settings] of Object.entries({ plain: {}, kept: {}, flows })) {
     const queue = client.queue(name, { ...settings, retries: 0 });
     queue.process(() => Promise.reject(new Error("it broke")), { onError() {} });
-    await cluster.settle(queue.add(1));
+    await cluster.settle(queue.addMany([1, 2, 3, 4].map((data) => ({ data }))));
   }
   await cluster.settle(client.queue("waiting").add(1));
+  await cluster.settle(client.createTopic("unclaimed", { untilDone: true }));
+  await cluster.settle(client.enqueue("unclaimed", 1));
   await cluster.run(5_000);
   const [status] = await cluster.settle(readStatus(client.managers.request.bind(client.managers)));
   const reported = await cluster.settle(readContacts(status, client.askServer.bind(client)));
   const contact = reported.get("b1");
-  for (const [topic, holds, expected, state] of CASES) {
-    const partitions = status.partitions
-      .map((one) => one.topic === topic ? { ...one, sizeBytes: 800 * MIB } : one);
-    const disk = { ...contact.disk, ...state };
-    const contacts = new Map([["b1", { ...contact, disk, freeBytes: 100 * MIB }]]);
-    const observed = { contacts, jobs: allJobReports([contact]) };
+  for (const [topic, holds, expected, state = {}] of CASES) {
+    const { sizeMib = 8, freeMib = 4, isFull = false, coordinator } = state;
+    const isReported = coordinator === undefined;
+    const partitions = status.partitions.map((one) => {
+      if (one.topic === topic) return { ...one, sizeBytes: sizeMib * MIB };
+      return isReported ? one : { ...one, leader: coordinator };
+    });
+    const disk = { ...contact.disk, isFull };
+    const contacts = new Map([["b1", { ...contact, disk, freeBytes: freeMib * MIB }]]);
+    const observed = { contacts, jobs: allJobReports(isReported ? [contact] : []) };
     const [{ fact, command }] = explainDisks(evidenceOf({ ...status, partitions }, observed));
     assertMatch(fact.split(")")[0], holds);
-    assertEquals(command.replaceAll(/trilog | --bootstrap \S+/g, ""), expected);
+    assertEquals(command?.replaceAll(/trilog | --bootstrap \S+/g, ""), expected);
   }
 });

@@ -98,7 +98,7 @@ Deno.test("a disk that is almost full is suspect, and a full one is trouble", ()
   assertEquals(levels, ["fine", "suspect", "trouble"]);
   const finding = first(300 * 2 ** 20);
   assertStringIncludes(finding.text, "The disk of b2 has 300MiB left");
-  assertStringIncludes(finding.command!, "topic alter");
+  assertStringIncludes(finding.fact, "its topics hold only");
 });
 
 Deno.test("groups that will miss messages are named, one finding for each topic", () => {
