@@ -35,7 +35,7 @@ export interface JobScope {
 type Statement = Pick<Finding, "code" | "level" | "text" | "advice" | "command">;
 /** Returns a complete `trilog` command for the given arguments. */
 type CommandLine = (args: string) => string;
-type QueueRule = (queue: QueueReport, command: CommandLine) => Statement | null;
+type QueueRule = (queue: QueueReport, command: CommandLine, evidence: Evidence) => Statement | null;
 
 /** The states that are named only if they have jobs. */
 const RARE_STATES = ["blocked", "suspended", "unscanned"];
@@ -69,7 +69,7 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
   ];
   return [
     ...queues.filter(isIn(scope)).flatMap((queue) =>
-      QUEUE_RULES.flatMap((rule) => rule(queue, command) ?? [])
+      QUEUE_RULES.flatMap((rule) => rule(queue, command, evidence) ?? [])
         .map((statement) => queueFinding(statement, queue, evidence))
     ),
     ...[...byTopic.values()].flatMap((reports) => withoutGroup(reports, evidence, command)),
@@ -111,7 +111,9 @@ export function describeQueues(evidence: Evidence, scope: JobScope): Finding[] {
   return (evidence.jobs?.queues ?? []).filter(isIn(scope))
     .filter(({ group }) => !troubled.has(group))
     .filter((queue) =>
-      QUEUE_RULES.every((rule) => (rule(queue, command)?.level ?? "warning") === "warning")
+      QUEUE_RULES.every((rule) =>
+        (rule(queue, command, evidence)?.level ?? "warning") === "warning"
+      )
     )
     .map((queue) => {
       const { group, workers, isPaused } = queue;
@@ -241,13 +243,27 @@ function workerAdvice({ group, topic }: QueueReport, command: CommandLine) {
   };
 }
 
-function lostJobs(queue: QueueReport, command: CommandLine): Statement | null {
+function lostJobs(
+  queue: QueueReport,
+  command: CommandLine,
+  { status, jobs }: Evidence,
+): Statement | null {
   const { group, topic, lost, sinceLossMs } = queue;
   if (sinceLossMs >= FINDINGS.jobs_lost.threshold * 1_000) return null;
+  const loss = `Group ${group} has lost ${counted(lost, "job")}${inTopic(queue)}, most recently ` +
+    `${roundedDuration(sinceLossMs)} ago`;
+  const wasRecovered = status.partitions.some((one) => one.topic === topic && one.epoch > 1);
+  if (wasRecovered && !jobs?.retention.some((limit) => limit.topic === topic)) {
+    return {
+      ...codeAndLevel("jobs_lost"),
+      text: `${loss}, probably in an unclean recovery`,
+      advice: "Add the jobs again (see docs/operations/salvage.md#what-is-kept)",
+      command: null,
+    };
+  }
   return {
     ...codeAndLevel("jobs_lost"),
-    text: `Group ${group} has lost ${counted(lost, "job")}${inTopic(queue)}, most recently ` +
-      `${roundedDuration(sinceLossMs)} ago: the messages were deleted before the jobs finished`,
+    text: `${loss}: the messages were deleted before the jobs finished`,
     advice: "Raise or remove the topic's retention limits, which this command shows",
     command: command(`topic describe ${topic}`),
   };

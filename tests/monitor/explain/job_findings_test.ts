@@ -110,6 +110,17 @@ Deno.test("dead and lost jobs are reported for an hour", () => {
   assertEquals(problemsOf({ dead: 2, lost: 1, sinceDeathMs: 3.6e6, sinceLossMs: 3.6e6 }), []);
 });
 
+Deno.test("after a salvage, retention is blamed for lost jobs only if the topic has a limit", () => {
+  const adviceFor = (epoch, retention) => {
+    const seen = evidence({ queues: [{ ...HEALTHY, lost: 1, sinceLossMs: 0 }], retention });
+    const status = { ...seen.status, partitions: [{ topic: "logs", epoch }] };
+    return explainJobs({ ...seen, status })[0].advice;
+  };
+  assertStringIncludes(adviceFor(2, []), "Add the jobs again");
+  assertStringIncludes(adviceFor(2, [{ topic: "logs", ratio: 0 }]), "retention limits");
+  assertStringIncludes(adviceFor(1, []), "retention limits");
+});
+
 Deno.test("a key is stuck only if its job is not simply waiting in a backlog", () => {
   const stuck = { blocked: 3, stuckKeyMs: 60_000 };
   assertEquals(problemsOf(stuck), [
