@@ -107,6 +107,15 @@ test("invalid group operations are refused with specific errors", async ({ clust
   assertEquals((await describeGroup(cluster, group)).partitions[0].committed, 0);
 });
 
+test("deleting a work group names the topics of its history", async ({ cluster, topic, group }) => {
+  await cluster.createTopic(topic);
+  const history = `${topic}.history`;
+  const settings = ["--topic", topic, "--keep-results", "1h", "--history", history];
+  await cluster.runOk(["group", "set", group, ...settings]);
+  const { stderr } = await cluster.run(["group", "delete", group]);
+  assertStringIncludes(stderr, `topic delete ${history} && trilog topic delete ${history}.logs`);
+});
+
 test("a member that is killed with SIGKILL loses its partitions when its session expires", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 4);
   await produce(cluster, topic, 4, 200);

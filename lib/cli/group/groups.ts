@@ -23,9 +23,11 @@ import {
   resetWorkTo,
   resolveDead,
   saveWork,
+  settingsOfWork,
   workGroups,
 } from "../../queue/client/jobs/work_groups.ts";
 import { withTopicRetention } from "../../queue/client/jobs/group_configuration.ts";
+import { topicsOfHistory } from "../../queue/protocol/jobs/work_features.ts";
 import { displayGroupName, storedGroupName } from "../../queue/protocol/groups/group_names.ts";
 import {
   deleteGroupMethod,
@@ -160,11 +162,19 @@ export function deleteGroup(
   { flags, args: { group }, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>,
 ): Promise<number> {
   return withClient(flags, async (client) => {
+    // The settings only serve a warning, so the deletion reports any refusal.
+    const settings = await settingsOfWork(client, group).catch(() => null);
     if (!await deleteWork(client, group)) {
       const request = { requestId: newRequestId(), group: storedName(group) };
       await client.managers.request(deleteGroupMethod, request, REQUEST_TIMEOUT_MS);
     }
     await printResult(output, { group }, `deleted group ${group}`);
+    const commands = topicsOfHistory(settings?.history).map((one) => `trilog topic delete ${one}`);
+    if (commands.length > 0) {
+      const warning = `the history of ${group} remains. Unless you or another group still need ` +
+        `it, run \`${commands.join(" && ")}\``;
+      printError(output.terminal, `warning: ${warning}`);
+    }
     return 0;
   });
 }
