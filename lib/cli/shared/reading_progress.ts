@@ -12,8 +12,8 @@ import type { ResultOutput } from "../../terminal/terminal.ts";
 import { groupedNumber } from "../../base/text/units.ts";
 
 export function lossText({ topic, partition, from, to }: Loss): string {
-  return `${topic}/${partition}: messages from offset ${groupedNumber(from)} on were lost in a ` +
-    `recovery; reading continues at ${groupedNumber(to)}`;
+  return `${topic}/${partition}: any messages from offset ${groupedNumber(from)} on were lost ` +
+    `in a recovery or restore; reading continues at ${groupedNumber(to)}`;
 }
 
 /**
