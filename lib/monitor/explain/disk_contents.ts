@@ -135,8 +135,8 @@ function livingJobs(
 function sizeLimit({ name, largestPartitionBytes }: StoredTopic, { jobs }: Evidence): Remedy {
   const output = jobs?.outputs.find(({ topic }) => topic === name);
   const alternative = largestPartitionBytes < TWO_SEGMENTS_BYTES
-    ? ". Only whole segments are deleted, so if this frees nothing, set a short " +
-      "--retention-time or delete the topic"
+    ? ". Only whole segments are deleted, so if this frees nothing, run " +
+      `\`trilog topic alter ${name} --retention-time DURATION\` with a short time`
     : "";
   return {
     holds: output && `the ${output.kind.replace("_", " ")} of ${output.group}`,
