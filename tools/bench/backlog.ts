@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench backlog`) measures throughput and memory while a partition grows
- * to 10 GB, and then while a consumer reads the whole backlog and the producer continues. It writes
- * a table in docs/figures/capacity.md. It takes several minutes and needs 35 GB of disk space.
+ * to 10 GB, and then while a consumer reads the whole backlog and the producer continues. It takes
+ * several minutes and needs 35 GB of disk space.
  */
 
 import { nowMs, withHarness } from "../../tests/e2e/harness.ts";
@@ -48,6 +48,6 @@ if (import.meta.main) {
     if (await consumer.status() !== 0) throw new Error(consumer.text("stderr"));
     rows.push(["while the backlog is read", written, perSecond(all, tookMs), peakMiB]);
     const titles = ["backlog", "written/s", "read/s", "peak MiB of a broker"];
-    await report("backlog", titles, rows);
+    await report(null, titles, rows);
   });
 }

@@ -1,10 +1,8 @@
 /**
  * This benchmark (`deno task bench compaction`) fills a partition on three servers, turns on
- * compaction, and measures its first round and the latency of a producer meanwhile. It writes a
- * table in docs/figures/capacity.md.
+ * compaction, and measures its first round and the latency of a producer meanwhile.
  *
  *     --rounds N    the number of measurements, of which the median is used (default 3)
- *     --print       prints the results without writing any file
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -145,7 +143,6 @@ function columnOf(rounds: readonly Figures[]): Record<string, string> {
 if (import.meta.main) {
   const flags = parseArgs(Deno.args, {
     string: ["rounds"],
-    boolean: ["print"],
     default: { rounds: "3" },
   });
   await withHarness(async (harness) => {
@@ -157,14 +154,14 @@ if (import.meta.main) {
     const client = await Client.connect({ bootstrap: cluster.addresses });
     harness.defer(() => client.close());
     const results = KEY_COUNTS.map((): Figures[] => []);
-    // The table is written after each round, so that a failure does not lose the earlier ones.
+    // The table is printed after each round, so that a failure does not lose the earlier ones.
     for (let round = 1; round <= Number(flags.rounds); round += 1) {
       for (const [at, keys] of KEY_COUNTS.entries()) {
         results[at].push(await measureRound(client, servers, `keys-${keys}-${round}`, keys));
       }
       const columns = results.map(columnOf);
       await report(
-        flags.print ? null : "compaction",
+        null,
         ["", ...KEY_COUNTS.map((keys) => `${formatInteger(keys)} keys`)],
         Object.keys(columns[0]).map((title) => [title, ...columns.map((column) => column[title])]),
       );

@@ -1,7 +1,6 @@
 /**
  * This benchmark (`deno run -A tools/bench/crowd.ts`) measures a consumer group that grows to 500
- * members on 500 partitions. It writes a table in docs/figures/capacity.md and takes two minutes on
- * an idle machine.
+ * members on 500 partitions. It takes two minutes on an idle machine.
  */
 
 import { eventually, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
@@ -135,5 +134,5 @@ if (import.meta.main) {
     members.close();
     sender.stop();
   });
-  await report("crowd", TITLES, rows);
+  await report(null, TITLES, rows);
 }

@@ -2,12 +2,9 @@
  * This benchmark (`deno task bench store`) fills the key-value store of three `trilog server`
  * processes, and overwrites it until every replica has written checkpoints of the full store.
  * Meanwhile a producer sends to a topic. The benchmark counts the elections in the queue's
- * partitions, writes a table in docs/figures/capacity.md, and takes about a minute.
- *
- *     --print    prints the table without writing any file
+ * partitions, and takes about a minute.
  */
 
-import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
 import { measure } from "../../lib/cli/bench/measurement.ts";
@@ -100,10 +97,5 @@ async function measureFullStore(harness: Harness): Promise<(string | number)[][]
 }
 
 if (import.meta.main) {
-  const { print } = parseArgs(Deno.args, { boolean: ["print"] });
-  await report(
-    print ? null : "full store",
-    ["what", "figure"],
-    await withHarness(measureFullStore),
-  );
+  await report(null, ["what", "figure"], await withHarness(measureFullStore));
 }

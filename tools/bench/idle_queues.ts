@@ -15,8 +15,6 @@ export interface IdleQueueOptions {
   /** The first build is the current one. */
   readonly builds: readonly { readonly title: string; readonly program: string }[];
   readonly rounds: number;
-  /** The name of the table in the manual, or null if it must not be replaced. */
-  readonly mark: string | null;
   readonly scaled: (size: number) => number;
 }
 
@@ -87,7 +85,7 @@ function mean(values: readonly number[]): number {
 }
 
 async function measure(clusters: readonly IdleCluster[], options: IdleQueueOptions): Promise<void> {
-  const { rounds, scaled, mark } = options;
+  const { rounds, scaled } = options;
   await sleep(scaled(SETTLE_MS));
   const withWorkers = await sampleTogether(clusters, options);
   await Promise.all(clusters.flatMap(({ workers }) => workers.map((worker) => worker.stop())));
@@ -101,7 +99,7 @@ async function measure(clusters: readonly IdleCluster[], options: IdleQueueOptio
   ];
   const ownColumns = (row: readonly string[]) => row.slice(0, 1 + QUEUE_COUNTS.length);
   await report(
-    mark,
+    null,
     ownColumns(["", ...clusters.map(({ queueCount }) => `${queueCount} idle queues`)]),
     rowsOf((all) => mean(all).toFixed(1)).map(ownColumns),
   );

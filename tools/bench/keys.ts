@@ -1,7 +1,6 @@
 /**
  * This benchmark (`deno task bench keys`) measures queues with the setting `perKey` on three servers,
- * and says whether they meet their targets. It writes a table in the manual, unless a part is left
- * out or the loads are scaled.
+ * and says whether they meet their targets.
  *
  *     --only PARTS       run only these of: latency, throughput, scaling, earlier
  *     --rounds N         the number of measurements of throughput (default 2)
@@ -162,9 +161,7 @@ await withHarness(async (harness) => {
   for (const [name, measure] of Object.entries(PARTS)) {
     if (chosen.includes(name)) rows.unshift(...await measure(queues));
   }
-  const isComplete = Object.keys(PARTS).every((name) => chosen.includes(name));
-  const mark = isComplete && Number(flags.scale) === 1 ? "keys" : null;
-  if (rows.length > 0) await report(mark, ["what", "figure", "target"], rows);
+  if (rows.length > 0) await report(null, ["what", "figure", "target"], rows);
   if (!chosen.includes("earlier")) return;
   if (typeof flags.earlier !== "string") {
     console.error("The part `earlier` needs --earlier FOLDER.");

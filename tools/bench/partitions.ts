@@ -1,8 +1,7 @@
 /**
  * This benchmark (`deno task bench partitions`) measures what thousands of partitions cost three
  * brokers on this machine. It creates the partitions, leaves them idle, adds more, and restarts all
- * brokers after killing them. It counts elections by the terms of the Raft groups. With the default
- * numbers it writes a table in docs/figures/capacity.md.
+ * brokers after killing them. It counts elections by the terms of the Raft groups.
  *
  *     --partitions N    the initial number of partitions (default 9,000)
  *     --more N          the number of partitions that are added later (default 1,000)
@@ -165,6 +164,5 @@ if (import.meta.main) {
     rows.push([what, String(figure)]);
   };
   await withHarness((harness) => measure(harness, Number(partitions), Number(more), record));
-  const isDefault = Number(partitions) + Number(more) === 10_000;
-  await report(isDefault ? "partitions" : null, ["what", "figure"], rows);
+  await report(null, ["what", "figure"], rows);
 }

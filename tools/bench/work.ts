@@ -348,13 +348,13 @@ async function compareSingleJobs({ systems }: Systems): Promise<void> {
 }
 
 async function fillResultTable(): Promise<void> {
-  await report(markOf("full results"), ["what", "figure"], await withHarness(measureFullResults));
+  await report(null, ["what", "figure"], await withHarness(measureFullResults));
   console.log("The target is under 10 ms for a lookup after the load.");
 }
 
 function compareIdleQueues({ systems }: Systems): Promise<void> {
   const builds = systems.filter(({ kind }) => kind !== "peer");
-  return measureIdleQueues({ builds, rounds: ROUNDS, mark: markOf("idle queues"), scaled });
+  return measureIdleQueues({ builds, rounds: ROUNDS, scaled });
 }
 
 async function compareEveryday(): Promise<void> {

@@ -71,7 +71,7 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/keys.ts",
     needsBinary: true,
     description: "measure fair queues with 10,000 keys and a million jobs (--only latency," +
-      "throughput,scaling,earlier); writes a table of docs/figures/capacity.md",
+      "throughput,scaling,earlier)",
   },
   "job-memory": {
     script: "tools/bench/job_memory.ts",
@@ -117,8 +117,7 @@ export const BENCHMARKS: Scripts = {
   "compaction": {
     script: "tools/bench/compaction.ts",
     needsBinary: true,
-    description: "measure the speed of log compaction, and a producer's latency meanwhile; " +
-      "writes a table of docs/figures/capacity.md",
+    description: "measure the speed of log compaction, and a producer's latency meanwhile",
   },
   "sqs": {
     script: "tools/bench/sqs.ts",
@@ -130,14 +129,13 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/full_store.ts",
     needsBinary: true,
     description: "fill the cluster's key-value store, and count the queue's elections while it " +
-      "writes checkpoints; writes a table of docs/figures/capacity.md",
+      "writes checkpoints",
   },
   "partitions": {
     script: "tools/bench/partitions.ts",
     needsBinary: true,
     description: "measure creating thousands of partitions, their idle cost, adding more, and " +
-      "recovery after all brokers are killed; writes a table of " +
-      "docs/figures/capacity.md (--partitions N --more N: print the table instead)",
+      "recovery after all brokers are killed (--partitions N --more N)",
   },
   "growth": {
     script: "tools/bench/growth.ts",
