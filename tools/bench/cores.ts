@@ -1,7 +1,6 @@
 /**
  * This benchmark (`deno task bench cores`) runs the same load alternately on a server with one
- * broker process and on a server with two. It writes a table in docs/figures/capacity.md and takes
- * a minute.
+ * broker process and on a server with two. It takes a minute.
  */
 
 import { eventually, type Harness, withHarness } from "../../tests/e2e/harness.ts";
@@ -41,6 +40,6 @@ if (import.meta.main) {
       median(rounds.map((one) => one.serverMicros)).toFixed(2),
     ]);
     const titles = ["`--cores`", "messages/s", "server's us a message"];
-    await report("cores", titles, rows);
+    await report(null, titles, rows);
   });
 }
