@@ -491,17 +491,16 @@ export class Broker {
   }
 
   /** Returns this broker's metrics. Frequent calls are delayed. */
-  async metricFamilies(call: Call): Promise<MetricFamily[]> {
+  async metricFamilies(call?: Call): Promise<MetricFamily[]> {
     await this.metricsThrottle.acquire(call);
     const { fetching: { waiting }, reconciler: { electionsWon } } = this;
     const { compaction } = this.maintenance.retention;
     const ledPartitions = this.replicas.ledPartitions();
-    const hostsCoordinators = this.process.host.isAlone &&
-      this.servedReplica(COORDINATOR_TOPIC, 0) !== undefined;
     const committedOffsets = await collectOffsetMetrics(
       this.coordinatorLink,
       ledPartitions,
-      hostsCoordinators,
+      this.clock,
+      call?.deadlineMs,
     );
     const counts = { waiting, leaderships: electionsWon, ...compaction.totals };
     const brokerFamilies = this.metrics.families(ledPartitions, committedOffsets, counts);

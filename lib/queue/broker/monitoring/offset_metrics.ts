@@ -1,5 +1,8 @@
 /** This module collects the committed offsets of a broker's partitions for its metrics. */
 
+import { resolvesWithin } from "../../../base/async/retry.ts";
+import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
@@ -8,12 +11,17 @@ import {
 } from "../../protocol/mod.ts";
 import { COORDINATOR_REQUEST_MS, type CoordinatorLink } from "../links/coordinator_link.ts";
 import type { ServedPartition } from "../served_partition.ts";
-import { isCoordinatorTopicMissing } from "../../client/connection/coordinators.ts";
 import {
   offsetMetricsInPartitions,
   usesCoordinators,
   withoutUnmigratedGroups,
 } from "../compat/partition_offsets.ts";
+
+/**
+ * The part of the caller's time that the coordinators get. If a silent one used it all up, every
+ * broker would appear to be down.
+ */
+const WAITED_PART = 3 / 4;
 
 /** The committed offsets in one partition, as reported in metrics. */
 export interface OffsetMetrics extends Omit<PartitionProgress, "raftGroupId"> {
@@ -23,17 +31,17 @@ export interface OffsetMetrics extends Omit<PartitionProgress, "raftGroupId"> {
 
 /**
  * Returns all committed offsets in the given partitions, by Raft group id. Offsets whose
- * coordinator is unavailable are omitted. A broker that hosts the coordinators knows that they exist
- * before `link` is ready, which can take ten seconds after a start.
+ * coordinator is unavailable are omitted.
  */
 export async function collectOffsetMetrics(
   link: CoordinatorLink,
   partitions: readonly ServedPartition[],
-  hostsCoordinators: boolean,
+  clock: Clock,
+  deadlineMs: number = COORDINATOR_REQUEST_MS,
 ): Promise<Map<string, OffsetMetrics>> {
   const metrics: Map<string, OffsetMetrics> = offsetMetricsInPartitions(partitions);
   // The coordinator partitions store work groups regardless of the partition's feature level.
-  const asksForAll = link.isReady || hostsCoordinators;
+  const asksForAll = link.level() >= COORDINATOR_LEVEL;
   const raftGroupIds = partitions.filter((partition) => asksForAll || usesCoordinators(partition))
     .map(({ raftGroupId }) => raftGroupId);
   const { access: coordinators } = link;
@@ -57,12 +65,10 @@ export async function collectOffsetMetrics(
       });
     }
   };
-  const [first] = await Promise.allSettled([collectFrom(0)]);
-  if (first.status === "rejected" && isCoordinatorTopicMissing(first.reason)) return metrics;
-  const others = await Promise.allSettled(
-    Array.from({ length: COORDINATOR_PARTITIONS - 1 }, (_, at) => collectFrom(at + 1)),
-  );
-  if ([first, ...others].some(({ status }) => status === "rejected")) return metrics;
+  const requests = Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => collectFrom(at));
+  const outcomes = Promise.allSettled(requests);
+  if (!await resolvesWithin(clock, deadlineMs * WAITED_PART, outcomes)) return metrics;
+  if ((await outcomes).some(({ status }) => status === "rejected")) return metrics;
   for (const id of raftGroupIds) {
     metrics.set(id, {
       groups: [],
