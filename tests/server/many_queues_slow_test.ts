@@ -5,6 +5,7 @@ import { FIFTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { ClientProcess } from "../../lib/verify/sim/deployment/clients.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
+import { serversOptions } from "./virtual_servers.ts";
 
 const OPTIONS = { managers: 1, hasOracles: false };
 const namesOf = (prefix: string, length: number) =>
@@ -60,3 +61,24 @@ for (const level of [FIFTH_LEVEL, HIGHEST_LEVEL]) {
     })());
   });
 }
+
+Deno.test("a broker with many logs syncs them concurrently when it stops", async () => {
+  const cluster = await VirtualCluster.start(3, {
+    ...serversOptions(1),
+    brokers: 1,
+    hasOracles: false,
+  });
+  const { client } = cluster.program;
+  await cluster.settle(client.createTopic("wide", { partitions: 110 }));
+  await cluster.run(3_000);
+  const [{ broker, disk }] = cluster.deployment.brokers;
+  const paths = { syncFile: [], syncFileNow: [] };
+  for (const [method, synced] of Object.entries(paths)) {
+    const sync = disk[method].bind(disk);
+    disk[method] = (path, content) => (synced.push(path), sync(path, content));
+  }
+  await cluster.settle(broker.stop());
+  assert(paths.syncFileNow.length < 10, paths.syncFileNow.join());
+  assertEquals(paths.syncFile.filter((path) => path.endsWith("/synced")).length, 110);
+  assert(paths.syncFile.filter((path) => path.includes(".segment")).length >= 110);
+});

@@ -9,6 +9,8 @@ import { DiskLayer, FileLayer, isUnder } from "./disk_layer.ts";
 
 export class DeferredSyncs extends DiskLayer {
   private isDeferring = false;
+  /** The name of the only files whose syncs are deferred, or null for all files and directories. */
+  private onlyName: string | null = null;
   private files = new Set<DeferredFile>();
   private directories = new Set<string>();
 
@@ -17,7 +19,8 @@ export class DeferredSyncs extends DiskLayer {
   }
 
   /** Runs `operation` and defers the syncs that it requests until {@link flush}. */
-  defer<T>(operation: () => T): T {
+  defer<T>(operation: () => T, onlyName: string | null = null): T {
+    this.onlyName = onlyName;
     this.isDeferring = true;
     try {
       return operation();
@@ -60,19 +63,24 @@ export class DeferredSyncs extends DiskLayer {
   }
 
   override syncDirectory(path: string): void {
-    if (this.isDeferring) this.directories.add(path);
+    if (this.defers(path)) this.directories.add(path);
     else this.disk.syncDirectory(path);
   }
 
   override open(path: string, mode: "read" | "write" | "create"): DiskFile {
     const file = this.disk.open(path, mode);
-    return this.isDeferring ? new DeferredFile(this, path, file) : file;
+    return this.defers(path) ? new DeferredFile(this, path, file) : file;
   }
 
   /** @internal Defers the file's sync. Returns false if it must be synced now. */
   tryDefer(file: DeferredFile): boolean {
-    if (this.isDeferring) this.files.add(file);
-    return this.isDeferring;
+    if (!this.defers(file.path)) return false;
+    this.files.add(file);
+    return true;
+  }
+
+  private defers(path: string): boolean {
+    return this.isDeferring && (this.onlyName === null || path.endsWith(`/${this.onlyName}`));
   }
 
   /** @internal */

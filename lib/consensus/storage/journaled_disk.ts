@@ -38,6 +38,8 @@ const MAX_SINGLE_FILE_JOURNALED_BYTES = 16 * 1024;
 const MAX_UNSYNCED_BYTES = 4 * 1024 * 1024;
 /** The number of segments that are synced concurrently to free the journal. */
 const CONCURRENT_DIRECT_SYNCS = 2;
+/** The same number before a stop, when no writes have to be kept fast. */
+const CONCURRENT_FINAL_SYNCS = 32;
 /** The interval at which a direct sync retries a write buffer that the disk has refused. */
 const FLUSH_RETRY_MS = 200;
 
@@ -88,6 +90,12 @@ export class JournaledDisk extends DiskLayer {
    */
   begin(owner: StoredOwner): void {
     if (this.fileBytes >= MIN_FILE_BYTES) this.owner = owner;
+  }
+
+  /** Syncs the segments that depend on the journal, which closing them would do one at a time. */
+  async syncSegments(): Promise<void> {
+    for (const file of this.dependentFiles) this.queueDirectSync(file);
+    await Promise.all(Array.from({ length: CONCURRENT_FINAL_SYNCS }, () => this.releaseJournal()));
   }
 
   /** Ends the background work, because another process may now use the directory. */

@@ -6,6 +6,7 @@
  */
 
 import { deferred } from "../../base/async/deferred.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
@@ -18,6 +19,7 @@ import { processMetricFamilies } from "../../consensus/multiraft/process_metrics
 import type { Call } from "../../consensus/net/rpc.ts";
 import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
+import { SYNC_MARK_FILE } from "../../consensus/storage/layout.ts";
 import { Access, CLUSTER, type Principal } from "../access/access.ts";
 import { serveBrokerDelegated } from "../access/delegation.ts";
 import { Client } from "../client/client.ts";
@@ -71,6 +73,11 @@ import { requireKnownState } from "./replicas/replica_start.ts";
 import { ServedPartition } from "./served_partition.ts";
 import { DiskSpace } from "./space/disk_space.ts";
 
+/** Closing a log takes two syncs. With more replicas than this, a stop runs them concurrently. */
+const MAX_SERIAL_CLOSES = 100;
+/** A full disk can delay those syncs for ever, and must not keep the leaderships here. */
+const SEGMENT_SYNCS_MS = 3_000;
+
 export class Broker {
   readonly process: ServerProcess;
   readonly hosting: Hosting;
@@ -106,6 +113,7 @@ export class Broker {
   private readonly space: DiskSpace;
   private readonly memory: BrokerMemory;
   private readonly clock: Clock;
+  private readonly syncs: DeferredSyncs;
   private readonly journaledDisk: JournaledDisk;
   /** The cluster's feature level, as last reported by the managers. */
   level = FIRST_LEVEL;
@@ -124,7 +132,7 @@ export class Broker {
     this.access = options.access ?? new Access(false);
     const space = this.space = this.newDiskSpace();
     this.memory = this.newMemory();
-    const syncs = new DeferredSyncs(space.disk);
+    const syncs = this.syncs = new DeferredSyncs(space.disk);
     const { journalBytes = limits.journalBytes } = options;
     const disk = this.journaledDisk = new JournaledDisk(syncs, journalBytes, clock);
     this.process = this.newProcess();
@@ -398,6 +406,10 @@ export class Broker {
    * lost even if a transfer fails.
    */
   async stop(): Promise<void> {
+    const hasManyLogs = this.hosting.size > MAX_SERIAL_CLOSES;
+    if (hasManyLogs && !this.stopping) {
+      await resolvesWithin(this.clock, SEGMENT_SYNCS_MS, this.journaledDisk.syncSegments());
+    }
     if (this.stopping) return;
     this.coordinators.passRates();
     this.stopBackgroundTasks();
@@ -409,11 +421,17 @@ export class Broker {
     // A sole voter transfers nothing, and finds the counters in its log when it starts again.
     await this.coordinators.awaitPassedRates();
     for (const partition of this.hosting.served()) partition.wakeAll();
-    this.process.host.stop();
+    // Segments cannot be deferred too, because they must be durable before the journal is removed.
+    if (hasManyLogs) this.syncs.defer(() => this.process.host.stop(), SYNC_MARK_FILE);
+    else this.process.host.stop();
     this.journaledDisk.closeAndRemove();
     await this.process.stop();
     this.servedReplica(COORDINATOR_TOPIC, STORE_PARTITION)?.close();
     this.queue.close();
+    if (!hasManyLogs) return;
+    await this.syncs.flush().catch(({ message: reason }: Error) => {
+      this.options.logger.warn("cannot sync the marks of the closed logs", { reason });
+    });
   }
 
   private registerHandlers(): void {
