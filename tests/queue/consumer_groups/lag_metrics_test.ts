@@ -45,7 +45,7 @@ Deno.test("a group that starts at the end has no lag, until an added partition g
   assertEquals(await lags(cluster), ["t/0: 0", "t/1: 0", "t/2: 0", "t/3: 1"]);
 });
 
-Deno.test("a Kafka client that assigns itself one partition has no lag in the others", async () => {
+Deno.test("a Kafka client that assigns itself one partition also lags in the others", async () => {
   const cluster = await filledCluster();
   await cluster.kafka("OffsetCommit", 8, {
     groupId: "g",
@@ -56,7 +56,8 @@ Deno.test("a Kafka client that assigns itself one partition has no lag in the ot
       partitions: [{ partitionIndex: 1, committedOffset: 1, committedMetadata: "" }],
     }],
   });
-  assertEquals(await lags(cluster), ["t/1: 0"]);
+  // Its group has the same state as one whose consumers have stopped.
+  assertEquals(await lags(cluster), ["t/0: 1", "t/1: 0", "t/2: 1"]);
 });
 
 Deno.test("a consumer has a lag without commits although its group was once classic", async () => {
