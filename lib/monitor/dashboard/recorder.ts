@@ -32,6 +32,8 @@ const POLL_INTERVAL_MS = 2_000;
  */
 const POLL_MS_PER_PARTITION = 1;
 const METRICS_INTERVAL_MS = 60_000;
+/** A broker that has just started may be too busy to return its metrics in time. */
+const MAX_EARLY_POLLS = 4;
 /** The minimum interval between two records that are caused by changes of state. */
 const MIN_EVENT_INTERVAL_MS = 4_000;
 
@@ -59,6 +61,7 @@ export class Recorder {
   private lastFullRecordMs = -Infinity;
   private lastMetricsMs = -Infinity;
   private contacts: ReadonlyMap<string, Contact> = new Map();
+  private earlyPollsLeft: ReadonlyMap<string, number> = new Map();
   private readonly directories = new Map<string, string>();
   /** The HTTP addresses of the managers, by name. */
   private readonly pages = new Map<
@@ -107,8 +110,10 @@ export class Recorder {
     this.partitionCount = status.partitions.length;
     const nowMs = clock.monotonicMs();
     // A new broker is polled at once, so that the path of its data directory is known even if the
-    // broker dies within its first minute.
-    const isNew = status.brokers.some(({ id }) => !this.contacts.has(id));
+    // broker dies within its first minute. Repeating the poll pays only where servers report flags.
+    const isNew = status.brokers.some(({ id }) =>
+      this.flags.size > 0 ? this.earlyPollsLeft.get(id) !== 0 : !this.contacts.has(id)
+    );
     const collectsMetrics = isNew || nowMs - this.lastMetricsMs >= METRICS_INTERVAL_MS;
     const metrics = collectsMetrics ? await this.collectMetrics(status, nowMs) : {};
     const contacts = collectsMetrics ? this.contacts : await this.contactsNow(status);
@@ -166,6 +171,11 @@ export class Recorder {
       this.options.client.managers.request(listGroupsMethod, request, POLL_INTERVAL_MS),
     ]);
     this.contacts = contacts;
+    this.earlyPollsLeft = new Map(status.brokers.map(({ id, alive }) => {
+      const { failure, lacksMetrics } = contacts.get(id)!;
+      const left = Math.max(0, (this.earlyPollsLeft.get(id) ?? MAX_EARLY_POLLS) - 1);
+      return [id, alive && (failure !== null || lacksMetrics) ? left : 0];
+    }));
     const lags = lagsByTopic([...contacts.values()].flatMap(({ lags = [] }) => lags));
     const activeLags = lagsOfActiveGroups(lags, groups);
     this.lags = withTrends(activeLags, { behind: this.behind }, nowMs);
