@@ -96,3 +96,15 @@ Deno.test("every page of the manual is at most two clicks from the README", () =
   const reached = new Set(next(next(["README.md"])));
   assertEquals(allPages().filter((page) => !reached.has(page)), []);
 });
+
+Deno.test("every page and section that the source names exists", () => {
+  const broken = ["lib", "python/src"]
+    .flatMap((folder) => [...walkSync(join(ROOT, folder), { exts: [".ts", ".py"] })])
+    .flatMap((
+      { path },
+    ) => [...Deno.readTextFileSync(path).matchAll(/see (docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)])
+    .filter(([, page, anchor]) =>
+      !existsSync(join(ROOT, page)) || (anchor && !anchorsOf(page).includes(anchor))
+    );
+  assertEquals(broken.map(([link]) => link), []);
+});

@@ -174,7 +174,9 @@ const UNPROVEN_REFUSALS: { readonly [Code in ErrorCode]?: string } = {
   too_many_attempts: "too many wrong passwords came from this address; wait a few seconds",
   unsupported_version: "it uses a different protocol version",
   wrong_cluster: "it belongs to another cluster",
-  unavailable: "it has not received its cluster's users yet, or the handshake took too long",
+  unavailable: "it has not received its cluster's users yet, or the handshake took too long. " +
+    "A cluster that has lost all its data has no users until it is restored " +
+    "(see docs/operations/after-a-fire.md#restore)",
   overloaded: "it has reached its connection limit",
   shutting_down: "it is shutting down",
 };

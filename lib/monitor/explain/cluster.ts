@@ -104,11 +104,12 @@ export function explainCluster(evidence: Evidence): Finding[] {
 }
 
 /** Reports which servers must not fail yet while the cluster grows to three servers. */
-export function explainGrowth({ status, ageMs }: Evidence): Finding[] {
+export function explainGrowth(evidence: Evidence): Finding[] {
+  const { status, ageMs } = evidence;
   const growth = growthOf(status);
   if (growth === null) return [];
   const [advice, command] = growth.needsServer
-    ? [REPLICATION_ADVICE[2], joinServerCommand(status)]
+    ? [REPLICATION_ADVICE[2], joinServerCommand(evidence)]
     : [
       "The other servers become voters when they have caught up. To wait for that",
       clientCommand(status, "cluster status --wait"),
@@ -147,7 +148,7 @@ function explainClosedCluster({ status, ageMs }: Evidence): Finding[] {
     fact: "its servers started on empty directories with --start-closed",
     ageMs,
     advice: "If this is a first installation, run `trilog cluster open`. If it replaces a lost " +
-      "cluster, restore the latest backup",
+      "cluster, restore the latest backup (see docs/operations/after-a-fire.md#restore)",
     command: clientCommand(status, "cluster restore FILE"),
   }];
 }
@@ -217,7 +218,8 @@ export function leaderName({ managers }: ClusterStatus): string {
 }
 
 /** Describes the servers and partitions of a cluster in which they have no problem. */
-export function healthyFinding({ status, contacts, ageMs }: Evidence): Finding {
+export function healthyFinding(evidence: Evidence): Finding {
+  const { status, contacts, ageMs } = evidence;
   const { managers, brokers } = status;
   const partitions = status.partitions.filter(isUserPartition);
   const lowReplication = lowReplicationOf(partitions);
@@ -235,7 +237,7 @@ export function healthyFinding({ status, contacts, ageMs }: Evidence): Finding {
   const [advice, command] = count === 0
     ? ["Create the first topic", clientCommand(status, "topic create NAME")]
     : lowReplication !== null && isPartOfServer(managers[0], status)
-    ? [REPLICATION_ADVICE[lowReplication.copies], joinServerCommand(status)]
+    ? [REPLICATION_ADVICE[lowReplication.copies], joinServerCommand(evidence)]
     : [null, null];
   const unchecked = [...contacts].flatMap(([id, { lacksMetrics }]) => lacksMetrics ? [id] : []);
   const caveat = unchecked.length === 0
@@ -384,7 +386,7 @@ function managerRemedy(
   return isPartOfServer(manager, status)
     ? [
       `${restartAdvice}. If it is permanently lost, replace it with a new server`,
-      joinServerCommand(status, id),
+      joinServerCommand(evidence, id),
     ]
     : [
       `If its disk is lost, replace it with \`trilog cluster replace-manager ${id} ` +

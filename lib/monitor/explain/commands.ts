@@ -7,6 +7,10 @@ import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/pro
 import type { Evidence, ServerFlags } from "./evidence.ts";
 import { serverOf } from "./growth.ts";
 
+/** Without the others' values of these flags, a new server would be refused or less protected. */
+const SHARED_FLAGS = ["token-file", "insecure", "tls-ca", "memory", "start-closed"];
+const CERTIFICATE_FLAGS = ["tls-cert", "tls-key"];
+
 /** Returns a `trilog` command line that connects to the given managers. */
 export function clientCommand(
   { managers }: Pick<ClusterStatus, "managers">,
@@ -92,13 +96,21 @@ function shellQuote(text: string): string {
  * server, whose address is omitted.
  */
 export function joinServerCommand(
-  { managers }: Pick<ClusterStatus, "managers">,
+  { status: { managers, brokers }, flags }: StartEvidence,
   excludedId?: string,
 ): string {
   const otherAddresses = managers.filter(({ id }) => id !== excludedId).map(({ address }) =>
     address
   );
-  return `trilog server --listen HOST:PORT --join ${otherAddresses.join()} --data DIR`;
+  const known = managers.map(({ id }) => flags?.get(id)).find((one) => one !== undefined) ?? {};
+  const inherited = Object.entries(known).flatMap(([name, value]) => {
+    if (SHARED_FLAGS.includes(name)) return flagText(name, value);
+    return CERTIFICATE_FLAGS.includes(name) ? flagText(name, "FILE") : [];
+  });
+  const command = `trilog server --listen HOST:PORT --join ${otherAddresses.join()} --data DIR`;
+  const rack = brokers.find(({ id }) => id === excludedId)?.rack || "ZONE";
+  const rackFlags = brokers.some(({ rack }) => rack !== "") ? [flagText("rack", rack)] : [];
+  return [command, ...rackFlags, ...inherited].join(" ");
 }
 
 /**

@@ -5,6 +5,9 @@ import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
 import { diskContentsOf } from "./disk_contents.ts";
 import type { Contact, Evidence, Finding } from "./evidence.ts";
 
+const GROWTH_ADVICE =
+  "More servers would share the partitions (see docs/operations/grow.md#add-a-server). ";
+
 /** A manager that runs without a broker reports only its free space. */
 export function hasFullDisk(contact: Contact | undefined): boolean {
   return contact?.disk?.isFull || (contact?.freeBytes ?? Infinity) < FINDINGS.disk_full.threshold;
@@ -16,13 +19,16 @@ export function explainDisks(evidence: Evidence): Finding[] {
     if (problem === null) return [];
     // No topic can be changed while the managers have no majority.
     const contents = evidence.stale ? null : diskContentsOf(id, evidence);
+    // Moving replicas takes time and space, and up to three servers each hold all the data.
+    const mayGrow = contents !== null && !hasFullDisk(contact) &&
+      evidence.status.brokers.length >= 3;
     return [{
       ...codeAndLevel(problem.code),
       subject: id,
       text: problem.text,
       fact: `${id} reported this in its metrics${contents ? `, and ${contents.fact}` : ""}`,
       ageMs: contact.ageMs,
-      advice: contents?.advice ?? "Free some disk space",
+      advice: (mayGrow ? GROWTH_ADVICE : "") + (contents?.advice ?? "Free some disk space"),
       command: contents?.command ?? null,
     }];
   });

@@ -47,9 +47,15 @@ export function findingLines(findings: readonly Finding[], width: number): strin
     ...(index === 0 ? [] : [""]),
     ...wrapped(`${SEVERITY_LABELS[level]}: ${text}.`, width),
     ...wrapped(`  because ${fact} (${seenText(ageMs)}).`, width),
-    ...(advice === null ? [] : wrapped(`  ${advice}${command === null ? "." : ":"}`, width)),
+    ...(advice === null ? [] : adviceLines(`  ${advice}${command === null ? "." : ":"}`, width)),
     ...(command === null ? [] : [`    ${command}`]),
   ]);
+}
+
+/** A quoted command could not be pasted with a line break in it, so the terminal wraps such advice. */
+function adviceLines(advice: string, width: number): string[] {
+  const lines = wrapped(advice, width);
+  return lines.some((line) => line.split("`").length % 2 === 0) ? [advice] : lines;
 }
 
 function seenText(ageMs: number): string {

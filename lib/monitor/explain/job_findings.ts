@@ -276,7 +276,8 @@ function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
     ...codeAndLevel("jobs_died"),
     text: `Group ${group} has ${counted(dead, "dead job")}${inTopic(queue)}, and the newest died ` +
       `${roundedDuration(sinceDeathMs)} ago`,
-    advice: "Read the errors, and then use `trilog job retry` or `trilog job cancel`",
+    advice: "Fix or roll back the cause, and then run " +
+      `\`${command(`job retry ${group} --state dead`)}\`, or cancel the jobs. To read their errors`,
     command: command(`job list ${group} --state dead`),
   };
 }

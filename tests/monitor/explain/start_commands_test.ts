@@ -7,7 +7,11 @@ import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { flagsMetric } from "../../../lib/cli/server/reported_flags.ts";
 import { serverCommandFlags } from "../../../lib/cli/server/server.ts";
 import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";
-import { startBrokerCommand, startManagerCommand } from "../../../lib/monitor/explain/commands.ts";
+import {
+  joinServerCommand,
+  startBrokerCommand,
+  startManagerCommand,
+} from "../../../lib/monitor/explain/commands.ts";
 import { readRecentHistory } from "../../../lib/monitor/explain/recent_history.ts";
 import { broker, cluster } from "../../queue/manager/status_fixture.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
@@ -18,10 +22,18 @@ const status = cluster({ brokers: [server, broker("m2-2"), broker("m2-3")] });
 const SERVER = "--join m1:9001 --data DIR";
 
 /** Returns the history that two successive leaders record, of which the second gets no metrics. */
-async function historyOf(rawFlags: Record<string, string>, values = {}) {
+async function historyOf(
+  rawFlags: Record<string, string>,
+  values = {},
+  { busyMs = 0, termMs = 200_000 } = {},
+) {
   const clock = new VirtualClock();
   let [term, families] = [1 as number | null, [flagsMetric(serverCommandFlags, values, rawFlags)]];
-  const client = clientOf(() => status, () => families);
+  const readyMs = clock.monotonicMs() + busyMs;
+  const client = clientOf(() => status, (address) => {
+    if (address === server.address && clock.monotonicMs() < readyMs) throw new Error("too busy");
+    return families;
+  });
   const moments: { timeMs: number; seen: string }[] = [];
   for (term of [1, 2]) {
     const recorder = new Recorder({
@@ -29,7 +41,7 @@ async function historyOf(rawFlags: Record<string, string>, values = {}) {
       status: () => Promise.resolve(status),
       store: (_, seen) => Promise.resolve(moments.push({ timeMs: 0, seen })),
     });
-    await clock.run(200_000);
+    await clock.run(termMs);
     recorder.stop();
     families = [];
   }
@@ -49,6 +61,29 @@ Deno.test("the command that restarts a server has the flags with which it ran", 
     `trilog server --listen 0.0.0.0:9001 ${SERVER} --cores 3 --advertise m2:9001 ` +
       `--token-file /etc/token --tls-ca system --tls-cert '${resolve("my cert.pem")}' --insecure`,
   );
+});
+
+Deno.test("the command that adds a server has the cluster's token and CA, but not its certificate", async () => {
+  const rawFlags = { advertise: "m2:9001", tlsCa: "/ca", tlsCert: "/m2.pem", tlsKey: "/m2.key" };
+  const history = await historyOf(rawFlags, { tokenFile: "/token" });
+  assertEquals(
+    joinServerCommand({ status, ...history }, "m2"),
+    `trilog server --listen HOST:PORT ${SERVER} --token-file /token --tls-ca /ca ` +
+      "--tls-cert FILE --tls-key FILE",
+  );
+});
+
+Deno.test("the command that replaces a server keeps its zone", () => {
+  const zoned = cluster({ brokers: [{ ...server, rack: "east" }] });
+  assertEquals(
+    joinServerCommand({ status: zoned }, "m2"),
+    `trilog server --listen HOST:PORT ${SERVER} --rack east`,
+  );
+});
+
+Deno.test("the flags of a server that misses its first poll are recorded within seconds", async () => {
+  const { flags } = await historyOf({ cores: "3" }, {}, { busyMs: 3_000, termMs: 15_000 });
+  assertEquals(flags.get("m2"), { cores: "3" });
 });
 
 Deno.test("flags that do not fit into one sample of the history are recorded in later ones", async () => {
