@@ -62,9 +62,10 @@ export async function refuseExisting(
     ? ", from an unfinished restore of another file or with other flags. Resume that restore, " +
       "or delete it with --abandon"
     : only !== undefined
-    ? ". If the application has created it again, stop the programs that add to it, let its " +
-      "new jobs finish, stop its workers, and delete it with `queue.delete()`, or its topic and " +
-      "those of its history with `trilog topic delete`. Then restore a backup from before the " +
+    ? ". To replace it, stop the programs that add to it, let its jobs finish, stop its workers, " +
+      `and run \`${conflicts.map((topic) => `trilog topic delete ${topic}`).join(" && ")}\`. ` +
+      "If the application has created it again, also delete those of its history topics that " +
+      "are new. Then restore, and start the programs again. Use a backup from before the " +
       `first deletion; this one was taken at ${new Date(cluster.takenAtMs).toISOString()}`
     : ". Restore into new servers that have --start-closed, or bring back a deleted queue with " +
       "--only NAME";

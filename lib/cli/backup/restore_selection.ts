@@ -69,39 +69,45 @@ export function* selectedParts(summary: BackupSummary): Generator<Part, void, un
 
 /** The other side has moved on since the backup, so a job would wait for ever or send a message twice. */
 function refuseOutsideTies(
-  { file }: BackupSummary,
+  { file, groups }: BackupSummary,
   only: readonly string[],
   selection: Selection,
 ): void {
-  const ties = new Set<string>();
+  const [ties, together] = [new Set<string>(), new Set(only)];
   for (const part of readBackup(file)) {
     if (part.kind !== "work_steps") continue;
-    for (const tie of outsideTiesOf(part.page, selection)) ties.add(tie);
+    const ofGroup = [...groups.get(part.page.group)?.topics.keys() ?? []];
+    for (const [tie, ...ends] of outsideTiesOf(part.page, ofGroup, selection)) {
+      ties.add(tie);
+      for (const topic of ends) if (!selection.topics.has(topic)) together.add(topic);
+    }
   }
   if (ties.size === 0) return;
-  const advice = "Name those queues in --only too if they are deleted, use another backup, or " +
-    "restore this one into another cluster with --rehearsal";
+  const advice = "Use another backup, or restore this one into another cluster with --rehearsal. " +
+    "If the other queues are deleted too, or may also go back to this backup, run " +
+    `\`trilog cluster restore FILE --only ${[...together].join()}\``;
   const reason = `in the backup, ${listed([...ties])}. ${advice}`;
   throw new TrilogError("invalid_argument", `Cannot restore only ${listed(only)}: ${reason}`);
 }
 
 function* outsideTiesOf(
   page: StepsPage,
+  topicsOfGroup: readonly string[],
   { topics, groups }: Selection,
-): Generator<string, void, undefined> {
+): Generator<[description: string, ...topics: string[]], void, undefined> {
   const { group, topic, records, messages, children, notices } = page;
   const hasUnsent = messages.length + children.length + notices.length > 0;
   if (hasUnsent && groups.has(group) !== topics.has(topic)) {
-    yield `${group} has unsent messages for ${topic}`;
+    yield [`${group} has unsent messages for ${topic}`, topic, ...topicsOfGroup];
   }
   const crosses = (other: string) => topics.has(other) !== topics.has(topic);
   for (const { link, steps } of records) {
     if (link !== null && crosses(link.parent.topic)) {
-      yield `jobs of ${link.parent.topic} have children in ${topic}`;
+      yield [`jobs of ${link.parent.topic} have children in ${topic}`, topic, link.parent.topic];
     }
     for (const child of steps.flatMap((step) => step.endedAtMs === null && step.children || [])) {
       if (child.ending === null && crosses(child.topic)) {
-        yield `jobs of ${topic} have children in ${child.topic}`;
+        yield [`jobs of ${topic} have children in ${child.topic}`, topic, child.topic];
       }
     }
   }

@@ -4,6 +4,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import {
   AUTO_CREATE,
+  backupRoutineMethod,
   compactedMethod,
   compactionOf,
   deleteTopicMethod,
@@ -28,6 +29,7 @@ import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { jobIdWarning } from "./job_id_warning.ts";
+import { undeleteAdvice } from "../../queue/client/queues/queue_setup.ts";
 import { printError, printResult, printResults } from "../../terminal/terminal.ts";
 import {
   counted,
@@ -216,12 +218,18 @@ export async function alterTopic(
   await printResult(output, topicObject(topic), [summary, ...limitLines(stored)]);
 }
 
+const HINT_TIMEOUT_MS = 1_000;
+
 export async function deleteTopic(
   { args: { name }, ...output }: Invocation<unknown, RequiredArgs<"name">>,
   callManager: ManagerCall,
 ): Promise<void> {
   await callManager(deleteTopicMethod, { requestId: newRequestId(), name });
   await printResult(output, { topic: name }, `deleted topic ${name}`);
+  if (output.json) return;
+  // An application may create its queue again at once, and then no error reveals the loss.
+  const backups = await callManager(backupRoutineMethod, {}, HINT_TIMEOUT_MS).catch(() => null);
+  if (backups?.routine?.storedAtMs) printError(output.terminal, undeleteAdvice(name));
 }
 
 async function readTopics(callManager: ManagerCall) {

@@ -20,6 +20,7 @@ const OTHER_TEXTS = [
   "lib/queue/client/jobs/group_configuration.ts: --retention-bytes",
   "lib/queue/client/jobs/group_configuration.ts: --retention-time",
   "lib/queue/client/jobs/job_address.ts: --id",
+  "lib/queue/client/queues/queue_setup.ts: --only",
   "lib/queue/client/queues/queue_setup.ts: --until-done",
   "lib/queue/client/store/store_backup.ts: --without-keys",
   "lib/queue/protocol/jobs/work.ts: --drop",

@@ -31,10 +31,15 @@ export interface EventSource {
   readonly from: "earliest" | "latest";
 }
 
+export function undeleteAdvice(topic: string): string {
+  return `If it was deleted by mistake, \`trilog cluster restore FILE --only ${topic}\` brings it ` +
+    "back (see docs/operations/backup-and-restore.md#bring-back-a-deleted-queue)";
+}
+
 /** The general advice for a missing topic would create one that keeps finished jobs for ever. */
 export function missingTopicError(label: string, topic: string, cause: unknown): TrilogError {
-  const reason = "it has no topic, and creating one needs the admin permission. " +
-    `Run trilog topic create ${topic} --until-done`;
+  const reason = `it has no topic. ${undeleteAdvice(topic)}. Creating a new one needs the admin ` +
+    `permission. Run trilog topic create ${topic} --until-done`;
   return new TrilogError("no_such_topic", `Cannot use ${label}: ${reason}`, { cause });
 }
 
