@@ -23,7 +23,7 @@ jobs:
           - suites/kafka
           - suites/kafka-differential
           - suites/sqs suites/localstack suites/openapi suites/relay
-          - suites/restic suites/tenants suites/node-frameworks
+          - suites/restic suites/bad-week suites/tenants suites/node-frameworks
           - suites/django suites/python-hosts python-install
     runs-on: ubuntu-24.04
     timeout-minutes: 300

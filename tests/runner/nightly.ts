@@ -122,6 +122,7 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
     "suites/relay": ["task", "suite", "relay"],
     "suites/tenants": ["task", "suite", "tenants"],
     "suites/restic": ["task", "suite", "restic"],
+    "suites/bad-week": ["task", "suite", "bad-week", "--seed", seed],
     "suites/django": ["task", "suite", "django"],
     "suites/python-hosts": ["task", "suite", "python-hosts"],
     "suites/node-frameworks": ["task", "suite", "node-frameworks"],

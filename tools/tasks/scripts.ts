@@ -229,6 +229,12 @@ export const SUITES: Scripts = {
     description: "run the commands of deploy/backup with restic, against a folder and against " +
       "SeaweedFS, and restore three lost servers; installs both with micromamba",
   },
+  "bad-week": {
+    script: "tests/clients/bad_week/run.ts",
+    needsBinary: true,
+    description: "take a shop through eight incidents, with an operator who runs only the " +
+      "commands that trilog prints (--seed N --only EVENT,... --verbose)",
+  },
   tenants: {
     script: "tests/clients/tenants.ts",
     needsBinary: true,

@@ -15,7 +15,7 @@ export class Site {
   readonly cwd: string;
   private servers = [];
 
-  constructor(private readonly harness: Harness) {
+  constructor(private readonly harness: Harness, readonly bootstrap = BOOTSTRAP) {
     this.cwd = harness.temporaryDirectory();
     for (const name of ["bin", "scratch", "secret"]) Deno.mkdirSync(join(this.cwd, name));
     Deno.symlinkSync(harness.binary, join(this.cwd, "bin/trilog"));
@@ -29,7 +29,7 @@ export class Site {
       RESTIC_CACHE_DIR: join(this.cwd, "scratch/restic"),
       ...variables,
       // The names of pods do not resolve here.
-      TRILOG_BOOTSTRAP: BOOTSTRAP,
+      TRILOG_BOOTSTRAP: this.bootstrap,
     };
     return execute(words, { cwd: this.cwd, env, timeoutMs: 120_000 });
   }
@@ -46,10 +46,10 @@ export class Site {
 
   /** Returns the arguments of each server. */
   serverArguments(): string[][] {
-    return BOOTSTRAP.split(",").map((address, at) => [
+    return this.bootstrap.split(",").map((address, at) => [
       "server",
       `--listen=${address}`,
-      `--join=${BOOTSTRAP}`,
+      `--join=${this.bootstrap}`,
       `--data=${this.cwd}/data/s${at}`,
       `--token-file=${this.cwd}/token`,
     ]);

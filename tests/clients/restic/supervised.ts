@@ -7,29 +7,10 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, type Harness, ROOT, withHarness } from "../../e2e/harness.ts";
 import { pythonWithTools } from "../python/tools.ts";
+import { Service } from "./service.ts";
 import { BOOTSTRAP, FOLDER, RESTORE, Site } from "./site.ts";
 
 const TIMEOUT_MS = 90_000;
-
-/** Starts a program again whenever it has ended, as `Restart=always` does. */
-class Service {
-  readonly runs = [];
-
-  constructor(harness: Harness, words: readonly string[]) {
-    const start = () => this.runs.push(harness.startCommand(...words));
-    start();
-    const timer = setInterval(() => this.current.exited && start(), 1_000);
-    harness.defer(() => clearInterval(timer));
-  }
-
-  get current() {
-    return this.runs.at(-1);
-  }
-
-  printed(): string[] {
-    return this.runs.flatMap((run) => [...run.lines("stdout"), ...run.lines("stderr")]);
-  }
-}
 
 async function startApplication(harness: Harness, site: Site): Promise<Service[]> {
   const env = [

@@ -1,0 +1,77 @@
+/** This module gives each server a machine, whose disk can stall, shrink and lose its data. */
+
+import { assert } from "@std/assert";
+import { join } from "@std/path";
+import { compileShim, ShimControl } from "../../../lib/verify/chaos/shim.ts";
+import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
+import type { Harness } from "../../e2e/harness.ts";
+import { MIB, type Site } from "../restic/site.ts";
+
+export const MEMORY_MIB = 512;
+/** `explain` reports a disk with less than 1 GiB of free space. */
+const DISK_MIB = 2_048;
+
+export class Machine {
+  /** The first command that started its server, which the machine runs again when it boots. */
+  bootCommand: string | undefined;
+  server;
+  private peakMib = 0;
+
+  constructor(
+    private readonly harness: Harness,
+    private readonly site: Site,
+    readonly name: string,
+    readonly host: string,
+    readonly disk: ShimControl,
+  ) {}
+
+  async start(command: string): Promise<void> {
+    this.bootCommand ??= command;
+    const { cwd } = this.site;
+    const env = Object.entries({ ...this.disk.env, PATH: `${cwd}/bin:${Deno.env.get("PATH")}` });
+    const words = [...env.map((pair) => pair.join("=")), "bash", "-c", `exec ${command}`];
+    this.server = this.harness.startCommand("env", "-C", cwd, ...words);
+    await this.server.line("stderr", /^listening on /);
+  }
+
+  kill(): Promise<void> {
+    this.peakMemoryMib();
+    return this.server.kill();
+  }
+
+  /** A cgroup would also count the disk, which is in memory, so the drill checks the peak instead. */
+  peakMemoryMib(): number {
+    assert(!this.server.exited, `the server of ${this.name} has ended by itself`);
+    const status = Deno.readTextFileSync(`/proc/${this.server.pid}/status`);
+    return this.peakMib = Math.max(this.peakMib, Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1_024);
+  }
+
+  async setFreeSpace(mebibytes = DISK_MIB): Promise<void> {
+    const used = Number(await this.site.run(`df -B1 --output=used ${this.name} | tail -1`));
+    const options = `remount,size=${used + mebibytes * MIB}`;
+    await this.site.run(`mount --options-mode ignore -o ${options} ${this.name}`);
+  }
+
+  async erase(): Promise<void> {
+    await this.site.run(`find ${this.name} -mindepth 1 -delete`);
+  }
+}
+
+/** The machines have the names, directories and addresses of the production page. */
+export async function rentMachines(harness: Harness, site: Site, count: number) {
+  const shim = await compileShim(harness.temporaryDirectory());
+  if (!("path" in shim)) throw new Error(`Cannot delay syncs: ${shim.unavailableReason}`);
+  const machines: Machine[] = [];
+  for (let number = 1; number <= count; number += 1) {
+    const data = join(site.cwd, `s${number}`);
+    Deno.mkdirSync(data);
+    const disk = await SmallDisk.mount(data, `${DISK_MIB}m`);
+    if (typeof disk === "string") throw new Error(`Cannot create a disk: ${disk}`);
+    harness.defer(() => disk.unmount());
+    Deno.chmodSync(data, 0o700);
+    const control = new ShimControl(shim.path, harness.temporaryPath("control"), data);
+    harness.defer(() => control.close());
+    machines.push(new Machine(harness, site, `s${number}`, `127.0.0.${number}`, control));
+  }
+  return machines;
+}

@@ -1,0 +1,18 @@
+/** This module declares the shop's client and queues, for its web server and its TypeScript worker. */
+
+import { Client } from "../../../lib/queue/client/mod.ts";
+
+export function openShop(env: Record<string, string>, orderSettings = {}) {
+  const client = Client.unconnected({
+    bootstrap: env.TRILOG_BOOTSTRAP.split(","),
+    user: env.TRILOG_USER,
+    password: Deno.readTextFileSync(env.TRILOG_PASSWORD_FILE).trim(),
+    tlsCa: Deno.readTextFileSync(env.TRILOG_TLS_CA),
+  });
+  const settings = { steps: true, history: true, retries: 2, backoffMs: 100, resetOmitted: true };
+  return {
+    client,
+    orders: client.queue("orders", { ...settings, deadLetters: "orders.dead", ...orderSettings }),
+    parcels: client.queue("parcels", { ...settings, deadLetters: "parcels.dead" }),
+  };
+}

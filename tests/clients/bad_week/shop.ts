@@ -1,0 +1,97 @@
+/** This module runs the application: its web server, a supervised worker in each language, and the providers. */
+
+import { join } from "@std/path";
+import { eventually, type Harness, nowMs, ROOT, sleep } from "../../e2e/harness.ts";
+import { pythonWithTools } from "../python/tools.ts";
+import { Service } from "../restic/service.ts";
+import type { Site } from "../restic/site.ts";
+import { Ledger } from "./ledger.ts";
+import { openShop } from "./orders.ts";
+
+const ORDER_INTERVAL_MS = 333;
+/** The providers are so slow that some order always waits for its parcel, also during a backup. */
+const PROVIDER_MS = 400;
+const DENO = [Deno.execPath(), "run", "-A", "--no-check"];
+
+export class Shop {
+  readonly ledger = new Ledger();
+  /** The errors that the web server has logged. */
+  readonly errors = [];
+  readonly queues;
+  private readonly env;
+  private readonly requests = new Set();
+  private workers: Service[] = [];
+  private customers;
+
+  constructor(private readonly harness: Harness, { cwd, bootstrap }: Site) {
+    this.env = {
+      TRILOG_BOOTSTRAP: bootstrap,
+      TRILOG_USER: "shop",
+      TRILOG_PASSWORD_FILE: join(cwd, "shop.password"),
+      TRILOG_TLS_CA: join(cwd, "tls/ca.pem"),
+      SERVICES_URL: "http://127.0.0.1:8080",
+      PYTHONPATH: `${join(ROOT, "python/src")}:${import.meta.dirname}`,
+      PYTHONDONTWRITEBYTECODE: "1",
+      no_proxy: "*",
+      NO_PROXY: "*",
+    };
+    const { client, ...queues } = openShop(this.env);
+    this.queues = queues;
+    const services = [...DENO, join(ROOT, "docs/orders/services.ts")];
+    const providers = harness.startCommand("env", `DELAY_MS=${PROVIDER_MS}`, ...services);
+    let read = 0;
+    const reading = setInterval(() => {
+      const lines = providers.lines("stdout");
+      while (read < lines.length) this.ledger.record(lines[read++]);
+    }, 50);
+    harness.defer(() => {
+      for (const timer of [reading, this.customers]) clearInterval(timer);
+      return client.close();
+    });
+  }
+
+  async deploy(release: "good" | "bad"): Promise<void> {
+    await this.stopWorkers();
+    const env = Object.entries({ ...this.env, RELEASE: release }).map((pair) => pair.join("="));
+    this.workers = [
+      [...DENO, join(import.meta.dirname!, "worker.ts")],
+      [await pythonWithTools(), "-m", "trilog", "worker", "shipper", "--processes", "1"],
+    ].map((words) => new Service(this.harness, ["env", ...env, ...words]));
+  }
+
+  async stopWorkers(): Promise<void> {
+    await Promise.all(this.workers.splice(0).map((worker) => worker.stop()));
+  }
+
+  open(): void {
+    this.customers = setInterval(() => this.place({ isSteady: true }), ORDER_INTERVAL_MS);
+  }
+
+  async close(): Promise<void> {
+    clearInterval(this.customers);
+    await Promise.all(this.requests);
+  }
+
+  async untilIdle(queue: string): Promise<void> {
+    await eventually(`the last job of ${queue}`, async () => {
+      await sleep(500);
+      const { ready, running, delayed, suspended } = await this.queues[queue].counts();
+      return !(ready || running || delayed || suspended);
+    });
+  }
+
+  /** An impatient customer clicks several times, which sends the same id again. */
+  async place({ isSteady = false, clicks = 1, delayMs = 0 }) {
+    const order = this.ledger.open(isSteady);
+    const click = () =>
+      this.queues.orders.add(order.number, { id: `order-${order.number}`, delayMs }).then(
+        () => order.acknowledgedMs = Math.min(order.acknowledgedMs, nowMs()),
+        (error) => this.errors.push(error),
+      );
+    const request = Promise.all(Array.from({ length: clicks }, click));
+    this.requests.add(request);
+    await request;
+    this.requests.delete(request);
+    return order;
+  }
+}
