@@ -6,7 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { join } from "@std/path";
-import { FIFTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SIXTH_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { findProgram, outputOf } from "../support/programs.ts";
 import { sharedFolder } from "../runner/shared_folders.ts";
@@ -34,6 +34,9 @@ export const LEVEL_4_RELEASE = "149a7e12";
 /** Release 0.6.0, whose servers support the feature levels up to 5. */
 export const LEVEL_5_RELEASE = "055dd03b";
 
+/** Release 0.7.0, whose servers support the feature levels up to 6. */
+export const LEVEL_6_RELEASE = "8355cb02";
+
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [
   "2379b67",
@@ -48,7 +51,7 @@ export const RELEASES = [
  * The last release with a lower feature level than this build's. A later one differs little from
  * this build, so an upgrade from it shows less.
  */
-export const PREVIOUS_RELEASE = HIGHEST_LEVEL > FIFTH_LEVEL ? LEVEL_5_RELEASE : LEVEL_4_RELEASE;
+export const PREVIOUS_RELEASE = HIGHEST_LEVEL > SIXTH_LEVEL ? LEVEL_6_RELEASE : LEVEL_5_RELEASE;
 
 /** Returns whether this repository contains a commit. A shallow clone may not. */
 export function hasSources(commit: string): boolean {

@@ -13,6 +13,7 @@ import {
   FIRST_LEVEL,
   FOURTH_LEVEL,
   SECOND_LEVEL,
+  SIXTH_LEVEL,
   THIRD_LEVEL,
 } from "../../lib/base/levels.ts";
 import * as present from "../../lib/queue/protocol/mod.ts";
@@ -29,6 +30,7 @@ import {
   LEVEL_3_RELEASE,
   LEVEL_4_RELEASE,
   LEVEL_5_RELEASE,
+  LEVEL_6_RELEASE,
   sourcesOf,
 } from "./builds.ts";
 import { Program } from "./program.ts";
@@ -61,6 +63,7 @@ const LEVELS = [
   [LEVEL_3_RELEASE, THIRD_LEVEL],
   [LEVEL_4_RELEASE, FOURTH_LEVEL],
   [LEVEL_5_RELEASE, FIFTH_LEVEL],
+  [LEVEL_6_RELEASE, SIXTH_LEVEL],
 ] as const;
 
 /** The modules that declare methods. Each release has only some of them. */

@@ -27,7 +27,7 @@ export interface LogGenerator<Machine extends StateMachine = StateMachine> {
   readonly machine: new () => Machine;
   readonly entries: number;
   readonly actions: readonly (readonly [weight: number, Action<Machine>])[];
-  /** The features that the actions name. */
+  /** The features that must have an effect. The actions of earlier levels name others too. */
   readonly features: readonly string[];
   /** The features that no single command has, each with a test of the state. */
   readonly states?: Readonly<Record<string, (machine: Machine) => boolean>>;
@@ -44,7 +44,7 @@ export function contextOf(index: number, timeMs: number, level: number): ApplyCo
 
 /** Applies a generated log to a new `Machine`, and adds the features that it uses to `covered`. */
 export function generateLog(
-  { level, machine: Machine, entries, actions, states = {} }: LogGenerator,
+  { level, machine: Machine, entries, actions, features, states = {} }: LogGenerator,
   seed: number,
   covered = new Set<string>(),
 ): { readonly log: LogEntry[]; readonly snapshot: Uint8Array } {
@@ -62,7 +62,7 @@ export function generateLog(
     const drawn: DrawnCommand | null = random.pick(weighted)(random, machine, context);
     if (drawn === null) continue;
     const { bytes, feature, baseline } = drawn;
-    const copy = feature === undefined || covered.has(feature) ? null : copyOf(machine);
+    const copy = features.includes(feature!) && !covered.has(feature!) ? copyOf(machine) : null;
     machine.apply(bytes, context);
     copy?.apply(baseline ?? bytes, { ...context, level: baseline ? level : level - 1 });
     if (copy && !equalBytes(copy.snapshot(level), machine.snapshot(level))) covered.add(feature!);

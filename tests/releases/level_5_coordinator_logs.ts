@@ -22,21 +22,22 @@ import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/w
 import { encodeCommand as encodeGroupCommand } from "../../lib/queue/metadata/command.ts";
 import { reserveGeneration } from "../../lib/queue/metadata/groups/groups.ts";
 import { GAP_REASONS } from "../../lib/queue/protocol/jobs/job_history.ts";
+import { childTokenOf } from "../../lib/queue/protocol/jobs/parent_link.ts";
 import type { Action, DrawnCommand, LogGenerator } from "./generated_logs.ts";
 
-type CoordinatorAction = Action<GroupMachine>;
+export type CoordinatorAction = Action<GroupMachine>;
 
-const WITH_STEPS = "orders";
+export const WITH_STEPS = "orders";
 const GROUPS = [WITH_STEPS, "index"];
 const UNFINISHED = ["waiting", "leased", "dead"] as const;
 /** With few jobs, the commands often meet in one job or one family. */
 const MAX_JOBS = 5;
 
-const encode = (command: CoordinatorCommand) => encodeCommand(command, 1);
+export const encode = (command: CoordinatorCommand) => encodeCommand(command, 1);
 const partitionOf = (topic: string) => ({ topic, partition: 0, raftGroupId: `${topic}-0` });
 
 /** Returns a command whose feature is the difference between two values of one of its fields. */
-function withField<Value>(
+export function withField<Value>(
   feature: string,
   value: Value,
   absent: Value,
@@ -45,7 +46,7 @@ function withField<Value>(
   return { feature, bytes: encode(commandOf(value)), baseline: encode(commandOf(absent)) };
 }
 
-function work(
+export function work(
   fill: (changes: JobChanges) => void,
   bounds: EntryBounds | null = null,
 ): CoordinatorCommand {
@@ -59,6 +60,8 @@ function work(
     results: changes.results.encode(),
     steps: changes.steps.encode(),
     bounds,
+    served: changes.served.encode(),
+    orphans: changes.orphans,
   };
 }
 
@@ -86,7 +89,7 @@ interface Job {
 }
 
 /** Returns an action for a job in one of `states`. */
-function onJob(
+export function onJob(
   states: Parameters<typeof jobsOf>[1],
   draw: (random: Prng, job: Job, timeMs: number) => DrawnCommand,
   groups = GROUPS,
@@ -98,7 +101,7 @@ function onJob(
   }, groups);
 }
 
-function changeOf(job: Job, kind: ChangeKind, details: Partial<Change> = {}): Uint8Array {
+export function changeOf(job: Job, kind: ChangeKind, details: Partial<Change> = {}): Uint8Array {
   const { sharePartition, offset, delivery } = job;
   return encode(work((changes) => {
     if (kind === "retry" || kind === "reject") {
@@ -202,7 +205,7 @@ const serveOutbox: CoordinatorAction = (_, machine) => {
   return { bytes: encode(command) };
 };
 
-const save = onJob(["leased"], (random, job) => {
+export const save = onJob(["leased"], (random, job) => {
   const cursor = { kind: "cursor", name: "page", value: `${random.below(9)}` } as const;
   const fields = { ...cursor, sequence: random.below(3), messages: [messageTo("ledger", null)] };
   return withField("write.sendsWithSave", true, false, (sendsWithSave) => (
@@ -219,16 +222,21 @@ const sleepUntil = onJob(["leased"], (random, job, timeMs) => {
   };
 }, [WITH_STEPS]);
 
-const createChildren = onJob(["leased"], (random, job, timeMs) => ({
-  bytes: encode(writeOf(job, {
-    kind: "children",
-    name: "parts",
-    untilMs: random.pick([null, timeMs, timeMs + 10_000]),
-    messages: Array(random.between(1, 2)).fill(messageTo(WITH_STEPS, WITH_STEPS)),
-    origin: { token: `t${job.delivery}`, idempotencyKey: "key", isUnderKey: false },
-  })),
-  feature: "timeouts of children",
-}), [WITH_STEPS]);
+export function createChildren(isRepairable: boolean): CoordinatorAction {
+  return onJob(["leased"], (random, job, timeMs) => {
+    const token = childTokenOf(`t${job.delivery}`, isRepairable);
+    return {
+      bytes: encode(writeOf(job, {
+        kind: "children",
+        name: "parts",
+        untilMs: random.pick([null, timeMs, timeMs + 10_000]),
+        messages: Array(random.between(1, 2)).fill(messageTo(WITH_STEPS, WITH_STEPS)),
+        origin: { token, idempotencyKey: "key", isUnderKey: false },
+      })),
+      feature: "timeouts of children",
+    };
+  }, [WITH_STEPS]);
+}
 
 const bound: CoordinatorAction = (random, { results, failures }) => {
   const loose = { resultsBytes: results.bytes, failuresBytes: failures.bytes };
@@ -327,7 +335,7 @@ export const COORDINATOR_LOGS: LogGenerator<GroupMachine> = {
     ],
     [3, save],
     [4, sleepUntil],
-    [14, createChildren],
+    [14, createChildren(false)],
     [2, bound],
     [4, moveCursor],
     [2, restoreResult],

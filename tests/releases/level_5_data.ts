@@ -14,34 +14,23 @@ import { SENT_HEADER } from "../../lib/queue/protocol/jobs/job_messages.ts";
 import { createTopicMethod, originMethod } from "../../lib/queue/protocol/mod.ts";
 import { eventually, jsonLines } from "../e2e/harness.ts";
 import type { Run } from "./server_data.ts";
-import { FIFTY_YEARS_MS, reaches, withoutStack } from "./stored_jobs.ts";
+import {
+  assertBillKeepsKey,
+  bill,
+  billWaits,
+  FIFTY_YEARS_MS,
+  KEPT,
+  reaches,
+  WITH_STEPS,
+  withClient,
+  withoutStack,
+} from "./stored_jobs.ts";
 
-const KEPT = { keepResultsMs: FIFTY_YEARS_MS };
-const WITH_STEPS = { ...KEPT, steps: true };
 const HISTORY = { keepMs: FIFTY_YEARS_MS, keepBytes: 2 ** 30 };
 const PER_KEY = { concurrency: 2, rate: { limit: 100, periodMs: 1_000 } };
 const REQUEST_MS = 30_000;
 /** The flags of a backup that the cluster keeps track of. */
 export const ROUTINE_BACKUP = ["--routine", "--max-delay", "10s"];
-
-/** Runs `use` with a client of a library, and with a function that starts a worker. */
-async function withClient<Result>(
-  library: string,
-  address: string,
-  use: (client, work) => Promise<Result>,
-): Promise<Result> {
-  const { Client } = await import(library);
-  const client = await Client.connect({ bootstrap: [address] });
-  const workers = [];
-  try {
-    return await use(client, (queue, handler) => {
-      workers.push(queue.process(handler, { onError: () => {} }));
-    });
-  } finally {
-    await Promise.all(workers.map((worker) => worker.stop()));
-    client.close();
-  }
-}
 
 /** Sends a request for which the library has no method. */
 async function askManagers(address: string, method, request: object) {
@@ -86,13 +75,6 @@ function importHandler(client) {
     if (hasDeadChild) await job.waitFor("approved");
     return state;
   };
-}
-
-/** Returns the idempotency keys of its first and of its last run. */
-async function bill(job): Promise<string[]> {
-  const first = await job.step("key", () => job.idempotencyKey);
-  await job.waitFor("paid");
-  return [first, job.idempotencyKey];
 }
 
 /** Leaves a backup routine, and a history that began after the first result of its queue. */
@@ -175,7 +157,7 @@ async function fillFamilies(client, work, PermanentError): Promise<void> {
   }
   await imports.cancel({ id: "is cancelled" });
   await reaches(parts.job({ id: "child that is cancelled" }), "cancelled");
-  await reaches(bills.job("imported/0/0"), "suspended");
+  await billWaits(bills);
 }
 
 /** Returns the responses that a restore of the server's backup gives too. */
@@ -266,8 +248,5 @@ async function assertFamiliesContinue(client, work): Promise<void> {
   const [{ headers }] = (await client.jobs("imported.bill").list()).jobs;
   assert(headers.some(({ key }) => key === SENT_HEADER), "the origin of the sent message");
   const bills = client.event("imported").subscription("bill", WITH_STEPS);
-  work(bills, bill);
-  await bills.job("imported/0/0").signal("paid");
-  const [stored, derived] = await bills.job("imported/0/0").result();
-  assertEquals(derived, stored);
+  await assertBillKeepsKey(bills, work);
 }

@@ -33,8 +33,8 @@ import { batchOf, sentBy } from "../queue/partition/support.ts";
 import type { DrawnCommand, LogGenerator } from "./generated_logs.ts";
 import { COORDINATOR_LOGS } from "./level_5_coordinator_logs.ts";
 
-const TOPICS = ["mail", "orders"];
-const restoreId = "restore";
+export const TOPICS = ["mail", "orders"];
+export const restoreId = "restore";
 
 /** Returns a command of the managers, which is a feature of its own if level 5 has added it. */
 function managerCommand(command: AnyCommand, fields: object): DrawnCommand {
@@ -42,7 +42,7 @@ function managerCommand(command: AnyCommand, fields: object): DrawnCommand {
   return { bytes: encodeCommand(command, fields), feature };
 }
 
-const MANAGER_LOGS: LogGenerator<MetadataMachine> = {
+export const MANAGER_LOGS: LogGenerator<MetadataMachine> = {
   level: FIFTH_LEVEL,
   machine: MetadataMachine,
   entries: 1_800,
@@ -100,11 +100,11 @@ const MANAGER_LOGS: LogGenerator<MetadataMachine> = {
   states: { "all kept requests": ({ state }) => state.requests.size >= limits.keptRequests },
 };
 
-function partitionCommand(command: PartitionCommand): DrawnCommand {
+export function partitionCommand(command: PartitionCommand): DrawnCommand {
   return { bytes: encodePartitionCommand(command) };
 }
 
-const PARTITION_LOGS: LogGenerator<PartitionMachine> = {
+export const PARTITION_LOGS: LogGenerator<PartitionMachine> = {
   level: FIFTH_LEVEL,
   machine: PartitionMachine,
   entries: 600,

@@ -3,25 +3,17 @@
  * A difference means that a change needs a new feature level.
  */
 
-import { assertEquals } from "@std/assert";
 import { FIFTH_LEVEL } from "../../lib/base/levels.ts";
 import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
 import { sweepCases, sweepSize } from "../runner/sweeps.ts";
 import { seedsFrom } from "../verify/sim/clean_run.ts";
 import { LEVEL_5_RELEASE, PREVIOUS_RELEASE } from "./builds.ts";
-import { uncoveredFeatures } from "./generated_logs.ts";
 import { LEVEL_5_LOGS } from "./level_5_logs.ts";
 import { simulatedLoads } from "./simulated_loads.ts";
-import { declareComparisons, type Load, simulateCluster } from "./twins.ts";
+import { declareComparisons, generatedLoads, type Load, simulateCluster } from "./twins.ts";
 
 const level = FIFTH_LEVEL;
 const seeds = seedsFrom(1, sweepSize({ sample: 2, full: 10 }));
-
-const generated = LEVEL_5_LOGS.map((generator): Load => [
-  `generated commands for ${generator.machine.name}, which use all that the level adds`,
-  generator.machine,
-  () => Promise.resolve(assertEquals(uncoveredFeatures(generator, seeds), [])),
-]);
 
 const simulated: Load[] = [
   ...simulatedLoads(level),
@@ -32,8 +24,8 @@ const simulated: Load[] = [
   ],
 ];
 
-// CI runs the simulations only once a higher level exists, because they take half a minute.
+// CI runs the simulations only for the previous release, because they take half a minute.
 declareComparisons(level, LEVEL_5_RELEASE, [
-  ...generated,
+  ...generatedLoads(LEVEL_5_LOGS, seeds),
   ...sweepCases(simulated, () => PREVIOUS_RELEASE === LEVEL_5_RELEASE),
 ]);

@@ -21,6 +21,8 @@ import {
   ROUTINE_BACKUP,
 } from "./level_5_data.ts";
 import { LEVEL_5_LOGS } from "./level_5_logs.ts";
+import { answersOfLevel6, fillLevel6, leaveJobId } from "./level_6_data.ts";
+import { LEVEL_6_LOGS } from "./level_6_logs.ts";
 import { messagesOf } from "./messages.ts";
 import {
   answersOfServer,
@@ -157,7 +159,8 @@ async function makeQueue(client: string): Promise<object> {
 function serverOf(name: string, login: readonly string[]) {
   const listen = address(50);
   const flags = ["--listen", listen, "--data", join(work, name), ...login];
-  const start = () => harness.start("server", ...flags, "--segment-bytes", "16KiB");
+  const start = (...more: string[]) =>
+    harness.start("server", ...flags, ...more, "--segment-bytes", "16KiB");
   const run: Run = (words, input = "") => {
     const at = words.includes("--") ? words.indexOf("--") : words.length;
     return done(words.toSpliced(at, 0, "--bootstrap", listen, ...login), input);
@@ -223,6 +226,23 @@ async function makeLevel5(client: string): Promise<object> {
     }),
     backUp,
   );
+}
+
+/** Records a server while it waits for a restore, and again once it uses the features of level 6. */
+async function makeLevel6(client: string): Promise<object> {
+  const [lost, lostBackup] = [serverOf("lost-ids", []), join(work, "lost-ids-backup")];
+  const server = lost.start();
+  await leaveJobId(lost.run, client, lost.listen);
+  await lost.run(["cluster", "backup", lostBackup, "--with-data"]);
+  await server.kill();
+  const next = serverOf("level-6", []);
+  const closed = next.start("--start-closed");
+  await eventually("a closed cluster", () => next.run(["cluster", "level"]));
+  await closed.terminate();
+  keep("level-6", "level-6-closed");
+  Deno.writeFileSync(join(work, "kept", "level-6-logs"), await recordLogs(source, LEVEL_6_LOGS));
+  const fill = (run: Run, listen: string) => fillLevel6(run, client, listen, lostBackup);
+  return await recordServer("level-6", [], fill, answersOfLevel6);
 }
 
 /** Records three nodes of the bank or the store. `input` has one command per line. */
@@ -311,6 +331,7 @@ try {
       answersOfLevel4,
     ),
     level5: await makeLevel5(client),
+    level6: await makeLevel6(client),
     bank: await makeNodes("atm", 30, deposits, BANK),
     store: await makeNodes("kv", 40, entries, STORE),
   };

@@ -24,6 +24,7 @@ import {
   assertRequestIsKnown,
   identityOfLevel5,
 } from "./level_5_data.ts";
+import { answersOfLevel6, assertLevel6Continues } from "./level_6_data.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { Program } from "./program.ts";
 import { answersOfServer, secretFile, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
@@ -48,6 +49,8 @@ interface Answers {
     readonly data: Json;
     readonly identity: Awaited<ReturnType<typeof identityOfLevel5>>;
   };
+  /** This is absent for releases before feature level 6. */
+  readonly level6?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
 }
@@ -357,7 +360,15 @@ function declareLevel4Tests(release: string): void {
   }
 }
 
-export function declareLevel5Tests(release: string): void {
+function declareReplayTest(release: string, level: number): void {
+  Deno.test(`the generated logs of level ${level} that ${release} has stored are replayed`, () =>
+    withStored(release, (folder) => {
+      const logs = Deno.readFileSync(join(folder, `level-${level}-logs`));
+      return Promise.resolve(assertLogsReplay(logs));
+    }));
+}
+
+function declareLevel5Tests(release: string): void {
   for (const source of ["level-5-clean", "level-5-hard", "level-5-backup"]) {
     Deno.test(`the keys, histories, children and backup routine in ${source} of ${release} open`, async () => {
       await withStored(release, async (folder, { level5 }) => {
@@ -376,11 +387,29 @@ export function declareLevel5Tests(release: string): void {
       });
     });
   }
+  declareReplayTest(release, 5);
+}
 
-  Deno.test(`the time steps and evictions in the generated logs of ${release} are replayed`, () =>
-    withStored(release, (folder) => {
-      return Promise.resolve(assertLogsReplay(Deno.readFileSync(join(folder, "level-5-logs"))));
-    }));
+export function declareLevel6Tests(release: string): void {
+  for (const source of ["level-6-clean", "level-6-hard", "level-6-backup"]) {
+    Deno.test(`the job ids, offsets, reruns and repairable children in ${source} of ${release} open`, async () => {
+      await withStored(release, async (folder, { level6 }) => {
+        const { address, run, isBackup } = await openWithoutLogin(folder, source);
+        const answers = await eventually("the server", () => answersOfLevel6(run, address));
+        assertSame(answers as Json, level6!);
+        await assertLevel6Continues(address, isBackup);
+      });
+    });
+  }
+
+  Deno.test(`the closed cluster of ${release} stays closed until it is opened`, async () => {
+    await withStored(release, async (folder) => {
+      const { run } = await openWithoutLogin(folder, "level-6-closed");
+      const opened = await eventually("the server", () => run(["cluster", "open", "--json"]));
+      assertSame(JSON.parse(opened), { wasClosed: true });
+    });
+  });
+  declareReplayTest(release, 6);
 }
 
 export function declareStoredDataTests(release: string): void {

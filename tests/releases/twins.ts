@@ -12,6 +12,7 @@ import { drawPlan } from "../../lib/verify/sim/mix/generator.ts";
 import { PRESETS } from "../../lib/verify/sim/mix/presets.ts";
 import { simulate } from "../../lib/verify/sim/simulate.ts";
 import { hasSources, sourcesOf } from "./builds.ts";
+import { type LogGenerator, uncoveredFeatures } from "./generated_logs.ts";
 import { MACHINES } from "./machine_sources.ts";
 
 /** A class of this build, and the file below `lib` in which the release has it. */
@@ -104,6 +105,17 @@ export class Twins {
 
 /** A load, with the state machine that it must exercise. */
 export type Load = readonly [title: string, { readonly name: string }, run: () => Promise<unknown>];
+
+export function generatedLoads(
+  generators: readonly LogGenerator[],
+  seeds: readonly number[],
+): Load[] {
+  return generators.map((generator) => [
+    `generated commands for ${generator.machine.name}, which use all that the level adds`,
+    generator.machine,
+    () => Promise.resolve(assertEquals(uncoveredFeatures(generator, seeds), [])),
+  ]);
+}
 
 export function declareComparisons(level: number, release: string, loads: readonly Load[]): void {
   for (const [load, { name }, run] of loads) {
