@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { AtmCluster, STABLE_LEADER_FLAGS, threeAtms } from "./atm_cluster.ts";
 import { Customers } from "./atm_customers.ts";
 import { processes } from "./harness.ts";
+import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
 
 threeAtms.test("each of three ATMs is killed and restarted while money moves", async (cluster) => {
   const crowd = await Customers.start(cluster);
@@ -20,20 +21,23 @@ threeAtms.test("each of three ATMs is killed and restarted while money moves", a
   await crowd.stopAndVerify();
 });
 
-processes.test("five ATMs continue without two of them, including the leader, and then without two others", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 5);
-  const crowd = await Customers.start(cluster);
-  const leader = await cluster.leader();
-  const followers = cluster.others(leader);
-  for (const victims of [[leader, followers[0]], [followers[1], followers[2]]]) {
-    await crowd.progress(5);
-    await cluster.kill(...victims);
-    await crowd.progress(20);
-    await cluster.restart(...victims);
-    await cluster.leader();
-  }
-  await crowd.stopAndVerify();
-});
+// CI kills each of three ATMs above, and two of five nodes in kv_lease_test.ts.
+if (IS_FULL_SWEEP) {
+  processes.test("five ATMs continue without two of them, including the leader, and then without two others", async (harness) => {
+    const cluster = await AtmCluster.start(harness, 5);
+    const crowd = await Customers.start(cluster);
+    const leader = await cluster.leader();
+    const followers = cluster.others(leader);
+    for (const victims of [[leader, followers[0]], [followers[1], followers[2]]]) {
+      await crowd.progress(5);
+      await cluster.kill(...victims);
+      await crowd.progress(20);
+      await cluster.restart(...victims);
+      await cluster.leader();
+    }
+    await crowd.stopAndVerify();
+  });
+}
 
 threeAtms.test("without a majority no money moves and every ATM reports that in time, and service resumes with a majority", async (cluster) => {
   await cluster.at("a1").sendOk("deposit alice 10");
@@ -71,19 +75,22 @@ processes.test("a proposed but unconfirmed command is outcome_unknown, and a ret
   assertEquals(entries.length, 2);
 });
 
-threeAtms.test("a suspended leader is replaced, and catches up as a follower when it resumes", async (cluster) => {
-  const crowd = await Customers.start(cluster);
-  const stopped = await cluster.leader();
-  await crowd.progress(5);
-  cluster.process(stopped).signal("SIGSTOP");
-  await crowd.progress(20);
-  const successor = await cluster.leader(cluster.others(stopped));
-  assert(successor !== stopped);
-  await crowd.progress(20);
-  cluster.process(stopped).signal("SIGCONT");
-  await cluster.leader();
-  await crowd.stopAndVerify();
-});
+// CI suspends a leader under load in kv_history_test.ts.
+if (IS_FULL_SWEEP) {
+  threeAtms.test("a suspended leader is replaced, and catches up as a follower when it resumes", async (cluster) => {
+    const crowd = await Customers.start(cluster);
+    const stopped = await cluster.leader();
+    await crowd.progress(5);
+    cluster.process(stopped).signal("SIGSTOP");
+    await crowd.progress(20);
+    const successor = await cluster.leader(cluster.others(stopped));
+    assert(successor !== stopped);
+    await crowd.progress(20);
+    cluster.process(stopped).signal("SIGCONT");
+    await cluster.leader();
+    await crowd.stopAndVerify();
+  });
+}
 
 processes.test("a suspended follower disturbs no ATM, and catches up", async (harness) => {
   const cluster = await AtmCluster.start(harness, 3, STABLE_LEADER_FLAGS);

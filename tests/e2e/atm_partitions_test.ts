@@ -9,6 +9,7 @@ import {
 } from "./atm_cluster.ts";
 import { Customers } from "./atm_customers.ts";
 import { processes } from "./harness.ts";
+import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
 
 /**
  * Asserts that an isolated ATM answers `unavailable`, which guarantees that no money moved. Its
@@ -106,24 +107,27 @@ processes.test("an isolated follower disturbs no ATM, either during the partitio
   assertEquals([after.leader, after.term], [leader, term], "no election was held");
 });
 
-threeAtms.test("a leader whose messages are lost is replaced", async (cluster) => {
-  const old = await open(cluster);
-  const rest = cluster.others(old);
-  for (const name of rest) cluster.links.cut(old, name);
-  const first = await assertMajorityContinues(cluster, rest[0], old);
-  await cluster.at(rest[1]).sendOk("withdraw alice 2");
-  await healAndAgree(cluster, 99, old, first);
-});
+// CI makes these two cuts under load, in the last test of this file.
+if (IS_FULL_SWEEP) {
+  threeAtms.test("a leader whose messages are lost is replaced", async (cluster) => {
+    const old = await open(cluster);
+    const rest = cluster.others(old);
+    for (const name of rest) cluster.links.cut(old, name);
+    const first = await assertMajorityContinues(cluster, rest[0], old);
+    await cluster.at(rest[1]).sendOk("withdraw alice 2");
+    await healAndAgree(cluster, 99, old, first);
+  });
 
-threeAtms.test("a leader that gets no messages steps down and is replaced", async (cluster) => {
-  const old = await open(cluster);
-  const rest = cluster.others(old);
-  for (const name of rest) cluster.links.cut(name, old);
-  const first = await assertMajorityContinues(cluster, rest[0], old);
-  assert(await cluster.leader(rest) !== old);
-  await cluster.at(rest[1]).sendOk("withdraw alice 2");
-  await healAndAgree(cluster, 99, old, first);
-});
+  threeAtms.test("a leader that gets no messages steps down and is replaced", async (cluster) => {
+    const old = await open(cluster);
+    const rest = cluster.others(old);
+    for (const name of rest) cluster.links.cut(name, old);
+    const first = await assertMajorityContinues(cluster, rest[0], old);
+    assert(await cluster.leader(rest) !== old);
+    await cluster.at(rest[1]).sendOk("withdraw alice 2");
+    await healAndAgree(cluster, 99, old, first);
+  });
+}
 
 processes.test("when five ATMs are split two to three with the leader in the minority, the majority continues", async (harness) => {
   const cluster = await AtmCluster.start(harness, 5);

@@ -5,22 +5,15 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { sweepCases } from "../runner/sweeps.ts";
 import { execute } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
-import {
-  LEVEL_4_RELEASE,
-  type Patch,
-  patchedSources,
-  PREVIOUS_RELEASE,
-  RELEASES,
-} from "./builds.ts";
+import { LEVEL_4_RELEASE, type Patch, patchedSources, RELEASES } from "./builds.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 const CLIENT = "lib/queue/client";
 
 /** Returns the compiler's errors. Each quotes a line of the program, which names the changed type. */
-async function compile(release: string, sources: string): Promise<string> {
+async function compile(releases: readonly string[], sources: string): Promise<string> {
   const cwd = temporaryDirectory();
   const { exports, compilerOptions } = JSON.parse(
     Deno.readTextFileSync(join(sources, "deno.json")),
@@ -34,14 +27,18 @@ async function compile(release: string, sources: string): Promise<string> {
     join(cwd, "deno.json"),
     JSON.stringify({ imports, compilerOptions: options }),
   );
-  Deno.copyFileSync(join(import.meta.dirname!, release, "types.txt"), join(cwd, "program.ts"));
-  const command = [Deno.execPath(), "check", "--quiet", "program.ts"];
+  const programOf = (release: string) => join(cwd, `program_${release}.ts`);
+  for (const release of releases) {
+    Deno.copyFileSync(join(import.meta.dirname!, release, "types.txt"), programOf(release));
+  }
+  const command = [Deno.execPath(), "check", "--quiet", ...releases.map(programOf)];
   const { success, printed } = await execute(command, { cwd, env: { NO_COLOR: "1" } });
   if (success) return "";
   // The compiler does not quote long lines.
-  const lines = Deno.readTextFileSync(join(cwd, "program.ts")).split("\n");
-  const quoted = printed.replaceAll(/\S*program\.ts:(\d+):\d+/g, (_, line) => lines[line - 1]);
-  return `The program of ${release} does not compile:\n${quoted}`;
+  const quote = (_: string, release: string, line: number) =>
+    `${release}: ${Deno.readTextFileSync(programOf(release)).split("\n")[line - 1]}`;
+  const quoted = printed.replaceAll(/\S*program_(\w+)\.ts:(\d+):\d+/g, quote);
+  return `A program does not compile:\n${quoted}`;
 }
 
 /** Returns a patch that inserts text behind the only occurrence of `find`. */
@@ -51,12 +48,11 @@ function insert(file: string, find: string, text: string): Patch {
 
 const releases = RELEASES.slice(RELEASES.indexOf(LEVEL_4_RELEASE));
 
-for (const release of sweepCases(releases, (_, at) => at <= releases.indexOf(PREVIOUS_RELEASE))) {
-  Deno.test(`a strict program that uses all types of ${release} still compiles`, async () => {
-    const errors = await compile(release, ROOT);
-    assert(errors === "", errors);
-  });
-}
+// One run checks all programs, because most of its time goes into the library.
+Deno.test(`strict programs that use all types of ${releases.join(", ")} still compile`, async () => {
+  const errors = await compile(releases, ROOT);
+  assert(errors === "", errors);
+});
 
 Deno.test("the program refuses new members of unions and new required fields, and nothing else", async () => {
   const patches = [
@@ -72,7 +68,7 @@ Deno.test("the program refuses new members of unions and new required fields, an
     ),
     insert(`${CLIENT}/jobs/job_group.ts`, "export class JobGroup {", "added(): void {}"),
   ];
-  const errors = await compile(LEVEL_4_RELEASE, await patchedSources(patches));
+  const errors = await compile([LEVEL_4_RELEASE], await patchedSources(patches));
   const refused = [
     "reads<client_JobState,",
     "reads<client_ErrorDetails_answered,",

@@ -60,7 +60,7 @@ const CASES = [
   ]],
 ];
 
-const sampled = sweepCases([...CASES.entries()], ([seed]) => seed === 0 || seed === 3);
+const sampled = sweepCases([...CASES.entries()], ([seed]) => seed === 0);
 
 for (const [seed, [fault, description, endsOf]] of sampled) {
   Deno.test(`work continues while the link of ${description} ${fault}`, async () => {

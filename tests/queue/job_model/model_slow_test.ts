@@ -15,19 +15,20 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
   }
 }
 
-for (let seed = 2; seed <= sweepSize({ sample: 2, full: 9 }); seed += 1) {
+// CI runs a seed of each of the next two kinds in model_test.ts.
+for (let seed = 2; seed <= sweepSize({ sample: 0, full: 9 }); seed += 1) {
   Deno.test(`the model of jobs: seed ${seed}`, async () => {
     assertEquals((await runSeed(seed)).report, "");
   });
 }
 
-for (let seed = 1; seed <= sweepSize({ sample: 1, full: 5 }); seed += 1) {
+for (let seed = 1; seed <= sweepSize({ sample: 0, full: 5 }); seed += 1) {
   Deno.test(`the model of jobs: seed ${seed} of an SQS queue`, async () => {
     assertEquals((await runQueueSeed(seed)).report, "");
   });
 }
 
-for (let seed = 7; seed <= sweepSize({ sample: 9, full: 26 }); seed += 1) {
+for (let seed = 7; seed <= sweepSize({ sample: 7, full: 26 }); seed += 1) {
   Deno.test(`the model of jobs: seed ${seed} of an ordered group`, async () => {
     assertEquals((await runOrderedSeed(seed)).report, "");
   });

@@ -15,10 +15,10 @@ const SWEEPS = [
   ["cluster", ["early_loss"]],
 ] as const;
 
-/** CI meets these faults in the stored plans of the mix. */
-const IN_STORED_PLANS = ["recover"];
+/** CI meets these faults in the stored plans of the mix, or with real servers in e2e/queue_life_*. */
+const MET_ELSEWHERE = ["recover", "retire", "new_manager"];
 
-for (const [system, kinds] of sweepCases(SWEEPS, ([, [kind]]) => !IN_STORED_PLANS.includes(kind))) {
+for (const [system, kinds] of sweepCases(SWEEPS, ([, [kind]]) => !MET_ELSEWHERE.includes(kind))) {
   Deno.test(`seeds of ${system} keep every promise under ${kinds.join(", ")}`, async () => {
     const options = { system, kinds, faultsMs: 6_000 };
     const count = sweepSize({ sample: 1, full: 10 });
