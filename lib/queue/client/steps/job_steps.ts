@@ -21,7 +21,7 @@ import type { ChildJob, ChildSource } from "./child_job.ts";
 import { MessageList, messageOf, outgoingOf } from "./message_list.ts";
 import { MessageScopes, type Scope } from "./message_scopes.ts";
 import { RaceWatch } from "./race_watch.ts";
-import { StepArgument } from "./step_argument.ts";
+import { stepArgument } from "./step_argument.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
 import { type DeliveredStep, type EndedStep, invalidCall, StepNames } from "./step_names.ts";
 import { StepOrder } from "./step_order.ts";
@@ -282,7 +282,7 @@ export class JobSteps {
     const startedMs = clock.monotonicMs();
     this.failedDuringWait.delete(name);
     const stepOf = (scope: Scope): RunningStep =>
-      new StepArgument(
+      stepArgument(
         job,
         name,
         (to, value, options = {}) => this.send(to, value, options, scope),

@@ -3,31 +3,25 @@
 import { stepKeyOf } from "../workers/idempotency_key.ts";
 import type { RunningStep } from "./step_types.ts";
 
+const COMPUTE_KEY = Symbol("computeKey");
+
 /**
  * All steps share one getter. V8 allocates the getter of an object literal in the old generation,
  * from where it would keep its whole step alive until the next full collection.
  */
-export class StepArgument implements RunningStep {
-  private static readonly key: PropertyDescriptor = {
-    enumerable: true,
-    configurable: true,
-    get(this: StepArgument): string {
-      return stepKeyOf(this.#job.idempotencyKey, this.#name);
-    },
-  };
+const KEY_PROPERTY: PropertyDescriptor = {
+  enumerable: true,
+  configurable: true,
+  get(this: { [COMPUTE_KEY](): string }): string {
+    return this[COMPUTE_KEY]();
+  },
+};
 
-  declare readonly idempotencyKey: string;
-  readonly #job: { readonly idempotencyKey: string };
-  readonly #name: string;
-
-  constructor(
-    job: { readonly idempotencyKey: string },
-    name: string,
-    readonly send: RunningStep["send"],
-  ) {
-    this.#job = job;
-    this.#name = name;
-    // Spread syntax copies only own properties.
-    Object.defineProperty(this, "idempotencyKey", StepArgument.key);
-  }
+export function stepArgument(
+  job: { readonly idempotencyKey: string },
+  name: string,
+  send: RunningStep["send"],
+): RunningStep {
+  const step = { send, [COMPUTE_KEY]: () => stepKeyOf(job.idempotencyKey, name) };
+  return Object.defineProperty(step, "idempotencyKey", KEY_PROPERTY) as typeof step & RunningStep;
 }
