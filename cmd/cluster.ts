@@ -27,8 +27,8 @@ const status = managersCommand({
     "The exit status is:\n" +
     "  0  for HEALTHY, and for BUSY (partitions are moving or starting, or the\n" +
     "     cluster is growing)\n" +
-    "  1  for SUSPECT (a broker is slow or its heartbeats are late), and for TROUBLE\n" +
-    "     (a server or a partition has a problem)\n" +
+    "  1  for SUSPECT (a server or its disk is slow, or its heartbeats are late),\n" +
+    "     and for TROUBLE (a server or a partition has a problem)\n" +
     "  3  if no majority of the managers responds\n" +
     "\n" +
     "--wait blocks until the cluster can survive the failure of any one server, which\n" +

@@ -8,7 +8,7 @@ const GAP_CAUSES: Readonly<Record<GapReason, string>> = {
   evicted: "their results were deleted before they were copied",
   disk_full: "a disk was full",
   stalled: "the history's topic took no entries",
-  restored: "the cluster was restored from a backup",
+  restored: "it was restored from a backup",
   deleted: "a topic was deleted",
 };
 
@@ -22,9 +22,9 @@ function date(timeMs: number): string {
 
 export function gapOmission({ group, fromMs, toMs, reason }: HistoryGap): JobSearchOmission {
   const period = fromMs === 0 ? `before ${date(toMs)}` : `from ${date(fromMs)} to ${date(toMs)}`;
-  const message = `The history of ${group} lacks jobs that finished ${period}, because ${
-    GAP_CAUSES[reason]
-  }.`;
+  const lacks = reason === "restored" ? "may lack" : "lacks";
+  const message = `The history of ${group} ${lacks} jobs that finished ${period}, because ` +
+    `${GAP_CAUSES[reason]}.`;
   return { ...omission(group, "gap", message), fromMs: fromMs || null, toMs };
 }
 
