@@ -28,6 +28,8 @@ import {
 const STATUSES = { taken: 75, lost: 76, notExecutable: 126, missing: 127 } as const;
 /** The time between SIGTERM and SIGKILL. */
 const GRACE_MS = 3_000;
+/** SIGKILL is sent at least this long before a lost lock can expire. */
+const KILL_MARGIN_MS = 250;
 const GROUP_POLL_MS = 20;
 
 export const lockFlags = {
@@ -176,6 +178,7 @@ class LockedCommand {
 
   /** Waits until the command has ended, and ends it if the lock is lost. */
   private async supervise(group: ProcessGroup, lock: Lock, clock: Clock): Promise<number> {
+    const { ttl } = this.invocation.flags;
     const loss = deferred<null>();
     if (lock.signal.aborted) loss.resolve(null);
     lock.signal.addEventListener("abort", () => loss.resolve(null));
@@ -183,11 +186,11 @@ class LockedCommand {
     // If this process was paused, the command may have ended long after the lock expired.
     if (status === null || lock.signal.aborted) {
       this.report(lock.signal.reason);
-      await endGroup(group, clock);
+      await endGroup(group, lock, ttl, clock);
       return STATUSES.lost;
     }
     // The children of an interrupted script must not overlap with the next holder.
-    if (this.termination.signal.aborted) await endGroup(group, clock);
+    if (this.termination.signal.aborted) await endGroup(group, lock, ttl, clock);
     return status;
   }
 
@@ -196,11 +199,24 @@ class LockedCommand {
   }
 }
 
-/** Sends SIGTERM to a process group, and SIGKILL to what is left of it after {@link GRACE_MS}. */
-async function endGroup(group: ProcessGroup, clock: Clock): Promise<void> {
-  const killAtMs = clock.monotonicMs() + GRACE_MS;
+/**
+ * Sends SIGTERM to a process group, and SIGKILL to what is left of it after {@link GRACE_MS}. A loss
+ * can shorten that time, because the next holder may start half a time to live after it.
+ */
+export async function endGroup(
+  group: ProcessGroup,
+  lock: Lock,
+  ttlMs: number,
+  clock: Clock,
+): Promise<void> {
+  let killAtMs = clock.monotonicMs() + GRACE_MS;
   if (group.hasProcesses) group.signal("SIGTERM");
-  while (group.hasProcesses && clock.monotonicMs() < killAtMs) await sleep(clock, GROUP_POLL_MS);
+  while (group.hasProcesses && clock.monotonicMs() < killAtMs) {
+    if (lock.signal.aborted) {
+      killAtMs = Math.min(killAtMs, clock.monotonicMs() + ttlMs / 2 - KILL_MARGIN_MS);
+    }
+    await sleep(clock, GROUP_POLL_MS);
+  }
   if (group.hasProcesses) group.signal("SIGKILL");
   await group.exited;
 }
