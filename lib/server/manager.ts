@@ -1,5 +1,6 @@
 /** This module starts a manager and registers everything that its port serves. */
 
+import { CLOSED_CLUSTERS_LEVEL } from "../base/levels.ts";
 import { labelledMetric, metric } from "../base/metric_catalog.ts";
 import type { MetricFamily } from "../base/metrics.ts";
 import { processMetricFamilies } from "../consensus/multiraft/process_metrics.ts";
@@ -80,6 +81,9 @@ export function startManager(
   });
   const { rpc, caller, address } = node.process;
   const { clock, random, logger } = options;
+  if (settings.startsClosed && node.process.maxLevel < CLOSED_CLUSTERS_LEVEL) {
+    logger.warn("--start-closed has no effect until you remove --max-level");
+  }
   // The manager needs a client of the brokers, because they host the coordinator partitions
   // (`homes` below).
   const brokerClient = Client.unconnected({ bootstrap: [address], caller, clock, random });
