@@ -113,7 +113,8 @@ test("deleting a work group names the topics of its history", async ({ cluster, 
   const settings = ["--topic", topic, "--keep-results", "1h", "--history", history];
   await cluster.runOk(["group", "set", group, ...settings]);
   const { stderr } = await cluster.run(["group", "delete", group]);
-  assertStringIncludes(stderr, `topic delete ${history} && trilog topic delete ${history}.logs`);
+  assertStringIncludes(stderr, `trilog topic delete ${history} --bootstrap `);
+  assertStringIncludes(stderr, ` && trilog topic delete ${history}.logs --bootstrap `);
 });
 
 test("a member that is killed with SIGKILL loses its partitions when its session expires", async ({ cluster, topic, group }) => {

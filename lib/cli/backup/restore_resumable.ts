@@ -29,6 +29,7 @@ import { mapConcurrently, Pipeline } from "./concurrency.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
+import { deletionCommand } from "../shared/queue_client.ts";
 import { drawRange } from "./restore_range.ts";
 import { sharedGroupsOf } from "./restore_only.ts";
 
@@ -63,7 +64,7 @@ export async function refuseExisting(
       "or delete it with --abandon"
     : only !== undefined
     ? ". To replace it, stop the programs that add to it, let its jobs finish, stop its workers, " +
-      `and run \`${conflicts.map((topic) => `trilog topic delete ${topic}`).join(" && ")}\`. ` +
+      `and run \`${deletionCommand(client, conflicts)}\`. ` +
       "If the application has created it again, also delete those of its history topics that " +
       "are new. Then restore, and start the programs again. Use a backup from before the " +
       `first deletion; this one was taken at ${new Date(cluster.takenAtMs).toISOString()}`

@@ -45,7 +45,7 @@ import { counted, groupedNumber, roundedDuration } from "../../base/text/units.t
 import { requirePosition } from "../shared/log_position.ts";
 import { lossText } from "../shared/reading_progress.ts";
 import { newRequestId } from "../shared/managers_client.ts";
-import { withClient } from "../shared/queue_client.ts";
+import { deletionCommand, withClient } from "../shared/queue_client.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
 import { ago } from "../shared/cluster_view.ts";
 import { deadLines, jobCountFields, workLines } from "./work_view.ts";
@@ -169,10 +169,10 @@ export function deleteGroup(
       await client.managers.request(deleteGroupMethod, request, REQUEST_TIMEOUT_MS);
     }
     await printResult(output, { group }, `deleted group ${group}`);
-    const commands = topicsOfHistory(settings?.history).map((one) => `trilog topic delete ${one}`);
-    if (commands.length > 0) {
+    const history = topicsOfHistory(settings?.history);
+    if (history.length > 0) {
       const warning = `the history of ${group} remains. Unless you or another group still need ` +
-        `it, run \`${commands.join(" && ")}\``;
+        `it, run \`${deletionCommand(client, history)}\``;
       printError(output.terminal, `warning: ${warning}`);
     }
     return 0;

@@ -81,3 +81,10 @@ export function reportOutages(client: Client, terminal: Terminal): Timer {
     if (failedCheckCount === 2) printError(terminal, `waiting: ${trouble}`);
   });
 }
+
+/** Returns a line to paste. It names the cluster, because the default one may have the same topics. */
+export function deletionCommand({ managers }: Client, topics: readonly string[]): string {
+  return topics.map((topic) =>
+    `trilog topic delete ${topic} --bootstrap ${managers.bootstrap.join()}`
+  ).join(" && ");
+}

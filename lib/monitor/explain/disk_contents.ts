@@ -132,11 +132,15 @@ function livingJobs(
   return ready + delayed + blocked + running + suspended + unscanned;
 }
 
-function sizeLimit({ name, largestPartitionBytes }: StoredTopic, { jobs }: Evidence): Remedy {
+function sizeLimit(
+  { name, largestPartitionBytes }: StoredTopic,
+  { status, jobs }: Evidence,
+): Remedy {
   const output = jobs?.outputs.find(({ topic }) => topic === name);
+  const byTime = clientCommand(status, `topic alter ${name} --retention-time DURATION`);
   const alternative = largestPartitionBytes < TWO_SEGMENTS_BYTES
     ? ". Only whole segments are deleted, so if this frees nothing, run " +
-      `\`trilog topic alter ${name} --retention-time DURATION\` with a short time`
+      `\`${byTime}\` with a short time`
     : "";
   return {
     holds: output && `the ${output.kind.replace("_", " ")} of ${output.group}`,

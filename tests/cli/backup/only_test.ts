@@ -112,7 +112,7 @@ Deno.test("a refusal names the obstacle and changes nothing, and a whole family 
       [["male"], "no_such_topic", "from before the deletion; this one was taken at 20"],
       [["mail"], "topic_exists", "those of its history"],
       [["albums"], "invalid_argument", "jobs of albums have children in photos"],
-      [["mail"], "topic_exists", "`trilog topic delete mail`"],
+      [["mail"], "topic_exists", "`trilog topic delete mail --bootstrap "],
       [["albums"], "invalid_argument", "`trilog cluster restore FILE --only albums,photos`"],
       [["photos"], "invalid_argument", "jobs of albums have children in photos"],
     ]

@@ -59,7 +59,10 @@ Deno.test("a filling disk is explained by its largest topic, with a complete com
     const disk = { ...contact.disk, isFull };
     const contacts = new Map([["b1", { ...contact, disk, freeBytes: freeMib * MIB }]]);
     const observed = { contacts, jobs: allJobReports(isReported ? [contact] : []) };
-    const [{ fact, command }] = explainDisks(evidenceOf({ ...status, partitions }, observed));
+    const [{ fact, advice, command }] = explainDisks(
+      evidenceOf({ ...status, partitions }, observed),
+    );
+    if (expected?.includes("--retention-bytes 4MiB")) assertMatch(advice, /DURATION --bootstrap/);
     assertMatch(fact.split(")")[0], holds);
     assertEquals(command?.replaceAll(/trilog | --bootstrap \S+/g, ""), expected);
   }
