@@ -81,11 +81,8 @@ export function startManager(
   });
   const { rpc, caller, address } = node.process;
   const { clock, random, logger } = options;
-  if (settings.startsClosed && node.process.maxLevel < CLOSED_CLUSTERS_LEVEL) {
-    logger.warn("--start-closed has no effect until you remove --max-level");
-  }
-  // The manager needs a client of the brokers, because they host the coordinator partitions
-  // (`homes` below).
+  if (settings.startsClosed) warnIfClosingIsDisabled(options);
+  // The manager needs a client of the brokers, because they host the coordinator partitions.
   const brokerClient = Client.unconnected({ bootstrap: [address], caller, clock, random });
   const dependencies = {
     node,
@@ -131,6 +128,14 @@ export function startManager(
       await node.stop();
     },
   };
+}
+
+/** The operator must learn this before the data is lost, so an existing cluster warns too. */
+function warnIfClosingIsDisabled(
+  { maxLevel, logger }: Pick<NodeOptions, "maxLevel" | "logger">,
+): void {
+  if (maxLevel === undefined || maxLevel >= CLOSED_CLUSTERS_LEVEL) return;
+  logger.warn("--start-closed has no effect until you remove --max-level");
 }
 
 /** Starts a node that gives up its leadership while it cannot do a leader's work. */
