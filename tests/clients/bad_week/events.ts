@@ -94,8 +94,12 @@ async function fullDisk({ site, machines, operator, afterwards, isEvenSeed }) {
     ["bash", "-c", `${clicks} | trilog produce clicks --timeout 100s`],
     AS_USER,
   );
-  const advice = await operator.diagnose(["disk_refuses_data"]);
-  await operator.run(advice.command("trilog"));
+  // While a coordinator's metrics are missing, `explain` advises no limit.
+  const advice = await operator.repeat("a command that frees space", async () => {
+    const advice = await operator.diagnose(["disk_refuses_data"]);
+    return advice.commands[0]?.includes("topic alter") && advice;
+  });
+  await operator.run(advice.command("topic alter"));
   if (!await Promise.race([flood, sleep(RETENTION_DELAY_MS)])) {
     await operator.run(advice.command("--retention-time", { DURATION: "10s" }));
   }
