@@ -21,8 +21,14 @@ export class ServerFailures {
    * Records an error. After a single timeout, the server's previous response is kept, because the
    * last attempt of a request is usually cut short by the request's own deadline.
    */
-  record(address: string, name: string | undefined, error: TrilogError): void {
-    const isTimeout = error.code === "deadline_exceeded" && !error.answered;
+  record(
+    address: string,
+    name: string | undefined,
+    error: TrilogError,
+    isPastDeadline = false,
+  ): void {
+    // A call that times out during its handshake fails with `unavailable`.
+    const isTimeout = (error.code === "deadline_exceeded" || isPastDeadline) && !error.answered;
     if (isTimeout && this.byAddress.get(address)?.error.answered && !this.timedOut.has(address)) {
       this.timedOut.add(address);
       return;

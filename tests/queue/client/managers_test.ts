@@ -204,3 +204,15 @@ for (const timeoutMs of [undefined, 5_000]) {
     client.close();
   });
 }
+
+Deno.test("a deadline that ends during a handshake does not hide why earlier ones were refused", async () => {
+  const refusesLogin = async () => {
+    const leftMs = endMs - world.clock.monotonicMs();
+    await sleep(world.clock, Math.min(600, leftMs));
+    if (leftMs > 600) return await failsWith("unavailable", "it has no users yet")();
+    throw new TrilogError("unavailable", "Cannot reach m1:1: it did not answer in time");
+  };
+  const world = new World({ "m1:1": refusesLogin });
+  const endMs = world.clock.monotonicMs() + 1_000;
+  await rejectsWith("unavailable", () => world.metadata(1_000), "it has no users yet");
+});

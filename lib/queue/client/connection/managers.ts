@@ -87,7 +87,8 @@ export class Managers {
     deadlineMs: number,
     longPollMs?: number,
   ): Promise<Result> {
-    const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);
+    const endMs = this.clock.monotonicMs() + deadlineMs;
+    const retry = new Retry(this.clock, endMs);
     const failures = new ServerFailures();
     const unusableAddresses = new Set<string>();
     let delayMs: number | null = null;
@@ -119,7 +120,7 @@ export class Managers {
         const { address } = outcome;
         const error = retryableIfNotManager(address, outcome.error);
         if (error !== outcome.error) unusableAddresses.add(address);
-        failures.record(address, this.names.get(address), error);
+        failures.record(address, this.names.get(address), error, this.clock.monotonicMs() >= endMs);
         this.lastFailures = failures;
         const decision = this.tracker.failed(address, error);
         if (decision.kind === "give_up") throw error;
