@@ -91,7 +91,6 @@ export class JobChange {
   private skippedOriginals = 0;
   private keepsIds = false;
   private mayBeStale = false;
-  private followsScan = false;
 
   constructor(
     private readonly access: GroupAccess,
@@ -115,9 +114,11 @@ export class JobChange {
       if (isReference(jobs)) await this.changeReferenced(jobs);
       else await this.changeMatching(this.conditionsOf(jobs));
     } catch (thrown) {
+      // A plain refusal would hide the changes, and that an id has not been freed.
+      if (this.result.count > 0) throw isReference(jobs) ? thrown : this.withCount(thrown);
       // The search for the jobs needs less than the change, so its refusal names the wrong grant.
       if (toTrilogError(thrown).code === "not_authorized") await requirePermission();
-      throw this.followsScan ? this.withCount(thrown) : thrown;
+      throw thrown;
     }
     // A caller that may only inspect jobs is refused even if none matches.
     if (this.result.count === 0) await requirePermission();
@@ -160,9 +161,8 @@ export class JobChange {
   }
 
   /** Adds to an error how many jobs were changed before it. */
-  private withCount(thrown: unknown): unknown {
+  private withCount(thrown: unknown): TrilogError {
     const { count } = this.result;
-    if (count === 0) return thrown;
     const { code, message, retryable } = toTrilogError(thrown);
     const done = `At least ${counted(count, "job")} had been ${VERBS[this.action]} before that`;
     return new TrilogError(code, `${message}. ${done}`, { cause: thrown, retryable });
@@ -232,7 +232,6 @@ export class JobChange {
   /** Changes jobs as the group scans them. Returns false if it has had to skip some. */
   private async changeAlongScan({ query, key }: Conditions): Promise<boolean> {
     const selection = new KeySelection(this.access, key, query);
-    this.followsScan = true;
     try {
       await this.changePages(query, selection, true);
     } catch (thrown) {
