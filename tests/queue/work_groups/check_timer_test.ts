@@ -61,6 +61,17 @@ Deno.test("the invariant finds a due time that the timer omits, and a sweep make
   assert(world.nowMs < 6_100);
 });
 
+Deno.test("a round that ends after its coordinator and timer have stopped is not checked", async () => {
+  const { world, job } = await withRunningJob();
+  await world.runTo(5_100);
+  let checks = 0;
+  world.afterRound = () => checks += 1;
+  world.entryMs = 20;
+  world.clock.after(10, () => world.leader.stop());
+  await ask(world, "a", retry(job, 200));
+  assertEquals([world.table().count("waiting"), checks], [1, 0]);
+});
+
 Deno.test("a timer that cannot be earlier asks for no due times, although checks take time", () => {
   let [nowMs, questions, fire] = [0, 0, () => {}];
   const clock = { monotonicMs: () => nowMs, after: (_, run) => (fire = run, { cancel() {} }) };

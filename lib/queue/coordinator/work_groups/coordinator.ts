@@ -590,7 +590,8 @@ export class WorkGroupCoordinator {
       if (!changes.isEmpty) this.knownRevision += 1;
       this.checkTimer.update();
       // The tables of a deposed leader may already show the entries of its successor.
-      if (this.options.afterRound && !this.options.isOver()) {
+      // A broker that shuts down stops its coordinators and their timers while it still leads.
+      if (this.options.afterRound && !this.options.isOver() && !this.stopped) {
         afterCommit?.();
         this.options.afterRound(this);
       }
