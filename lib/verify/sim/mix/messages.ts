@@ -31,6 +31,8 @@ export interface Message {
   readonly call: Pick<Call, "startMs" | "effectUntilMs" | "outcome">;
   /** The address in the acknowledgement, if the front end reports one. */
   address: { readonly partition: number; readonly offset: number } | null;
+  /** Whether it was refused because another job has its id. */
+  isDuplicate?: boolean;
   /** The reason why it may be stored twice, such as a retry without an id. */
   mayRepeat: ExcuseName | null;
   /** The reason why it may be missing although it was acknowledged, such as a duplicate job id. */
@@ -115,6 +117,22 @@ export class MessageLedger {
       this.world.history.possibleCalls(["move"], null)
         .some(({ subject, details }) => topic === subject || topic === details?.destination);
     return mayRepeat ?? (mayHaveMoved() ? "sqs_move" : null);
+  }
+
+  /**
+   * Checks that a message that was seen at an address was not refused. If that copy was lost before
+   * its call had a response, another job may have taken the id, so that the retry is a duplicate.
+   */
+  judgeSighting(
+    { topic, isDuplicate, call: { outcome, startMs, effectUntilMs } }: Message,
+    { partition, offset }: NonNullable<Message["address"]>,
+    evidence: () => string,
+  ): void {
+    if (outcome !== "refused") return;
+    const { history, judge } = this.world;
+    const loss = history.lossOf(topic, partition, [startMs, effectUntilMs], effectUntilMs, offset);
+    const isExcused = isDuplicate && loss !== null && loss.excuse !== "deleted_records";
+    judge.requireExcuse(isExcused ? loss.excuse : null, "A refused call has no effect", evidence);
   }
 
   /** Returns the reason why a topic may lack messages that servers have sent to it since a time. */

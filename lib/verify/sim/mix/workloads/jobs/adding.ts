@@ -173,6 +173,7 @@ export class JobAdder {
     const { message, plan } = addition;
     const isDuplicate = duplicate && plan.id !== undefined;
     addition.outcome = isDuplicate ? "refused" : "done";
+    message.isDuplicate = isDuplicate;
     if (isDuplicate) return void (addition.duplicateOf = address);
     message.address = parseJobAddress(address);
     this.ledger.jobOf(message.body, address);

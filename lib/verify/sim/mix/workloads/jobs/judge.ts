@@ -1,6 +1,7 @@
 /** This module judges the deliveries of the workload `jobs` at the end of a run. */
 
 import { KEY_CLAIMS_LEVEL } from "../../../../../base/levels.ts";
+import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
 import { firstLevelOf } from "../../plan.ts";
 import type { Attempts } from "./attempts.ts";
 import type { Command, Delivery, Job, JobLedger } from "./ledger.ts";
@@ -22,9 +23,9 @@ export class DeliveryJudge {
 
   run(): void {
     for (const job of this.ledger.jobs) {
-      this.ledger.world.judge.require(
-        job.message.call.outcome !== "refused",
-        "A refused call has no effect",
+      this.ledger.world.messages.judgeSighting(
+        job.message,
+        parseJobAddress(job.address),
         () => `${job.message.id} was not added, but is a job at ${job.address}`,
       );
       for (const delivery of job.deliveries) {

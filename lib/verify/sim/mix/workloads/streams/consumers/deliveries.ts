@@ -46,11 +46,10 @@ export class Deliveries {
       );
     }
     const message = messages.identify(body);
-    judge.require(
-      message?.topic !== topic || message.call.outcome !== "refused",
-      "A refused call has no effect",
-      () => `${receiver} has received ${message!.id} at ${place}`,
-    );
+    if (message?.topic === topic) {
+      const evidence = () => `${receiver} has received ${message.id} at ${place}`;
+      messages.judgeSighting(message, { partition, offset }, evidence);
+    }
     const sighting = before?.body === body
       ? before
       : { partition, offset, body, firstMs: nowMs, receivers: new Map() };
