@@ -122,8 +122,8 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   {
     name: "recovery-gap-counted-as-unscanned",
     file: `${COORDINATOR}/work_groups/job_counts.ts`,
-    find: "Math.max(1, offsetsWithoutJumps(next, endOffset))",
-    put: "endOffset - next",
+    find: "if (!lostRanges) return Math.max(1, offsetsWithoutJumps(next, endOffset));",
+    put: "if (endOffset > next) return endOffset - next;",
     breaks: "After an unclean recovery, a group reports a trillion unscanned jobs.",
     killers: ["tests/queue/work_groups/third_level_table_test.ts"],
     filter: "not counted as unscanned",
