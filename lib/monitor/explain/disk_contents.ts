@@ -145,7 +145,7 @@ function sizeLimit(
   return {
     holds: output && `the ${output.kind.replace("_", " ")} of ${output.group}`,
     action: `limit the size of ${name}, which deletes its oldest messages even if they are ` +
-      `unread or unfinished${alternative}`,
+      `unread or unfinished, or the last values of compacted keys${alternative}`,
     commands: [`topic alter ${name} --retention-bytes ${sizeFlag(largestPartitionBytes / 2)}`],
   };
 }
