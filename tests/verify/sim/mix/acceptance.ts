@@ -405,12 +405,10 @@ export const RELEASED_FAULTS: readonly KnownFault[] = [
     // A result must be the first write of the coordinator's partition after its disk has filled.
     features: [
       "jobs.results",
-      "jobs.busy",
       "jobs.library|jobs.http",
       "many.add_jobs",
       "lasting_full_disk",
       "few_faults",
-      "steady",
       "one_workload",
     ],
   },
