@@ -35,7 +35,7 @@ export const LEVEL_4_RELEASE = "149a7e12";
 export const LEVEL_5_RELEASE = "055dd03b";
 
 /** Release 0.7.0, whose servers support the feature levels up to 6. */
-export const LEVEL_6_RELEASE = "8355cb02";
+export const LEVEL_6_RELEASE = "ae35e0e1";
 
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [
@@ -45,6 +45,7 @@ export const RELEASES = [
   LEVEL_3_RELEASE,
   LEVEL_4_RELEASE,
   LEVEL_5_RELEASE,
+  LEVEL_6_RELEASE,
 ] as const;
 
 /**

@@ -14,6 +14,7 @@ import {
   LEVEL_3_RELEASE,
   LEVEL_4_RELEASE,
   LEVEL_5_RELEASE,
+  LEVEL_6_RELEASE,
   RELEASES,
 } from "./builds.ts";
 import { answersOfLevel3, assertJobIdIsKnown, assertLevel3Continues } from "./level_3_data.ts";
@@ -422,4 +423,5 @@ export function declareStoredDataTests(release: string): void {
   if (releasesFrom(LEVEL_3_RELEASE).includes(release)) declareLevel3Tests(release);
   if (releasesFrom(LEVEL_4_RELEASE).includes(release)) declareLevel4Tests(release);
   if (releasesFrom(LEVEL_5_RELEASE).includes(release)) declareLevel5Tests(release);
+  if (releasesFrom(LEVEL_6_RELEASE).includes(release)) declareLevel6Tests(release);
 }
