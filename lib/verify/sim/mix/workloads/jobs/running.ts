@@ -1,5 +1,6 @@
 /** This module runs the workload `jobs`: it supervises the workers, and brings all jobs to an end. */
 
+import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/cluster_time.ts";
 import type { Call } from "../../history.ts";
 import { afterUpgrade, keyOptionsOf } from "../../keys/settings.ts";
 import type { WorkloadPlan } from "../../plan.ts";
@@ -67,6 +68,13 @@ export class RunningJobs implements RunningWorkload {
       const hasEnded = () => job.deliveries.length > 0 || this.pending().length === 0;
       while (!hasEnded()) await world.sleep(200);
     }));
+  }
+
+  /** After a sleep of all machines, delayed jobs may fill a small table until delays follow the jump. */
+  probeAllowanceMs(): number {
+    const { history, nowMs, plan } = this.world;
+    const sleeps = history.periodsBetween(["sleep"], nowMs - 2 * JUMP_FOLLOWED_AFTER_MS, nowMs);
+    return plan.cluster.limits?.tableSpans && sleeps.length > 0 ? JUMP_FOLLOWED_AFTER_MS : 0;
   }
 
   pending(): string[] {
