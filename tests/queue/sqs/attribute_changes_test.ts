@@ -4,6 +4,7 @@ import { assertEquals } from "@std/assert";
 import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../lib/queue/protocol/mod.ts";
+import { ServerQueues } from "../../../lib/queue/sqs/actions/server_queues.ts";
 import { urlOf } from "./requests.ts";
 import { type Endpoint, redriveTo, sqsTest } from "./sqs_world.ts";
 
@@ -204,4 +205,23 @@ sqsTest("a delayed CreateQueue does not bring back a redrive policy", async (sqs
   await sqs.ok("SetQueueAttributes", { QueueUrl, Attributes: { RedrivePolicy: "" } });
   assertEquals(await sqs.bodies(QueueUrl, LONG), ["m"]);
   await created;
+});
+
+sqsTest("a stored change succeeds although its queue is deleted meanwhile", async (sqs, other) => {
+  const client = sqs["api"]["sqsClient"];
+  for (const [owner, step] of [[client, "partitionRequest"], [ServerQueues.prototype, "latest"]]) {
+    const QueueUrl = await sqs.create("mail", MINUTE);
+    const original = owner[step];
+    owner[step] = async function (...request) {
+      const { settings } = sqs.cluster.deployment.metadata.topics.get("mail");
+      if (settings.retentionMs === 3_600_000) {
+        owner[step] = original;
+        await other.ok("DeleteQueue", { QueueUrl });
+      }
+      return original.apply(this, request);
+    };
+    const change = { QueueUrl, Attributes: HOUR };
+    await sqs.ok("SetQueueAttributes", change);
+    assertEquals(await sqs.outcome("SetQueueAttributes", change), "400 NonExistentQueue", step);
+  }
 });

@@ -1,5 +1,6 @@
 /** This module implements the actions that read and set the attributes of a queue. */
 
+import { toTrilogError } from "../../../base/errors.ts";
 import type { MessageCounts } from "../../client/jobs/sqs_queue.ts";
 import { settingsOfWork } from "../../client/jobs/work_groups.ts";
 import { isForeignGroupError, sqsGroupOf } from "../../protocol/mod.ts";
@@ -71,8 +72,10 @@ export const setQueueAttributes: Action<"SetQueueAttributes"> = async (input, co
     const LastModifiedTimestamp = timestampOf(context);
     return { ...consistentChanges(changes, queue.attributes), LastModifiedTimestamp };
   });
-  if (!await hasGroup(context, changed)) return;
+  if (changed === undefined || !await hasGroup(context, changed)) return;
   await messagesOf(context, changed).configure().catch((thrown) => {
+    // The change was in force until the queue was deleted, so it must not be reported as refused.
+    if (toTrilogError(thrown).code === "no_such_topic") return;
     // A foreign group leaves a topic without receivers, so none needs to learn of the change.
     if (changed.isDeclared || !isForeignGroupError(thrown)) throw thrown;
   });

@@ -65,21 +65,24 @@ export function timestampOf({ clock }: ActionContext): string {
   return String(Math.floor(clock.wallMs() / 1_000));
 }
 
-/** Stores the values that `changesOf` derives from the latest state, and returns the new queue. */
+/**
+ * Stores the values that `changesOf` derives from the latest state. Returns the new queue, unless it
+ * has been deleted since.
+ */
 export function changeQueue(
   context: ActionContext,
   url: string,
   changesOf: (queue: Queue, catalog: Catalog) => StoredChanges,
-): Promise<Queue> {
+): Promise<Queue | undefined> {
   const name = authorizedName(context, "admin", nameInUrl(url));
-  return queuesOf(context).change(
-    name,
-    (catalog) => store(context, catalog, name, changesOf(existingQueue(catalog, name), catalog)),
-  );
+  return queuesOf(context).change(name, async (catalog) => {
+    const changes = changesOf(existingQueue(catalog, name), catalog);
+    return (await store(context, catalog, name, changes)).find(name);
+  });
 }
 
 /**
- * Stores values in an existing topic, and returns the new queue. Throws `value_differs` if the
+ * Stores values in an existing topic, and returns the new catalog. Throws `value_differs` if the
  * topic's options are no longer those in `catalog`, provided that the managers can check that.
  */
 export async function store(
@@ -87,7 +90,7 @@ export async function store(
   catalog: Catalog,
   name: string,
   { MessageRetentionPeriod: retention, ...changes }: StoredChanges,
-): Promise<Queue> {
+): Promise<Catalog> {
   const send = (ifChecksum: number | null) =>
     context.managers.request(configureTopicMethod, {
       requestId: context.client.newRequestId(),
@@ -101,5 +104,5 @@ export async function store(
     if (!isUnsupportedVersion(thrown)) throw thrown;
     return send(null);
   });
-  return existingQueue(await queuesOf(context).latest(), name);
+  return await queuesOf(context).latest();
 }

@@ -54,7 +54,9 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
     // the name or the feature level is too low for SQS, so no unusable queue is created.
     const settings = { name, isFifo: false, retentionMs: 0, redrive: null };
     await new SqsQueue(context.client, settings).remove();
-    if (existing !== undefined) return await store(context, catalog, name, values);
+    if (existing !== undefined) {
+      return existingQueue(await store(context, catalog, name, values), name);
+    }
     await createTopic(context, name, values);
     isNewTopic = true;
     return existingQueue(await serverQueues.latest(), name);
