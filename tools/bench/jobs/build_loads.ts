@@ -17,7 +17,7 @@ const CALLERS = 1_000;
 const IDS_PER_QUEUE = 200_000;
 const NAME = "jobs";
 /** The time for a restarted server to reconnect and catch up. */
-const REJOIN_MS = 400;
+const REJOIN_MS = 1_200;
 
 async function startOneServer(harness: Harness, library: typeof Client) {
   const servers = new Servers(harness, 1);
