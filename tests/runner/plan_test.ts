@@ -2,8 +2,10 @@
 
 import { assertEquals } from "@std/assert";
 import { chooseTests, distancesFrom } from "./affected.ts";
+import { ROOT } from "./durations.ts";
+import { MAIN_TESTS } from "./main_tests.ts";
 import { batchesOf, nextBatch, secondsOf, shardsOf } from "./plan.ts";
-import { classify, FAST_BUDGET_SECONDS, type TestFile } from "./test_files.ts";
+import { allTestFiles, classify, FAST_BUDGET_SECONDS, type TestFile } from "./test_files.ts";
 
 /** Classifies files that compute for so many seconds. Those with null have not been measured. */
 function filesOf(seconds: Record<string, number | null>): TestFile[] {
@@ -37,6 +39,29 @@ Deno.test("the longest fast files become slow when all together exceed the budge
   const filling = Array.from({ length: FAST_BUDGET_SECONDS }, (_, at) => [`tests/${at}`, 1]);
   const files = filesOf({ "tests/longest": 2, ...Object.fromEntries(filling) });
   assertEquals(pathsOf(files.filter(({ kind }) => kind === "slow")), ["tests/longest"]);
+});
+
+Deno.test("a main test stays fast, however long it takes and however full the budget is", () => {
+  const filling = Array.from({ length: FAST_BUDGET_SECONDS }, (_, at) => [`tests/${at}`, 1]);
+  const files = filesOf({
+    "tests/queue/broker/broker_test.ts": 20,
+    ...Object.fromEntries(filling),
+  });
+  assertEquals(pathsOf(files.filter(({ kind }) => kind === "slow")), []);
+});
+
+Deno.test("the README's command runs the main tests of the partition, broker, manager and consumer", () => {
+  const { tasks } = JSON.parse(Deno.readTextFileSync(`${ROOT}/deno.json`));
+  const kinds = tasks.test.command.split("tests/runner/run.ts ")[1].split(" ");
+  const run = pathsOf(allTestFiles().filter(({ kind }) => kinds.includes(kind)));
+  const required = [
+    "partition/machine",
+    "broker/broker",
+    "manager/manager",
+    "consumer_groups/consumer",
+  ]
+    .map((name) => `tests/queue/${name}_test.ts`);
+  assertEquals([...required, ...MAIN_TESTS].filter((path) => !run.includes(path)), []);
 });
 
 Deno.test("fast files share a process, and the longest batch starts first", () => {

@@ -10,17 +10,18 @@ import {
   repositoryPath,
   ROOT,
 } from "./durations.ts";
+import { MAIN_TESTS } from "./main_tests.ts";
 
 /** tests/README.md describes the kinds. */
 export const KINDS = ["fast", "slow", "promises", "processes"] as const;
 export type Kind = typeof KINDS[number];
 
-/** A file is slow if it reaches either of these. */
+/** A file that is not among the main tests is slow if it reaches either of these. */
 const SLOW: Duration = { wallSeconds: 8, processorSeconds: 3 };
 
 /**
- * The processor time of all fast files together. When new tests exceed it, the longest fast files
- * become slow, so that `deno task test` does not grow with the project.
+ * The processor time of the fast files, apart from the main tests. When new tests exceed it, the
+ * longest of these files become slow, so that `deno task test` does not grow with the project.
  */
 export const FAST_BUDGET_SECONDS = 54;
 
@@ -54,7 +55,7 @@ export function classify(paths: readonly string[], durations: Durations): TestFi
     return { path, ...durations.get(path) ?? durationBeforeMove(path, orphans) ?? assumed };
   });
   const candidates = files.filter(({ path, wallSeconds, processorSeconds }) =>
-    kindByFolder(path) === null && wallSeconds < SLOW.wallSeconds &&
+    kindByFolder(path) === null && !MAIN_TESTS.has(path) && wallSeconds < SLOW.wallSeconds &&
     processorSeconds < SLOW.processorSeconds
   ).sort((left, right) => left.processorSeconds - right.processorSeconds);
   let seconds = 0;
@@ -63,7 +64,8 @@ export function classify(paths: readonly string[], durations: Durations): TestFi
   );
   return files.map((file) => ({
     ...file,
-    kind: kindByFolder(file.path) ?? (fast.has(file) ? "fast" : "slow"),
+    kind: kindByFolder(file.path) ??
+      (MAIN_TESTS.has(file.path) || fast.has(file) ? "fast" : "slow"),
   }));
 }
 
