@@ -2,14 +2,14 @@
 
 import type { Timer } from "../../base/time/clock.ts";
 import { check } from "./course_rules.ts";
-import { SteeredCluster } from "./steered_cluster.ts";
-import { dropping, isBetween, touches } from "./steering.ts";
+import { DirectedCluster } from "./directed_cluster.ts";
+import { dropping, isBetween, touches } from "./directed_links.ts";
 import type { Call } from "./tap.ts";
 import type { Scenario, World } from "./world.ts";
 
 /** Four servers are isolated and then split in half, so that their first elections all fail. */
 async function evenSplit(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 4);
+  const cluster = new DirectedCluster(world, 4);
   cluster.links.gate = () => "drop";
   await world.sleep(2_000);
   cluster.links.gate = dropping(({ from, to }) => from % 2 !== to % 2);
@@ -20,7 +20,7 @@ async function evenSplit(world: World): Promise<void> {
 
 /** A candidate receives the votes of one term only when it is a candidate of the next. */
 async function lateVotes(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   const { links } = cluster;
   for (let round = 0; round < 2; round += 1) {
     const old = await cluster.establishedLeader();
@@ -45,7 +45,7 @@ async function lateVotes(world: World): Promise<void> {
  * candidate restarts before the second asks.
  */
 async function twoCandidates(world: World, restarts: boolean): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   const { links } = cluster;
   const isAsking = (id: number) =>
     links.heldCalls.some(({ from, term }) => from === id && term === cluster.termOf(id));
@@ -71,7 +71,7 @@ async function twoCandidates(world: World, restarts: boolean): Promise<void> {
 }
 
 /** Repeats the first few requests of each link and term, if the receiver has left that term. */
-function repeatOldRequests(cluster: SteeredCluster): void {
+function repeatOldRequests(cluster: DirectedCluster): void {
   const old = cluster.links.delivered.filter(({ to, term }) => term < cluster.termOf(to));
   const groups = Map.groupBy(old, ({ from, to, term }) => `${from} ${to} ${term}`);
   for (const calls of groups.values()) calls.slice(0, 2).forEach((call) => cluster.repeat(call));
@@ -79,7 +79,7 @@ function repeatOldRequests(cluster: SteeredCluster): void {
 
 /** Requests of earlier terms arrive again. They neither depose a leader nor delay an election. */
 async function oldMessages(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   for (let round = 0; round < 5; round += 1) {
     const leader = await cluster.establishedLeader();
     const term = cluster.termOf(leader);
@@ -106,7 +106,7 @@ async function oldMessages(world: World): Promise<void> {
 
 /** A deposed leader reaches no server, but receives the heartbeats of its successor. */
 async function missedTerm(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   const old = await cluster.establishedLeader();
   cluster.links.gate = dropping((call) => touches(call, old));
   const term = cluster.termOf(await cluster.establishedLeader(cluster.others(old)));
@@ -120,7 +120,7 @@ async function missedTerm(world: World): Promise<void> {
 
 /** A deposed leader reaches only a follower, whose responses carry the new term. */
 async function deposedLeader(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   const { links } = cluster;
   const old = await cluster.establishedLeader();
   const term = cluster.termOf(old);
@@ -148,7 +148,7 @@ async function deposedLeader(world: World): Promise<void> {
 
 /** A server learns a term only from heartbeats, crashes, and is asked again. */
 async function learnedTerm(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 5);
+  const cluster = new DirectedCluster(world, 5);
   const old = await cluster.establishedLeader();
   const [absent] = cluster.others(old);
   cluster.crash(absent);

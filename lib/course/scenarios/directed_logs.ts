@@ -1,25 +1,25 @@
 /** This module defines the directed scenarios on log replication. */
 
 import { check } from "./course_rules.ts";
-import { SteeredCluster } from "./steered_cluster.ts";
-import { dropping, isBetween, touches } from "./steering.ts";
+import { DirectedCluster } from "./directed_cluster.ts";
+import { dropping, isBetween, touches } from "./directed_links.ts";
 import type { Scenario, World } from "./world.ts";
 
 const CONFLICTING_ENTRIES = 500;
 
-function submitMany(cluster: SteeredCluster, id: number, count: number): void {
+function submitMany(cluster: DirectedCluster, id: number, count: number): void {
   for (let number = 0; number < count; number += 1) cluster.submit(id, cluster.randomCommand());
 }
 
 /** Gives a leader that sends one entry with each heartbeat the time to replicate a long log. */
-async function awaitBacklog(cluster: SteeredCluster, ids: readonly number[]): Promise<void> {
+async function awaitBacklog(cluster: DirectedCluster, ids: readonly number[]): Promise<void> {
   const { index } = cluster.submit(await cluster.establishedLeader(ids), "after the backlog");
   await cluster.world.until(60_000, () => cluster.committed(index).count >= ids.length);
 }
 
 /** A follower must delete the entries after a conflict, or its log later looks out of date. */
 async function conflictingSuffix(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   await cluster.commitCommand("first", 3, true);
   const old = await cluster.establishedLeader();
   cluster.disconnect(old);
@@ -40,7 +40,7 @@ async function conflictingSuffix(world: World): Promise<void> {
  * has other entries.
  */
 async function divergedFollower(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   await cluster.commitCommand("first", 3, true);
   const old = await cluster.establishedLeader();
   cluster.disconnect(old);
@@ -59,7 +59,7 @@ async function divergedFollower(world: World): Promise<void> {
  * `isCandidate` false, the other follower leads instead, and its first request leaves a gap.
  */
 async function laggingServer(world: World, isCandidate: boolean): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   await cluster.commitCommand("first", 3, true);
   const old = await cluster.establishedLeader();
   const [lagging] = cluster.others(old);
@@ -73,7 +73,7 @@ async function laggingServer(world: World, isCandidate: boolean): Promise<void> 
 
 /** The responses to one command arrive after the leader has appended another, which is lost. */
 async function lateAcknowledgements(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   const { links } = cluster;
   await cluster.commitCommand("first", 3, true);
   const leader = await cluster.establishedLeader();
@@ -93,7 +93,7 @@ async function lateAcknowledgements(world: World): Promise<void> {
  * already ends with one of its own term, which reaches no follower.
  */
 async function oldEntryBeforeNew(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   const { links } = cluster;
   await cluster.commitCommand("first", 3, true);
   const old = await cluster.establishedLeader();
@@ -119,7 +119,7 @@ async function oldEntryBeforeNew(world: World): Promise<void> {
  * In the second round, the acknowledgements arrive only after that election.
  */
 async function electedAgain(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 5);
+  const cluster = new DirectedCluster(world, 5);
   const { links } = cluster;
   for (const isResponseLate of [false, true]) {
     await cluster.commitCommand(cluster.randomCommand(), 5, true);
@@ -152,7 +152,7 @@ async function electedAgain(world: World): Promise<void> {
 /** Links drop, hold and repeat messages in one direction, while every leader gets commands. */
 async function hostileLinks(world: World): Promise<void> {
   const { random } = world;
-  const cluster = new SteeredCluster(world, random.pick([3, 5]));
+  const cluster = new DirectedCluster(world, random.pick([3, 5]));
   const { ids, links } = cluster;
   // A link of the kind `request` or `response` holds those messages.
   const kinds = ["pass", "pass", "pass", "drop", "request", "response"];
@@ -180,7 +180,7 @@ async function hostileLinks(world: World): Promise<void> {
  * until the follower applies its first new entry count, so that small batches are no disadvantage.
  */
 async function longConflict(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3);
+  const cluster = new DirectedCluster(world, 3);
   const { links, members } = cluster;
   await cluster.commitCommand("first", 3, true);
   const old = await cluster.establishedLeader();

@@ -13,7 +13,7 @@ import {
 } from "../../consensus/embedded/mod.ts";
 import type { Server } from "./implementation.ts";
 import { checkedResponse } from "./responses.ts";
-import type { Steering } from "./steering.ts";
+import type { DirectedLinks } from "./directed_links.ts";
 import { type Call, Tap } from "./tap.ts";
 import type { World } from "./world.ts";
 import { NoProgressError } from "./no_progress.ts";
@@ -46,7 +46,7 @@ export class Fleet {
     readonly world: World,
     readonly size: number,
     reliable: boolean,
-    private readonly steering: Steering | null = null,
+    private readonly directedLinks: DirectedLinks | null = null,
   ) {
     this.tap = new Tap(size);
     this.network = new Network({ clock: world.clock, random: world.random.fork() });
@@ -114,9 +114,9 @@ export class Fleet {
   /** The observers below only listen to promises, so a server gets its response no later. */
   private call(from: number, to: number, request: Uint8Array): Promise<Uint8Array | null> {
     const call = this.tap.onSend(from, to, request);
-    const response = this.steering === null || from === to
+    const response = this.directedLinks === null || from === to
       ? this.transmit(call)
-      : this.steering.carry(call, () => this.transmit(call));
+      : this.directedLinks.carry(call, () => this.transmit(call));
     // The caller receives a rejection, and `callHandler` has reported it.
     response.then((bytes) => bytes !== null && this.tap.onResponse(call), () => {});
     return response;

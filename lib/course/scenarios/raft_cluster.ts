@@ -9,7 +9,7 @@ import { textOf, utf8 } from "../../base/encoding/bytes.ts";
 import type { ApplyMessage, StartResult } from "../../consensus/embedded/mod.ts";
 import { BrokenRule, check, type CourseRule } from "./course_rules.ts";
 import { Fleet, TIME_UNIT_MS } from "./fleet.ts";
-import type { Steering } from "./steering.ts";
+import type { DirectedLinks } from "./directed_links.ts";
 import type { World } from "./world.ts";
 import { NoProgressError } from "./no_progress.ts";
 
@@ -32,7 +32,7 @@ export interface ClusterOptions {
   readonly snapshots?: boolean;
   readonly reliable?: boolean;
   readonly leaseMs?: number;
-  readonly steering?: Steering;
+  readonly directedLinks?: DirectedLinks;
 }
 
 export class RaftCluster extends Fleet {
@@ -42,7 +42,7 @@ export class RaftCluster extends Fleet {
   private nextServer = 0;
 
   constructor(world: World, size: number, private readonly options: ClusterOptions = {}) {
-    super(world, size, options.reliable ?? true, options.steering);
+    super(world, size, options.reliable ?? true, options.directedLinks);
     this.members = this.ids.map(() => ({ applied: [], installedSnapshots: 0 }));
     this.restart(...this.ids);
   }

@@ -6,8 +6,8 @@
 import { check } from "./course_rules.ts";
 import { TIME_UNIT_MS } from "./fleet.ts";
 import { RaftCluster } from "./raft_cluster.ts";
-import { SteeredCluster } from "./steered_cluster.ts";
-import { dropping, isBetween, touches } from "./steering.ts";
+import { DirectedCluster } from "./directed_cluster.ts";
+import { dropping, isBetween, touches } from "./directed_links.ts";
 import type { Scenario, World } from "./world.ts";
 
 const LEASE_MS = 300;
@@ -54,8 +54,8 @@ async function noStaleReads(world: World): Promise<void> {
 }
 
 /** Returns a cluster with one committed command, in which no server may ever read stale state. */
-async function leasedCluster(world: World, size: number): Promise<SteeredCluster> {
-  const cluster = new SteeredCluster(world, size, { leaseMs: LEASE_MS });
+async function leasedCluster(world: World, size: number): Promise<DirectedCluster> {
+  const cluster = new DirectedCluster(world, size, { leaseMs: LEASE_MS });
   world.watch(() => cluster.checkReaders());
   await cluster.commitCommand("first", size, true);
   return cluster;

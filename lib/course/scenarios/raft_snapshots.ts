@@ -5,7 +5,7 @@
 
 import { check } from "./course_rules.ts";
 import { RaftCluster, SNAPSHOT_INTERVAL } from "./raft_cluster.ts";
-import { SteeredCluster } from "./steered_cluster.ts";
+import { DirectedCluster } from "./directed_cluster.ts";
 import type { Scenario, World } from "./world.ts";
 
 /** The size that a server's persistent Raft state must stay below. */
@@ -109,7 +109,7 @@ async function restartAfterSnapshot(world: World): Promise<void> {
  * second round has restarted.
  */
 async function voteAfterSnapshot(world: World): Promise<void> {
-  const cluster = new SteeredCluster(world, 3, { snapshots: true });
+  const cluster = new DirectedCluster(world, 3, { snapshots: true });
   for (const restarts of [false, true]) {
     await cluster.commitCommand(cluster.randomCommand(), 3, true);
     const [lagging] = cluster.others(await cluster.establishedLeader());

@@ -27,7 +27,7 @@ export const isBetween = (call: Call, one: number, other: number): boolean =>
 export const dropping = (isDropped: (call: Call) => boolean): Gate => (call) =>
   isDropped(call) ? "drop" : "pass";
 
-export class Steering {
+export class DirectedLinks {
   gate: Gate = () => "pass";
   /** The time that a request takes to arrive. */
   latencyMs = 0;

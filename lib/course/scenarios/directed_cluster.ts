@@ -1,11 +1,11 @@
 /**
- * This module provides the cluster of the directed scenarios, which steer single messages to bring
+ * This module provides the cluster of the directed scenarios, which hold and drop single messages to bring
  * about the one order of events in which a mistake does harm.
  */
 
 import { BrokenRule, type CourseRule } from "./course_rules.ts";
 import { type ClusterOptions, RaftCluster } from "./raft_cluster.ts";
-import { dropping, Steering } from "./steering.ts";
+import { DirectedLinks, dropping } from "./directed_links.ts";
 import type { Call } from "./tap.ts";
 import type { World } from "./world.ts";
 
@@ -13,13 +13,13 @@ const ELECTION_LIMIT_MS = 10_000;
 /** A leader counts as established when all servers have stayed in its term for this long. */
 const STABLE_MS = 250;
 
-export class SteeredCluster extends RaftCluster {
-  readonly links: Steering;
+export class DirectedCluster extends RaftCluster {
+  readonly links: DirectedLinks;
 
   constructor(world: World, size: number, options: ClusterOptions = {}) {
-    const steering = new Steering(world);
-    super(world, size, { ...options, steering });
-    this.links = steering;
+    const directedLinks = new DirectedLinks(world);
+    super(world, size, { ...options, directedLinks });
+    this.links = directedLinks;
     this.network.longDelays = false;
   }
 
