@@ -1,6 +1,6 @@
 /** These tests check that the generated references are current, complete and well linked. */
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { COMMAND_PURPOSES } from "../../cmd/shared/purposes.ts";
@@ -13,8 +13,16 @@ import {
   SET_VARIABLES,
 } from "../../tools/reference/environment.ts";
 import { ERROR_SECTIONS } from "../../lib/base/error_descriptions.ts";
+import { divided } from "../../tools/reference/division.ts";
 import { errorsPage } from "../../tools/reference/errors.ts";
-import { allCommands, canGenerate, GENERATED_FILES, ROOT } from "../../tools/reference/files.ts";
+import {
+  allCommands,
+  canGenerate,
+  generate,
+  GENERATED_FILES,
+  obsoletePages,
+  ROOT,
+} from "../../tools/reference/files.ts";
 import { libraryPage, readExports } from "../../tools/reference/library.ts";
 import { limitsPage } from "../../tools/reference/limits.ts";
 import { anchorOf, escaped, TASK } from "../../tools/reference/markdown.ts";
@@ -31,17 +39,42 @@ function pathsIn(folder: string, ...exts: string[]): string[] {
 const sources = [...pathsIn("lib", ".ts"), ...pathsIn("cmd", ".ts")]
   .map((path) => ({ path, text: read(path) }));
 
-for (const [path, generate] of Object.entries(GENERATED_FILES)) {
+for (const path of Object.keys(GENERATED_FILES)) {
   Deno.test(`${path} shows the current declarations`, { ignore: !canGenerate(path) }, async () => {
-    const [stored, current] = [read(path), await generate()].map((text) => text.split("\n"));
-    const at = current.findIndex((line, at) => line !== stored[at]);
-    const difference = at < 0 ? "" : ` Line ${at + 1} should be: ${current[at]}`;
-    assert(
-      at < 0 && stored.length === current.length,
-      `${path} is out of date. Run ${TASK}.${difference}`,
-    );
+    const files = await generate(path);
+    assertEquals(obsoletePages(path, files), [], `Run ${TASK}.`);
+    for (const [file, text] of files) {
+      const stored = existsSync(join(ROOT, file)) ? read(file).split("\n") : [];
+      const current = text.split("\n");
+      const at = current.findIndex((line, at) => line !== stored[at]);
+      const difference = at < 0 ? "" : ` Line ${at + 1} should be: ${current[at]}`;
+      assert(
+        at < 0 && stored.length === current.length,
+        `${file} is out of date. Run ${TASK}.${difference}`,
+      );
+    }
   });
 }
+
+Deno.test("a divided page keeps its anchors, and its links follow the headings", () => {
+  const page = [
+    "# API",
+    "## Rules",
+    "See [`Job`](#job).",
+    "## Jobs",
+    "### Job",
+    "[Rules](#rules), [codes](errors.md) and [`Job.log`](#joblog)",
+    "```text\n### a[b](c)\n```",
+    "#### Job.log",
+  ];
+  const files = divided("docs/api.md", page.join("\n\n"));
+  assertEquals([...files.keys()], ["docs/api.md", "docs/api/jobs.md"]);
+  const [index, jobs] = files.values();
+  assertStringIncludes(index, "See [`Job`](api/jobs.md#job).");
+  assertStringIncludes(index, '<a id="joblog"></a>[log](api/jobs.md#joblog)');
+  assertStringIncludes(jobs, "\n## Job\n\n[Rules](../api.md#rules), [codes](../errors.md) and");
+  assertStringIncludes(jobs, "(#joblog)\n\n```text\n### a[b](c)\n```\n\n### Job.log\n");
+});
 
 Deno.test("a command without a purpose, or a flag without help, cannot be documented", async () => {
   const [first, ...others] = await allCommands();
@@ -133,7 +166,7 @@ Deno.test("every link to a heading of the reference finds exactly one heading", 
   const anchors = new Map(
     pathsIn("docs/reference", ".md").map((path) => [
       path,
-      read(path).match(/(?<=^#+ ).*/gm)!.map(anchorOf),
+      read(path).match(/(?<=^#+ ).*|(?<=<a id=")[^"]+/gm)!.map(anchorOf),
     ]),
   );
   const broken = ["README.md", ...pathsIn("docs", ".md")].flatMap((path) =>

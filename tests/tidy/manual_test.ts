@@ -43,7 +43,7 @@ function untestedBlocksOf(page: string, markdown: string): string[] {
 }
 
 function anchorsOf(page: string): string[] {
-  return [...proseOf(readPage(page)).matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
+  return (proseOf(readPage(page)).match(/(?<=^#+ ).*|(?<=<a id=")[^"]+/gm) ?? []).map((heading) =>
     heading.toLowerCase().replaceAll(/[^\p{L}\d_\- ]/gu, "").replaceAll(" ", "-")
   );
 }
@@ -95,7 +95,9 @@ Deno.test("every page of the manual is at most two clicks from the README", () =
     pages.flatMap((page) => [page, ...linksOf(page).map(({ path }) => path)])
       .filter((path) => path.endsWith(".md") && existsSync(join(ROOT, path)));
   const reached = new Set(next(next(["README.md"])));
-  assertEquals(allPages().filter((page) => !reached.has(page)), []);
+  // A part of a divided reference is one click further, behind its index.
+  const indexOf = (page: string) => page.replace(/^(docs\/reference\/\w+)\/.*/, "$1.md");
+  assertEquals(allPages().filter((page) => !reached.has(indexOf(page))), []);
 });
 
 Deno.test("every page and section that the source names exists", () => {

@@ -41,7 +41,7 @@ export function commandsPage(commands: readonly Command[]): string {
   const link = (name: string) => md.linkTo(`trilog ${name}`, md.code(name));
   return md.page("Commands", "cmd/", [
     md.paragraph(
-      "This page describes every command of `trilog`. `trilog COMMAND --help` prints the same",
+      "These pages describe every command of `trilog`. `trilog COMMAND --help` prints the same",
       "text in a terminal. [Concepts](../concepts.md) defines terms such as topic, partition,",
       "broker and manager. The examples show the syntax: a test parses each of them, but they are",
       "not run, because most need servers or files of your own.",
@@ -92,7 +92,7 @@ function sharedSections(commands: readonly Command[]): string[] {
     flagTable(queueFlags, "trilog"),
     "## Exit statuses",
     md.table(["status", "meaning"], statuses),
-    "Some commands, such as `cluster status`, `lock` and `check`, define further meanings below.",
+    "Some commands, such as `cluster status`, `lock` and `check`, define further meanings.",
     ...environmentSection(commands),
   ];
 }

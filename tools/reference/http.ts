@@ -84,16 +84,15 @@ export function httpPage(): string {
   ]);
   return md.page("HTTP routes", SOURCE, [
     md.paragraph(
-      "This page lists every route of the HTTP API with its parameters and its response.",
+      "These pages list every route of the HTTP API with its parameters and its response.",
       "[The HTTP API](../http-api.md) explains how to use it, and `GET /openapi.json` returns the",
       "same description for client generators. `trilog server` serves the routes on its one port:",
     ),
     ...EXAMPLE,
-    md.contents(["Requests and responses", ...Object.values(TITLES), "Objects"]),
     ...commonBlocks(),
     ...sections,
     "## Objects",
-    "These objects occur inside the requests and responses above.",
+    "These objects occur inside the requests and responses of the routes.",
     ...[...components].sort(([left], [right]) => left < right ? -1 : 1)
       .flatMap(([name, schema]) => objectBlocks(name, schema as JsonSchema)),
   ]);
@@ -106,9 +105,9 @@ function commonBlocks(): string[] {
       "Give the parameters as a JSON object in the body, or in the query string. A parameter is " +
         "optional unless it is marked as required.",
       'A successful response has the status 200 and the field `"status":"success"`, in addition ' +
-        "to the fields that are listed below. Later releases may add fields.",
+        "to the fields that its route lists. Later releases may add fields.",
       'A failure has `"status":"failure"`, a `message` and an [error `code`](errors.md).',
-      "A cluster without a token and without users needs no login. The permissions below apply " +
+      "A cluster without a token and without users needs no login. The routes' permissions apply " +
         "to [users](../permissions.md).",
       "[Limits](limits.md#the-http-api) lists the size limits and timeouts.",
     ),

@@ -67,7 +67,7 @@ export function libraryPage(exports: Exports): string {
   ]);
   return md.page("Library API", "the doc comments of the libraries", [
     md.paragraph(
-      "This page lists everything that trilog's JavaScript libraries export. `trilog/client`",
+      "These pages list everything that trilog's JavaScript libraries export. `trilog/client`",
       "connects to a cluster; [the client library](../client-library.md) shows how to install it",
       "and has example programs. Start with [`Client`](#client), whose methods create all other",
       "objects. `trilog/testing` is for [the tests of your application](../jobs/testing.md).",

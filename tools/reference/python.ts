@@ -97,7 +97,7 @@ export function pythonPage({ exports, types, commands }: PythonApi): string {
 function introduction(): string[] {
   return [
     md.paragraph(
-      "This page lists everything that the Python package `trilog` exports, and its",
+      "These pages list everything that the Python package `trilog` exports, and its",
       "[commands](#commands). [The first job](../jobs/README.md) shows how to use it. Start with",
       "[`Client`](#client), whose methods create most other objects. A program that uses asyncio,",
       "such as an ASGI application, starts with [`AsyncClient`](#asyncclient), and can run",

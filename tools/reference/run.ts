@@ -3,17 +3,22 @@
  * the alert rules and the Grafana dashboard.
  */
 
-import { join } from "@std/path";
+import { dirname, join } from "@std/path";
 import { writePage } from "../../tests/queue/access/table/mod.ts";
-import { canGenerate, GENERATED_FILES, ROOT } from "./files.ts";
+import { canGenerate, generate, GENERATED_FILES, obsoletePages, ROOT } from "./files.ts";
 
-for (const [path, generate] of Object.entries(GENERATED_FILES)) {
+for (const path of Object.keys(GENERATED_FILES)) {
   if (!canGenerate(path)) {
     console.error(`${path} is skipped, and stays as it is.`);
     continue;
   }
   try {
-    Deno.writeTextFileSync(join(ROOT, path), await generate());
+    const files = await generate(path);
+    for (const page of obsoletePages(path, files)) Deno.removeSync(join(ROOT, page));
+    for (const [file, text] of files) {
+      Deno.mkdirSync(dirname(join(ROOT, file)), { recursive: true });
+      Deno.writeTextFileSync(join(ROOT, file), text);
+    }
   } catch (thrown) {
     console.error(`${path}: ${(thrown as Error).message}`);
     Deno.exitCode = 1;

@@ -13,9 +13,12 @@ const OUTAGE_CODES = ["unavailable", "outcome_unknown", "deadline_exceeded"];
 
 /** The reference is generated from the exports, so a new call appears in it. */
 function documentedCalls(): string[] {
-  const url = new URL("../../../docs/reference/library.md", import.meta.url);
-  const [library] = Deno.readTextFileSync(url).split("\n## Clocks and randomness");
-  return [...library.matchAll(/^#### (.*)\n\n```text\n[^`]*\): (Promise|Async)/gm)]
+  const read = (page: string) =>
+    Deno.readTextFileSync(new URL(`../../../docs/reference/${page}`, import.meta.url));
+  const [index] = read("library.md").split("\n## Clocks and randomness")[0].split("\n## Connecting")
+    .slice(1);
+  const library = [...new Set(index.match(/library\/[\w-]+\.md/g))].map(read).join("\n");
+  return [...library.matchAll(/^### (.*)\n\n```text\n[^`]*\): (Promise|Async)/gm)]
     .map(([, name]) => name.replace("\\", ""));
 }
 
