@@ -192,8 +192,8 @@ export const SUITES: Scripts = {
   "kafka-differential": {
     script: "tests/clients/kafka/differential/run.ts",
     description: "send the same requests to a real Kafka and to trilog, and compare the " +
-      "responses (--only NAME --seed N); needs Java, Maven and Go; writes a table of " +
-      "docs/kafka.md",
+      "responses (--only NAME --seed N); needs Java, Maven and Go; writes " +
+      "docs/reference/kafka-differences.md",
   },
   "kafka-gaps": {
     script: "tests/clients/kafka/gaps/run.ts",

@@ -104,7 +104,7 @@ export const EXCUSES = {
   },
   late_retry: { page: "http-api.md", sentence: "repeat it unchanged within a minute" },
   late_letter: {
-    page: "jobs/failures.md",
+    page: "reference/dead-letters.md",
     sentence: "**A letter can be stored twice**, with the same added headers, if a failure " +
       "interrupts its copying for more than ten minutes, or one minute under load.",
   },

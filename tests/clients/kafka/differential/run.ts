@@ -1,6 +1,6 @@
 /**
  * This script sends the same requests to Kafka and to trilog, and compares the responses. README.md
- * describes its flags. A full run that passes writes the accepted differences into docs/kafka.md.
+ * describes its flags. A full run that passes writes docs/reference/kafka-differences.md.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
