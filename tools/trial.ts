@@ -10,6 +10,7 @@ import { TextLineStream } from "@std/streams";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { delimiter } from "node:path";
+import { ignoreBecause } from "../lib/base/async/ignored_failures.ts";
 import { awaitedLater } from "../lib/base/async/deferred.ts";
 import { VERSION } from "../lib/base/version.ts";
 import { directCommand } from "./build/folder.ts";
@@ -55,8 +56,9 @@ export async function expect(
   input = "",
 ): Promise<void> {
   const child = start([binary, ...args]);
-  // A process that ends without reading its input is reported below.
-  await new Blob([input]).stream().pipeTo(child.stdin).catch(() => {});
+  await new Blob([input]).stream().pipeTo(child.stdin).catch(
+    ignoreBecause("an early exit is reported below"),
+  );
   const output = await child.output();
   const [printed, log] = [output.stdout, output.stderr]
     .map((bytes) => new TextDecoder().decode(bytes));

@@ -5,6 +5,7 @@
  */
 
 import { join } from "@std/path";
+import { ignoreBecause } from "../base/async/ignored_failures.ts";
 import { fileSystem } from "../base/platform/deno_file_system.ts";
 import { Backoff } from "../base/async/backoff.ts";
 import { type Clock, sleep } from "../base/time/clock.ts";
@@ -166,8 +167,7 @@ export class Cores {
     try {
       const child = new Child(this.specOf(number));
       this.children.set(number, child);
-      // If the broker fails to listen, it logs the reason itself.
-      child.listening().then(onListening, () => {});
+      child.listening().then(onListening, ignoreBecause("the broker logs why it cannot listen"));
       const { code, signal } = await child.ended;
       return signal ?? `status ${code}`;
     } catch (thrown) {

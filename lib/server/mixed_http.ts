@@ -1,5 +1,7 @@
 /** This module serves both HTTP and HTTPS at the separate address of a server with `--allow-plaintext`. */
 
+import { logFailure } from "../base/logging/failure_log.ts";
+import type { Logger } from "../base/logging/logger.ts";
 import { sleep } from "../base/time/clock.ts";
 import type { Listener, Socket, Sockets } from "../consensus/net/socket.ts";
 import { SocketStream } from "../consensus/net/socket_stream.ts";
@@ -18,7 +20,7 @@ export class MixedHttpServer {
   constructor(
     sockets: Sockets,
     listen: string,
-    private readonly options: Omit<HttpServerOptions, "certificate">,
+    private readonly options: Omit<HttpServerOptions, "certificate"> & { readonly logger: Logger },
   ) {
     this.listener = sockets.listen(listen);
     this.address = this.listener.address;
@@ -40,8 +42,11 @@ export class MixedHttpServer {
     while (!this.isClosed) {
       try {
         void this.serve(await this.listener.accept());
-      } catch {
-        if (!this.isClosed) await sleep(this.options.clock, ACCEPT_RETRY_MS);
+      } catch (thrown) {
+        if (this.isClosed) return;
+        const { clock, logger } = this.options;
+        logFailure(logger, "cannot accept an HTTP connection", {}, "warn")(thrown);
+        await sleep(clock, ACCEPT_RETRY_MS);
       }
     }
   }

@@ -5,6 +5,7 @@
  */
 
 import { fileURLToPath } from "node:url";
+import { ignoreBecause } from "../base/async/ignored_failures.ts";
 import { SYSTEM_HAS } from "../base/platform/capabilities.ts";
 import { setSuspended } from "../base/platform/deno_suspension.ts";
 import { refuseTooManyChildren } from "../base/platform/pipe_limit.ts";
@@ -205,8 +206,7 @@ export class Child {
   async stop(clock: Clock, graceMs: number): Promise<void> {
     if (!this.isRunning) return;
     if (this.hasSignals) this.signal("SIGTERM");
-    // Closing fails only if the pipe is closed already.
-    else this.process.stdin.close().catch(() => {});
+    else this.process.stdin.close().catch(ignoreBecause("the pipe is closed already"));
     const timer = clock.after(graceMs, () => this.signal("SIGKILL"));
     await this.ended;
     timer.cancel();

@@ -2,6 +2,7 @@
  * This module buffers output with back-pressure, so that many small writes become a few large ones.
  */
 
+import { ignoreBecause } from "../base/async/ignored_failures.ts";
 import { utf8 } from "../base/encoding/bytes.ts";
 
 /** Writes some of the bytes and returns how many it wrote, like `Deno.stdout.write`. */
@@ -49,8 +50,9 @@ export class BufferedOutput {
   /** Resolves when all buffered data has been written. Rejects with the sink's error. */
   async flush(): Promise<void> {
     for (;;) {
-      if (this.lastQueuedWrite !== null) await this.lastQueuedWrite.catch(() => {});
-      else if (this.failure !== null || (this.filledBytes === 0 && this.writing === null)) break;
+      if (this.lastQueuedWrite !== null) {
+        await this.lastQueuedWrite.catch(ignoreBecause("`failure` records it"));
+      } else if (this.failure !== null || (this.filledBytes === 0 && this.writing === null)) break;
       else await (this.writing ?? this.swap());
     }
     if (this.failure !== null) throw this.failure;

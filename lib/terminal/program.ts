@@ -3,6 +3,7 @@
  * `main.ts` only supplies its dependencies.
  */
 
+import { ignoreBecause } from "../base/async/ignored_failures.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../base/errors.ts";
 import type { Command, Context, Interruption, Permission } from "./command.ts";
 import { withEscapedLines } from "./escaping.ts";
@@ -76,7 +77,9 @@ export async function runProgram(
     return status;
   } catch (thrown) {
     const error = systemFailure(thrown) ?? toTrilogError(thrown);
-    if (!(error instanceof OutputClosed)) await terminal.flush().catch(() => {});
+    if (!(error instanceof OutputClosed)) {
+      await terminal.flush().catch(ignoreBecause("the first error is reported"));
+    }
     reportError(terminal, error, json);
     const status = exitStatusOf(error);
     return status === exitStatus.interrupted ? interruptedStatus(signal) : status;

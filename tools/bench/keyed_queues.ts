@@ -1,5 +1,6 @@
 /** This module fills queues with the jobs of many keys, and measures what it costs to finish them. */
 
+import { ignoreBecause } from "../../lib/base/async/ignored_failures.ts";
 import { Client, type PerKeyOptions } from "../../lib/queue/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
 import { formatInteger } from "./figures.ts";
@@ -71,7 +72,10 @@ export class KeyedQueues {
     const running = workers.map(async (worker) => {
       for (let job = await worker.next(); job !== null; job = await worker.next()) {
         firstMs ||= nowMs();
-        job.done().then(() => (done += 1) === count && resolve(), () => {});
+        job.done().then(
+          () => (done += 1) === count && resolve(),
+          ignoreBecause("the job runs again"),
+        );
       }
     });
     await Promise.race([hasFinished, ...running]);

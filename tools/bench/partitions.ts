@@ -8,6 +8,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
+import { ignoreBecause } from "../../lib/base/async/ignored_failures.ts";
 import { Client } from "../../lib/queue/client/mod.ts";
 import { leadersMethod, metadataMethod } from "../../lib/queue/protocol/mod.ts";
 import { type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
@@ -61,7 +62,7 @@ class Watcher {
         { groups },
         RESPONSE_TIMEOUT_MS,
       )
-        .catch(() => ({ leaders: [] }));
+        .catch(ignoreBecause("the other replicas report the terms", { leaders: [] }));
       for (const { raftGroupId, term } of leaders) {
         terms.set(raftGroupId, Math.max(terms.get(raftGroupId) ?? 0, term));
       }

@@ -1,6 +1,7 @@
 /** This module bundles the program into the modules that every form and every package contains. */
 
 import { join } from "@std/path";
+import { ignoreBecause } from "../../lib/base/async/ignored_failures.ts";
 import { outputOf } from "./steps.ts";
 
 /** Returns the names of the modules, in the order of their bytes. */
@@ -18,9 +19,11 @@ function rewrite(directory: string, change: (text: string) => string): void {
 }
 
 function describeCommit(): Promise<string> {
-  // The sources may come from an archive, or git may be missing.
   return outputOf(["git", "describe", "--always", "--dirty", "--exclude", "*"])
-    .then((text) => text.trim(), () => "unknown build");
+    .then(
+      (text) => text.trim(),
+      ignoreBecause("an archive has no commit, and git may be missing", "unknown build"),
+    );
 }
 
 /** Code that several commands share goes into separate files, so a command loads only what it needs. */

@@ -1,5 +1,6 @@
 /** This module waits for a promise until an abort signal fires. */
 
+import { ignoreBecause } from "./ignored_failures.ts";
 import { deferred } from "./deferred.ts";
 
 /**
@@ -9,7 +10,7 @@ import { deferred } from "./deferred.ts";
  */
 export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | null> {
   if (signal.aborted) {
-    work.catch(() => {});
+    work.catch(ignoreBecause("the caller no longer waits"));
     return null;
   }
   const { promise, resolve, reject } = deferred<T | null>();

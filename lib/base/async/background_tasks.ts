@@ -4,17 +4,18 @@
  * failure is only logged, because the next check starts the task again.
  */
 
-import { FailureLog } from "../logging/failure_log.ts";
+import { logFailure } from "../logging/failure_log.ts";
 import type { LogFields, Logger } from "../logging/logger.ts";
 
 export class BackgroundTasks {
   private readonly running = new Set<unknown>();
-  private readonly failures: FailureLog;
 
   /** `failureMessage` is the message that is logged when a task fails. */
-  constructor(logger: Logger, failureMessage: string, severity: "debug" | "warn" = "debug") {
-    this.failures = new FailureLog(logger, failureMessage, severity);
-  }
+  constructor(
+    private readonly logger: Logger,
+    private readonly failureMessage: string,
+    private readonly severity: "debug" | "warn" = "debug",
+  ) {}
 
   isBusy(subject?: unknown): boolean {
     return this.running.has(subject);
@@ -23,7 +24,7 @@ export class BackgroundTasks {
   /** Starts `work`, unless a task for the same subject is still running. */
   start(work: () => Promise<unknown>, subject?: unknown, fields: LogFields = {}): void {
     if (this.isBusy(subject)) return;
-    work().catch((thrown) => this.failures.add(thrown, fields))
+    work().catch(logFailure(this.logger, this.failureMessage, fields, this.severity))
       .finally(() => this.running.delete(subject));
     this.running.add(subject);
   }

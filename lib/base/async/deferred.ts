@@ -1,5 +1,7 @@
 /** This module holds two small tools for promises that settle while other work goes on. */
 
+import { ignoreBecause } from "./ignored_failures.ts";
+
 /**
  * Returns a promise together with its resolve and reject functions. This replaces
  * `Promise.withResolvers`, which Node.js lacks before version 22.
@@ -19,6 +21,6 @@ export function deferred<T>(): PromiseWithResolvers<T> {
  * handler, so a rejection would end the process with a stack trace.
  */
 export function awaitedLater<T>(promise: Promise<T>): Promise<T> {
-  promise.catch(() => {});
+  promise.catch(ignoreBecause("the caller awaits it later"));
   return promise;
 }

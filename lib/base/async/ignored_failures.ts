@@ -1,6 +1,6 @@
 /**
  * PURE. This module is the one place where the error of a promise may be discarded. Any other
- * failure is passed on, shown to the user, or written to a `FailureLog`. The linter checks that.
+ * failure is passed on, shown to the user, or logged with `logFailure`. The linter checks that.
  */
 
 /**

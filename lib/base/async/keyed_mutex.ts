@@ -3,6 +3,7 @@
  * order.
  */
 
+import { ignoreBecause } from "./ignored_failures.ts";
 import { TrilogError } from "../errors.ts";
 
 export class KeyedMutex<Key = number> {
@@ -37,7 +38,7 @@ export class KeyedMutex<Key = number> {
     queue.length += 1;
     this.queues.set(key, queue);
     const done = queue.last.then(work);
-    queue.last = done.catch(() => {});
+    queue.last = done.catch(ignoreBecause("its own caller receives the error"));
     try {
       return await done;
     } finally {

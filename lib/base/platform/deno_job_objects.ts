@@ -4,6 +4,7 @@
  * the job's handle closes, which includes the death of this process.
  */
 
+import { ignoreBecause } from "../async/ignored_failures.ts";
 import { TrilogError } from "../errors.ts";
 import type { ProcessTree, ProcessTrees, TreeOptions } from "./deno_process_tree_types.ts";
 import { win32, withProcess } from "./deno_win32.ts";
@@ -27,8 +28,7 @@ export class JobObjects implements ProcessTrees {
     // `set /p` waits for the end of the input, so the shell starts nothing before it is in the job.
     const args = ["/d", "/s", "/c", `"set /p unused=& ${line}"`];
     const tree = this.spawn("cmd", { args, windowsRawArguments: true, ...options, stdin: "piped" });
-    // Closing fails only if the shell has already exited, which its status reports.
-    tree.child.stdin.close().catch(() => {});
+    tree.child.stdin.close().catch(ignoreBecause("the shell has exited, which its status reports"));
     return tree;
   }
 

@@ -6,6 +6,7 @@
  * for any reason, and the watchdog then kills those groups, and the other groups of their sessions.
  */
 
+import { ignoreBecause } from "../async/ignored_failures.ts";
 import { utf8 } from "../encoding/bytes.ts";
 import { type GroupSearch, killScript } from "./session_groups.ts";
 
@@ -55,12 +56,13 @@ export class Watchdog {
   }
 
   async stop(): Promise<void> {
-    await this.writer.close().catch(() => {});
+    await this.writer.close().catch(ignoreBecause("the watchdog has been killed"));
     await this.shell.status;
   }
 
   private send(line: string): Promise<void> {
-    // This process carries on if someone has killed its watchdog.
-    return this.writer.write(utf8(line)).catch(() => {});
+    return this.writer.write(utf8(line)).catch(
+      ignoreBecause("this process outlives a killed watchdog"),
+    );
   }
 }

@@ -13,6 +13,7 @@
  * therefore read before the key-value store, and the store before the ends of the partitions.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { sleep, type Timer } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
@@ -190,7 +191,12 @@ export class ConsistentBackup {
         COORDINATOR_PARTITION_NUMBERS.map((coordinatorPartition) =>
           this.callCoordinator(coordinatorPartition, resumeCommitsMethod, { backupId }, RELEASE_MS)
         ).concat(views?.resume(RELEASE_MS) ?? [])
-          .map((released) => released.then(({ lease }) => lease, () => null)),
+          .map((released) =>
+            released.then(
+              ({ lease }) => lease,
+              ignoreBecause("the pause expires, and the cut is repeated", null),
+            )
+          ),
       );
     const leases = COORDINATOR_PARTITION_NUMBERS.map((coordinatorPartition) =>
       this.callCoordinator(
@@ -400,7 +406,7 @@ export class ConsistentBackup {
       { backupId: this.backupId, pinMs },
       deadlineMs,
     )
-      .catch(() => {});
+      .catch(ignoreBecause("the next fetch fails if the pin has expired"));
   }
 
   private callPartition<Request extends PartitionRequest, Reply>(

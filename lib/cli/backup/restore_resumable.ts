@@ -6,6 +6,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import {
   FIRST_LEVEL,
@@ -203,7 +204,7 @@ export class ResumableRestore {
   async endRestore(): Promise<void> {
     const { client, restoreId } = this;
     await client.managers.request(protocol.endRestoreMethod, { restoreId }, MANAGER_TIMEOUT_MS)
-      .catch(() => {});
+      .catch(ignoreBecause("the record does no harm"));
   }
 
   private async prepareFor({ kind }: Step): Promise<void> {

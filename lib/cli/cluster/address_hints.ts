@@ -4,6 +4,7 @@
  * the server advertises, and fails without a useful error.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { resolvesWithin } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
@@ -43,7 +44,11 @@ export async function addressHints(
     if (server === null || kafka === null || kafka === bootstrapAddress) return [];
     // The advertised address may be another name for the same machine, so the client tries that
     // address before it gives a hint.
-    await resolvesWithin(clock, CONNECT_TIMEOUT_MS, connections.connect(kafka).catch(() => {}));
+    await resolvesWithin(
+      clock,
+      CONNECT_TIMEOUT_MS,
+      connections.connect(kafka).catch(ignoreBecause("the hint below reports it")),
+    );
     if (connections.serverAt(kafka)?.replicaId === server.replicaId) return [];
     const remedy = isOutside
       ? `--public ${bootstrapAddress}`

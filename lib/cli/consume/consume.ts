@@ -3,7 +3,7 @@
  * consumer group or by reading partitions directly.
  */
 
-import { TrilogError } from "../../base/errors.ts";
+import { isCausedByClosedClient, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { ConsumerOptions } from "../../queue/client/consumer/consumer_options.ts";
@@ -121,6 +121,7 @@ export function consumeTopic(
         signal,
         onLoss,
         lostRanges: (partition: number) => lossesFrom(client, topic, partition, 0),
+        onLookupFailure: lookupWarning(progress, json),
       };
       if (last !== undefined) await consumeLast(client, last, { ...consumption, ...added });
       else await consumePartitions(client, { ...consumption, ...added });
@@ -193,4 +194,18 @@ async function chosenPartitions(
   if (onlyPartition === undefined) return partitions.map(({ partition }) => partition);
   await client.route(topic, onlyPartition);
   return [onlyPartition];
+}
+
+/** Returns a function that warns only once, because an outage affects many partitions. */
+function lookupWarning(
+  progress: { printLine(line: string): void },
+  json: boolean,
+): (error: TrilogError) => void {
+  let hasWarned = false;
+  return (error) => {
+    if (hasWarned || isCausedByClosedClient(error)) return;
+    hasWarned = true;
+    const warning = `earlier losses of messages may not be reported. ${error.message}`;
+    progress.printLine(json ? JSON.stringify({ warning }) : `warning: ${warning}`);
+  };
 }

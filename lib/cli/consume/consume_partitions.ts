@@ -6,7 +6,7 @@
 import { unlessAborted } from "../../base/async/abort.ts";
 import { ChangeNotifier } from "../../base/async/change_notifier.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Loss } from "../../queue/client/consumer/consumer_options.ts";
@@ -31,6 +31,8 @@ export interface ConsumeOptions {
   readonly onLoss?: (loss: Loss) => void;
   /** Looks up a partition's lost ranges, so that those before its first message are reported too. */
   readonly lostRanges?: (partition: number) => Promise<readonly LostRange[]>;
+  /** Called if `lostRanges` fails. */
+  readonly onLookupFailure?: (error: TrilogError) => void;
   /**
    * With `follow`, this detects partitions that are added to the topic, so that they are printed
    * too.
@@ -150,12 +152,16 @@ async function consumePartition(
 async function reportLossesBefore(
   partition: number,
   start: number,
-  { topic, signal, lostRanges, onLoss }: ConsumeOptions,
+  { topic, signal, lostRanges, onLoss, onLookupFailure }: ConsumeOptions,
 ): Promise<void> {
   if (lostRanges === undefined) return;
   // The messages matter more than the warning, so a failed lookup does not end the command.
-  const ranges = await unlessAborted(lostRanges(partition).catch(() => []), signal) ?? [];
-  for (const { from, to } of ranges) if (to <= start) onLoss?.({ topic, partition, from, to });
+  const ranges = await unlessAborted(lostRanges(partition), signal).catch((thrown) =>
+    onLookupFailure?.(toTrilogError(thrown))
+  );
+  for (const { from, to } of ranges ?? []) {
+    if (to <= start) onLoss?.({ topic, partition, from, to });
+  }
 }
 
 /**

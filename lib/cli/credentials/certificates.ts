@@ -2,6 +2,7 @@
 
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { type Certificate, TlsSockets } from "../../consensus/net/tls.ts";
 import { rejectionOf } from "../../base/tls_rejection.ts";
 
@@ -58,7 +59,7 @@ export async function trustProblemOf(
   const listener = sockets.listen("127.0.0.1:0");
   const accepted = listener.accept().then(async (socket) => {
     await socket.read(new Uint8Array(1)).finally(() => socket.close());
-  }).catch(() => {});
+  }).catch(ignoreBecause("the connecting side reports it"));
   try {
     (await sockets.connect(listener.address)).close();
     return null;

@@ -1,5 +1,6 @@
 /** This module holds a server's certificate and CAs, and replaces them while it runs. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
@@ -62,7 +63,7 @@ export class ServerTls {
   reload(): Promise<void> {
     // Reloads run in order, so that an earlier one cannot overwrite a later one.
     const reload = this.lastReload.then(() => this.loadFiles());
-    this.lastReload = reload.catch(() => {});
+    this.lastReload = reload.catch(ignoreBecause("its own caller receives the error"));
     return reload;
   }
 

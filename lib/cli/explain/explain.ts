@@ -3,6 +3,8 @@
  * report (the *evidence*), and prints the conclusions drawn from that state (the *findings*).
  */
 
+import { toTrilogError } from "../../base/errors.ts";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { raftViewMethod } from "../../consensus/node/raft_view.ts";
@@ -10,7 +12,7 @@ import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";
 import { type ClusterStatus, listGroupsMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
-import { printResults } from "../../terminal/terminal.ts";
+import { printError, printResults } from "../../terminal/terminal.ts";
 import { type Evidence, evidenceOf, isProblem } from "../../monitor/explain/evidence.ts";
 import { allJobReports } from "../../monitor/explain/job_reports.ts";
 import { lagsByTopic, lagsOfActiveGroups } from "../../monitor/explain/lagging.ts";
@@ -47,9 +49,14 @@ export async function explain(
     readContacts(status, callServer, SERVER_TIMEOUT_MS, METRICS_TIMEOUT_MS),
     readProgress(status, args.subject, callServer),
     stale ? new Map() : readStuck(status, callServer),
-    callManager(listGroupsMethod, { consistency: "stale" }, GROUPS_TIMEOUT_MS).catch(() => ({
-      groups: [],
-    })),
+    callManager(listGroupsMethod, { consistency: "stale" }, GROUPS_TIMEOUT_MS).catch((thrown) => {
+      const warning = `warning: the lag of groups was not checked. ${
+        toTrilogError(thrown).message
+      }`;
+      // Without a leader of the managers, the findings already say that they are incomplete.
+      if (!stale) printError(output.terminal, warning);
+      return { groups: [] };
+    }),
     readRecentHistory(callManager, systemClock.wallMs()),
   ]);
   const topicLags = lagsByTopic([...contacts.values()].flatMap(({ lags = [] }) => lags));
@@ -89,7 +96,7 @@ async function readProgress(
   if (partition === undefined || leader === undefined) return new Map();
   const request = { group: raftGroupName(partition), after: 0 };
   const view = await callServer(leader.address, raftViewMethod, request, PROGRESS_TIMEOUT_MS)
-    .catch(() => null);
+    .catch(ignoreBecause("the findings name a silent leader", null));
   const progress = view?.progress ?? [];
   return new Map([[
     subject!,

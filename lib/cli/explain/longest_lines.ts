@@ -3,6 +3,7 @@
  * belong to messages, so no metric carries them, and a user without `consume` gets no answer.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { displayText } from "../../base/encoding/bytes.ts";
 import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
 import { type ClusterStatus, COORDINATOR_TOPIC, listKeysMethod } from "../../queue/protocol/mod.ts";
@@ -32,7 +33,7 @@ export async function withLongestLines(
       limit: 1,
     };
     const list = await callServer(leader.address, listKeysMethod, request, TIMEOUT_MS)
-      .catch(() => null);
+      .catch(ignoreBecause("the key only adds detail to a finding", null));
     const first = list?.keys.at(0);
     if (first === undefined) return queue;
     const key = first.key && displayText(first.key);

@@ -3,6 +3,7 @@
  * groups.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
@@ -169,8 +170,9 @@ export function deleteGroup(
   { flags, args: { group }, ...output }: Invocation<QueueFlags, RequiredArgs<"group">>,
 ): Promise<number> {
   return withClient(flags, async (client) => {
-    // The settings only serve a warning, so the deletion reports any refusal.
-    const settings = await settingsOfWork(client, workName(group)).catch(() => null);
+    const settings = await settingsOfWork(client, workName(group)).catch(
+      ignoreBecause("the deletion reports the same failure", null),
+    );
     if (!await deleteWork(client, workName(group))) {
       const request = { requestId: newRequestId(), group: storedName(group) };
       await client.managers.request(deleteGroupMethod, request, REQUEST_TIMEOUT_MS);
@@ -225,9 +227,8 @@ export function deadJobs(
       );
       printError(output.terminal, `warning: ${warning}`);
     }
-    // The jobs have been revived, so a failure of this lookup must not fail the command.
     const described = flags.revive && jobs > 0
-      ? await client.jobs(group).describe().catch(() => null)
+      ? await client.jobs(group).describe().catch(ignoreBecause("it only serves a hint", null))
       : null;
     if (described?.settings.debounce) {
       const [warning] = await warningsInQueueTerms(client, group, [staleRetryWarning(group)]);

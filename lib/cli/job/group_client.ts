@@ -1,5 +1,6 @@
 /** This module connects the subcommands of `trilog job`, and explains a name that is an event's. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
 import type { Client } from "../../queue/client/client.ts";
@@ -20,7 +21,9 @@ export function withGroupClient<T>(
       return await run(client);
     } catch (cause) {
       if (group === undefined || toTrilogError(cause).code !== "no_such_group") throw cause;
-      const names = await subscriptionsOf(client, group).catch(() => []);
+      const names = await subscriptionsOf(client, group).catch(
+        ignoreBecause("the first error is thrown", []),
+      );
       if (names.length === 0) throw cause;
       const reason = "it is an event, whose jobs belong to its subscriptions. " +
         `Name one of them instead: ${listed(names)}`;

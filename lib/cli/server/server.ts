@@ -4,6 +4,7 @@
  */
 
 import { join as joinPath } from "@std/path";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { resolvesWithin } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
@@ -175,7 +176,11 @@ async function printAddress(
 ): Promise<void> {
   try {
     if (registering !== null) {
-      await resolvesWithin(systemClock, REGISTRATION_WAIT_MS, registering.catch(() => {}));
+      await resolvesWithin(
+        systemClock,
+        REGISTRATION_WAIT_MS,
+        registering.catch(ignoreBecause("the broker logs it")),
+      );
     }
     await terminal.print(JSON.stringify({ address }));
     await terminal.flush();

@@ -3,6 +3,7 @@
  * share it.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { unlessAborted } from "../../base/async/abort.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
@@ -60,7 +61,7 @@ export async function workInGroup(client: Client, loop: GroupLoop): Promise<void
   const interrupt = () => {
     if (isProcessing) return;
     onEnd?.();
-    consumer.stop().catch(() => {});
+    consumer.stop().catch(ignoreBecause("the loop awaits the same stop"));
   };
   signal.addEventListener("abort", interrupt, { once: true });
   try {
@@ -119,7 +120,6 @@ async function missingTopic(client: Client, topics: readonly string[]): Promise<
  * read everything.
  */
 async function refuseDeleted(client: Client, topics: readonly string[]): Promise<void> {
-  // If the managers do not respond, the cached metadata is used.
-  await client.refresh().catch(() => {});
+  await client.refresh().catch(ignoreBecause("the cached metadata is used"));
   for (const topic of topics) await client.topic(topic);
 }

@@ -1,5 +1,6 @@
 /** This module connects the commands that are clients of the queue to a cluster. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { unlessAborted } from "../../base/async/abort.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -59,7 +60,10 @@ export async function withClient<T>(
   const connected = signal === undefined ? connecting : unlessAborted(connecting, signal);
   const client = await connected.finally(() => noticeTimer?.cancel());
   if (client === null) {
-    connecting.then((lateClient) => lateClient.close(), () => {});
+    connecting.then(
+      (lateClient) => lateClient.close(),
+      ignoreBecause("the command was interrupted"),
+    );
     throw new TrilogError("cancelled", "Cannot connect: interrupted");
   }
   try {

@@ -1,11 +1,12 @@
 /** This module implements the subcommands of `trilog topic`, and formats topics for display. */
 
+import { type DetailedRow, readPartitionDetails } from "./partition_details.ts";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import {
   AUTO_CREATE,
   backupRoutineMethod,
-  compactedMethod,
   compactionOf,
   deleteTopicMethod,
   HOLD_IDS,
@@ -17,7 +18,6 @@ import {
   metadataMethod,
   raisedLimitOf,
   requireMessageLimit,
-  type ResponseOf,
   SQS_OPTION_PREFIX,
   type TopicMetadata,
   type TopicOption,
@@ -49,11 +49,7 @@ import {
   requestTopicCreation,
 } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
-import type { PartitionRow } from "../shared/cluster_view.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
-
-/** The deadline of a request to a broker for optional details. */
-const DETAILS_DEADLINE_MS = 3_000;
 
 const autoCreate = {
   type: "choice",
@@ -145,7 +141,10 @@ export async function describeTopic(
 ): Promise<void> {
   const topic = await readTopic(callManager, "describe", name);
   const status = await readCurrentStatus(callManager);
-  const partitions = await withOffsets(flags, partitionRows(status, name));
+  const { partitions, warning } = await withClient(
+    flags,
+    (client) => readPartitionDetails(client, partitionRows(status, name)),
+  );
   const options = await readOptions(callManager, name);
   const partitionObjects = partitions.map(({ topic: _, ...row }) => row);
   const settings = Object.fromEntries(options.map(({ name, value }) => [name, value]));
@@ -157,6 +156,7 @@ export async function describeTopic(
     ...partitionTable(partitions),
     ...compactionLines(partitions),
   ]);
+  if (warning !== null) printError(output.terminal, warning);
 }
 
 export const alterFlags = {
@@ -239,7 +239,9 @@ export async function deleteTopic(
   await printResult(output, { topic: name }, `deleted topic ${name}`);
   if (output.json) return;
   // An application may create its queue again at once, and then no error reveals the loss.
-  const backups = await callManager(backupRoutineMethod, {}, HINT_TIMEOUT_MS).catch(() => null);
+  const backups = await callManager(backupRoutineMethod, {}, HINT_TIMEOUT_MS).catch(
+    ignoreBecause("it only serves a hint", null),
+  );
   if (backups?.routine?.storedAtMs) printError(output.terminal, undeleteAdvice(name));
 }
 
@@ -297,12 +299,7 @@ function limitLines(options: readonly TopicOption[]): string[] {
     : [];
 }
 
-type Row = PartitionRow & {
-  /** The most recent compaction, if there has been one. */
-  readonly compacted?: NonNullable<ResponseOf<typeof compactedMethod>["last"]>;
-};
-
-function compactionLines(partitions: readonly Row[]): string[] {
+function compactionLines(partitions: readonly DetailedRow[]): string[] {
   return partitions.flatMap(({ partition, compacted }) => {
     if (compacted === undefined) return [];
     const { to, timeMs, dropped } = compacted;
@@ -312,39 +309,11 @@ function compactionLines(partitions: readonly Row[]): string[] {
   });
 }
 
-/**
- * Fetches the current offsets from the partition leaders, because the managers know only the
- * offsets that were reported in the last heartbeat.
- */
-function withOffsets(flags: QueueFlags, rows: readonly Row[]): Promise<Row[]> {
-  return withClient(flags, (client) =>
-    Promise.all(rows.map(async (row) => {
-      const { topic, partition } = row;
-      const offsetAt = (at: "earliest" | "latest") => client.offset(topic, partition, at);
-      try {
-        const [startOffset, endOffset] = await Promise.all([
-          offsetAt("earliest"),
-          offsetAt("latest"),
-        ]);
-        const bounds = { deadlineMs: DETAILS_DEADLINE_MS };
-        const { last } = await client
-          .partitionRequest(topic, partition, compactedMethod, {}, bounds)
-          // Brokers of earlier releases do not support compaction.
-          .catch(() => ({ last: null }));
-        // If `timeMs` is 0, the result does not describe a compaction. It describes the removal of
-        // finished jobs from a topic with `--until-done`, and is not shown.
-        return { ...row, startOffset, endOffset, ...(last?.timeMs ? { compacted: last } : {}) };
-      } catch {
-        return row;
-      }
-    })));
-}
-
 function topicObject({ name, partitions, settings }: TopicMetadata) {
   return { topic: name, partitions: partitions.length, ...settings };
 }
 
-function partitionTable(partitions: readonly Row[]): string[] {
+function partitionTable(partitions: readonly DetailedRow[]): string[] {
   return tableLines(
     [right("PARTITION"), "STATE", "LEADER", "REPLICAS", "OFFSETS", right("SIZE")],
     partitions.map((row) => [

@@ -3,7 +3,7 @@
  * and the offset ranges that retention or compaction has deleted.
  */
 
-import { toTrilogError } from "../../base/errors.ts";
+import { fallbackOn, ifUnsupported } from "../shared/fallbacks.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import type { RequestOptions } from "../../queue/client/connection/access.ts";
 import type { Client } from "../../queue/client/client.ts";
@@ -80,16 +80,4 @@ async function droppedIn(
 
 function ifDeleted<T>(fallback: T): (thrown: unknown) => T {
   return fallbackOn(["no_such_topic", "no_such_partition"], fallback);
-}
-
-/** Returns a fallback for requests that brokers of the first releases do not support. */
-function ifUnsupported<T>(fallback: T): (thrown: unknown) => T {
-  return fallbackOn(["unsupported_version"], fallback);
-}
-
-function fallbackOn<T>(codes: readonly string[], fallback: T): (thrown: unknown) => T {
-  return (thrown) => {
-    if (codes.includes(toTrilogError(thrown).code)) return fallback;
-    throw thrown;
-  };
 }

@@ -3,6 +3,7 @@
  * command, and its descendants are killed with it.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { concatBytes, displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import {
   type ProcessTree,
@@ -64,7 +65,7 @@ export class DenoLauncher implements CommandLauncher {
     this.running.set(pid, tree);
     // The write to standard input is not awaited. It may never finish, because a background process
     // of the command may keep the pipe open without reading from it.
-    sendInput(tree, input).catch(() => {});
+    sendInput(tree, input).catch(ignoreBecause("a command need not read its input"));
     let errorOutput = EMPTY_BYTES;
     const copy = copyStream(this.clock, child.stderr, Deno.stderr, (chunk) => {
       splitLines?.(chunk);
@@ -72,7 +73,9 @@ export class DenoLauncher implements CommandLauncher {
     }).then(() => {
       const isLineOpen = errorOutput.length > 0 && errorOutput.at(-1) !== NEWLINE;
       if (isLineOpen) splitLines?.(Uint8Array.of(NEWLINE));
-    }).catch(() => {}).finally(() => this.copies.delete(copy));
+    }).catch(ignoreBecause("the exit status decides the outcome")).finally(() =>
+      this.copies.delete(copy)
+    );
     this.copies.add(copy);
     const exited = child.status.then(async ({ code, signal }): Promise<CommandExit> => {
       this.running.delete(pid);

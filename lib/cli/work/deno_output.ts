@@ -3,6 +3,7 @@
  * that a slow reader delays a command but not the renewal of its lease.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { concatBytes, displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
 import { resolvesWithin } from "../../base/async/retry.ts";
@@ -68,7 +69,7 @@ export class CapturedOutput {
     stream: ReadableStream<Uint8Array>,
     private readonly maxBytes: number,
   ) {
-    this.closed = this.copy(stream).catch(() => {});
+    this.closed = this.copy(stream).catch(ignoreBecause("a broken pipe ends the output"));
   }
 
   /** Returns the output once it has been passed on. It exceeds `maxBytes` if the command's did. */

@@ -3,6 +3,7 @@
  * are finished, retried, released or rejected.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { labelOf } from "../../queue/client/workers/job_label.ts";
 import { concatBytes, displayText, utf8 } from "../../base/encoding/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
@@ -165,7 +166,9 @@ function killOnAbort(jobs: readonly Job[], command: LaunchedCommand): () => Tril
     command.kill();
     if (!isTimeout(reason)) return;
     const error = errorOf(reason.message, command);
-    for (const job of jobs) job.retry({ error }).catch(() => {});
+    for (const job of jobs) {
+      job.retry({ error }).catch(ignoreBecause("the worker handles a failed report"));
+    }
   };
   for (const { signal } of jobs) {
     if (signal.aborted) onAbort(signal.reason);

@@ -29,6 +29,7 @@
  *   node/bootstrap.ts).
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { levelOf } from "../../base/levels.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { MembershipTarget } from "../raft/types.ts";
@@ -52,7 +53,7 @@ export function raiseGroupLevel(replica: RaisableReplica, level: number): Promis
 /** Raises the group's feature level to `targetLevel` before its leader appends a command. */
 export function raiseBeforeCommand(replica: RaisableReplica, targetLevel: number): void {
   if (!replica.isLeader || targetLevel <= levelOf(replica.raft.membership)) return;
-  // If the raise is refused, for example during a membership change, the next command tries it
-  // again.
-  raiseGroupLevel(replica, targetLevel).catch(() => {});
+  raiseGroupLevel(replica, targetLevel).catch(
+    ignoreBecause("the next command repeats a refused raise"),
+  );
 }

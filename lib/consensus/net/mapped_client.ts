@@ -6,6 +6,7 @@
  * client can reach that server. It sends all calls for the server to that address.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { unlessAborted } from "../../base/async/abort.ts";
 import { deferred } from "../../base/async/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -80,7 +81,9 @@ export class MappedRpcClient extends RpcClient {
     // Connect to all bootstrap addresses now, to find out which server each one leads to. One
     // server's advertised address may be another server's external address, and calls would then
     // reach the wrong server without any error.
-    for (const address of this.settings.bootstrap) this.connect(address).catch(() => {});
+    for (const address of this.settings.bootstrap) {
+      this.connect(address).catch(ignoreBecause("a call to that server reports it"));
+    }
   }
 
   private async sendAfter(

@@ -4,6 +4,7 @@
  * and forwards it to the leader.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
@@ -239,5 +240,5 @@ export class MemberService {
  * members respond.
  */
 function wake(replica: Replica): void {
-  replica.readBarrier().catch(() => {});
+  replica.readBarrier().catch(ignoreBecause("only the read's messages matter"));
 }

@@ -14,6 +14,7 @@
  * a sync of the segment file itself.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type Disk, type DiskFile, isDiskFull, tryWrite } from "./disk.ts";
@@ -316,8 +317,9 @@ export class JournaledDisk extends DiskLayer {
       file = this.directSyncQueue.shift()
     ) {
       file.isQueuedForSync = false;
-      // The file remembers a failure and reports it to its log at the next sync.
-      await file.releaseJournal().catch(() => {});
+      await file.releaseJournal().catch(
+        ignoreBecause("the file reports it to its log at the next sync"),
+      );
     }
     this.directSyncWorkers -= 1;
   }
@@ -464,8 +466,9 @@ class JournaledFile extends FileLayer {
    * and the segment cannot be opened again.
    */
   private async closeWhenFlushed(): Promise<void> {
-    // After a failure, the file keeps its lap, and the next start replays it.
-    await this.syncDirectly().finally(() => this.closeNow()).catch(() => {});
+    await this.syncDirectly().finally(() => this.closeNow()).catch(
+      ignoreBecause("the file keeps its lap, which the next start replays"),
+    );
   }
 
   private closeNow(): void {

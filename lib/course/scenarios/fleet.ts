@@ -5,6 +5,7 @@
  */
 
 import { fail } from "@std/assert";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import {
   type ApplyMessage,
   MemoryPersister,
@@ -117,8 +118,10 @@ export class Fleet {
     const response = this.directedLinks === null || from === to
       ? this.transmit(call)
       : this.directedLinks.carry(call, () => this.transmit(call));
-    // The caller receives a rejection, and `callHandler` has reported it.
-    response.then((bytes) => bytes !== null && this.tap.onResponse(call), () => {});
+    response.then(
+      (bytes) => bytes !== null && this.tap.onResponse(call),
+      ignoreBecause("`callHandler` reports it"),
+    );
     return response;
   }
 
@@ -142,7 +145,10 @@ export class Fleet {
     };
     // While a handler waits, other events may raise the term, and need not have stored it yet.
     if (response instanceof Promise) {
-      response.then((bytes) => onRespond(bytes, before.term), () => {});
+      response.then(
+        (bytes) => onRespond(bytes, before.term),
+        ignoreBecause("`callHandler` reports it"),
+      );
     } else onRespond(response, raft.getState().term);
     return response;
   }

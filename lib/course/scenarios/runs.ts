@@ -1,5 +1,6 @@
 /** This module runs one scenario with several seeds, and explains the first failure. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { type Failure, failureOf } from "../../verify/failure/failure.ts";
 import type { Excerpt, Recording } from "../../verify/failure/recording.ts";
 import { Rejections } from "../../verify/sim/rejections.ts";
@@ -95,11 +96,10 @@ async function explain(
   host: RunHost,
 ): Promise<Pick<ScenarioResult, "message" | "where" | "recording">> {
   let recorder: Recorder | null = null;
-  // A submission that breaks the recorder only loses its replay.
   const recorded = await record(scenario, seed, submission, (world) => {
     recorder = world.recorder;
     host.onBegin(scenario, world);
-  }).catch(() => null);
+  }).catch(ignoreBecause("a submission that breaks the recorder only loses its replay", null));
   const isTimeout = cause instanceof NoProgressError;
   const rule = cause instanceof BrokenRule ? COURSE_RULES[cause.rule] : undefined;
   const run = recorded && { ...recorded, failure: message, isTimeout, rule };

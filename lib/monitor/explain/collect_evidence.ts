@@ -3,6 +3,7 @@
  * cluster is based. It queries the managers and the individual servers.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
 import { rejectionOf } from "../../base/tls_rejection.ts";
@@ -104,7 +105,10 @@ export async function readContacts(
     // still counts as reachable.
     const metrics = responses.get(address)!.then(
       ({ families }) => reportsIn(id, families),
-      () => ({ freeBytes: null, lacksMetrics: true }),
+      ignoreBecause("a finding says that the metrics are missing", {
+        freeBytes: null,
+        lacksMetrics: true,
+      }),
     );
     const probed = await probe.then(() => ({ failure: null }), contactOutcome);
     // The managers' leader has just returned the status, so it is probably only slow.

@@ -4,6 +4,7 @@
  * single status query cannot show.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { historyMethod } from "../../queue/protocol/mod.ts";
 import type { Severity } from "./catalog/definition.ts";
 import type { GroupLag, ServerFlags } from "./evidence.ts";
@@ -75,9 +76,7 @@ export async function readRecentHistory(
 ): Promise<RecentHistory> {
   const afterMs = Math.max(0, nowMs - FULL_SAMPLE_INTERVAL_MS - 2 * MINUTE_MS);
   const { moments } = await callManagers(historyMethod, { afterMs }, HISTORY_TIMEOUT_MS).catch(
-    () => ({
-      moments: [],
-    }),
+    ignoreBecause("the history only adds trends", { moments: [] }),
   );
   const seen = moments.map(({ timeMs, seen }) => ({ timeMs, ...JSON.parse(seen) as Moment }));
   const lastWithLag = seen.findLast(({ behind }) => behind !== undefined);

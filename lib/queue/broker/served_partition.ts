@@ -3,6 +3,7 @@
  * broker keeps for every replica on its disk.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import {
   boundsResponse,
   type BoundsResult,
@@ -174,9 +175,9 @@ export class ServedPartition extends ServedReplica {
     const { firstOffset: offset, machine } = this;
     if (machine.endOffset >= offset || this.isAdvancing || !this.isCurrentLeader) return;
     this.isAdvancing = true;
-    proposeBoundsCommand(this, { kind: "advance", offset }).catch(() => {}).finally(() =>
-      this.isAdvancing = false
-    );
+    proposeBoundsCommand(this, { kind: "advance", offset }).catch(
+      ignoreBecause("the next request or leader repeats it"),
+    ).finally(() => this.isAdvancing = false);
   }
 }
 

@@ -1,5 +1,6 @@
 /** This module creates, alters, lists and deletes topics for applications. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
@@ -265,8 +266,9 @@ export class TopicAdmin {
   /** Makes a change and refreshes the client's metadata, so that its next call sees the change. */
   private async change<Request>(method: Method<Request, unknown>, request: Request): Promise<void> {
     await this.access.managers.request(method, request, ADMIN_TIMEOUT_MS);
-    // The change has already succeeded. If this refresh fails, the client refreshes again later.
-    await this.access.latestMetadata().catch(() => {});
+    await this.access.latestMetadata().catch(
+      ignoreBecause("the change has succeeded, and a refresh follows later"),
+    );
   }
 }
 

@@ -4,6 +4,7 @@
  * are released without costing an attempt.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { WorkJob, WorkRequest, WorkResponse } from "../protocol/mod.ts";
@@ -117,5 +118,7 @@ export async function abandonPoll(
     signal: new AbortController().signal,
     remainingMs: () => Math.min(deadlineMs, limits.responseMs),
   };
-  await sendWorkRequest(queue, exchange, { ...work, results }).catch(() => {});
+  await sendWorkRequest(queue, exchange, { ...work, results }).catch(
+    ignoreBecause("the jobs return when their lease expires"),
+  );
 }

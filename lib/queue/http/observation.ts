@@ -8,6 +8,7 @@
  * Only the leader of a partition reports its metrics, so sums across servers are correct.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";
 import { metric } from "../../base/metric_catalog.ts";
@@ -129,7 +130,7 @@ async function scrapeCluster(
   );
   const scrape = async (role: string, { id, address }: { id: string; address: string }) => {
     const families = await observation.metrics(address, Math.min(SCRAPE_MS, remainingMs()))
-      .catch(() => null);
+      .catch(ignoreBecause("`trilog_up` reports it", null));
     const up = metric("trilog_up", families === null ? 0 : 1);
     return { role, server: id, families: [up, ...families ?? []] };
   };

@@ -7,6 +7,7 @@
  * its changes.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
 import { isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
@@ -110,8 +111,7 @@ export class StoreWatches {
       throw requestError("overloaded", "this server has too many watchers");
     }
     const poll = this.read(prefix, after, waitMs, timeoutMs).finally(() => this.polls.delete(name));
-    // The poll may fail when no stream waits for it any longer.
-    poll.catch(() => {});
+    poll.catch(ignoreBecause("its streams report it, if any still wait"));
     this.polls.set(name, poll);
     return poll;
   }

@@ -7,6 +7,8 @@
  * no message.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
+import { awaitedLater } from "../../base/async/deferred.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { type Fetched, PartitionReader } from "../client/consumer/partition_reader.ts";
@@ -112,8 +114,9 @@ class TopicEvents {
   private async nextCheck(): Promise<FetchResult> {
     await sleep(this.queue.clock, CHECK_MS);
     if (this.signal.aborted) return null;
-    // Errors are ignored here, because the fetches report a topic that was deleted or replaced.
-    const metadata = await this.queue.topic(this.topic.name).catch(() => this.topic);
+    const metadata = await this.queue.topic(this.topic.name).catch(
+      ignoreBecause("the fetches report a deleted or replaced topic", this.topic),
+    );
     if (topicIdOf(metadata) === this.cursor.topicId) this.readNewPartitions(metadata);
     return null;
   }
@@ -138,7 +141,7 @@ class TopicEvents {
     const fetchResult = reader.next().then((fetched) => ({ reader, fetched }));
     // The fetch may fail while the client is still reading another chunk, or after the stream has
     // ended.
-    fetchResult.catch(() => {});
+    awaitedLater(fetchResult);
     // `Promise.race` prefers earlier entries, so move this partition to the end to keep it from
     // starving the others.
     this.fetches.delete(reader.partition);

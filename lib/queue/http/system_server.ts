@@ -9,6 +9,10 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import { type AddressInfo, connect, type Server as Listener, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { type Logger, silentLogger } from "../../base/logging/logger.ts";
+import { awaitedLater } from "../../base/async/deferred.ts";
+import { logFailure } from "../../base/logging/failure_log.ts";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { utf8 } from "../../base/encoding/bytes.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -73,6 +77,8 @@ export interface HttpServerOptions {
   /** The certificate and key in PEM format. If they are set, only HTTPS is served. */
   readonly certificate?: Certificate | undefined;
   readonly clock: Clock;
+  /** Receives the failures of the listener. */
+  readonly logger?: Logger;
   /** Answers a request. It must not reject. */
   readonly handle: (request: HttpRequest) => Promise<HttpResponse>;
   /** Returns the rules for a request of another API on this port, or null for the usual ones. */
@@ -277,8 +283,11 @@ export class HttpServer {
       this.server.close();
     }
     this.server = this.newServer();
+    const { logger = silentLogger } = this.options;
     // If binding fails, the next check tries again.
-    await this.bind(this.port).catch(() => {});
+    await this.bind(this.port).catch(
+      logFailure(logger, "cannot listen for HTTP again yet", {}, "warn"),
+    );
   }
 
   /** The address that is actually bound. */
@@ -358,9 +367,7 @@ export class HttpServer {
     const body = releases === null
       ? readBody()
       : this.readInTurn(declaredBytes, readBody, releases, disconnected.signal);
-    // A rejection is reported when this request is answered. Until then the promise needs a
-    // handler.
-    body.catch(() => {});
+    awaitedLater(body);
     const answer = async () => {
       try {
         const answer = await this.options.handle({
@@ -389,7 +396,11 @@ export class HttpServer {
     // as the callback for a disconnect.
     await this.connections.respondInOrder(request.socket, answer, end);
     this.bodiesBytes -= reservedBytes;
-    if (releases !== null) void body.catch(() => {}).then(() => releases.forEach((end) => end()));
+    if (releases !== null) {
+      void body.catch(ignoreBecause("the response has reported it")).then(() =>
+        releases.forEach((end) => end())
+      );
+    }
   }
 
   /**

@@ -1,5 +1,6 @@
 /** This module implements the HTTP routes with which workers lease jobs and report outcomes. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { batched } from "../../base/collections/batched.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { idempotencyKeyOf } from "../client/workers/idempotency_key.ts";
@@ -102,7 +103,10 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
 async function retriesOf(queue: Queue, group: string, jobs: readonly WorkJob[]): Promise<number> {
   if (jobs.length === 0) return Infinity;
   return await callCoordinatorOf(queue, group, describeWorkMethod, { group }, 1_000)
-    .then(({ settings }) => settings.retries, () => Infinity);
+    .then(
+      ({ settings }) => settings.retries,
+      ignoreBecause("the jobs are leased already", Infinity),
+    );
 }
 
 /** Returns the time for which a request waits for a job. */

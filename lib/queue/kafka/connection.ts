@@ -5,11 +5,12 @@
  * connection holds at most one large response in memory.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import type { AppendQueue } from "../../base/load/append_queue.ts";
 import type { Release } from "../../base/load/byte_reservations.ts";
 import { concatBytes } from "../../base/encoding/bytes.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
-import { deferred } from "../../base/async/deferred.ts";
+import { awaitedLater, deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { UNTHROTTLED_BYTES } from "../../base/load/request_throttle.ts";
@@ -221,8 +222,7 @@ export class KafkaConnection {
   private async produce(frame: Uint8Array, tickets: RequestTickets): Promise<StartedRequest> {
     const { dispatcher, peer } = this.options;
     const response = dispatcher.respond(frame, peer, tickets);
-    // A rejection is handled when it is time to send this response.
-    response.catch(() => {});
+    awaitedLater(response);
     await this.holdUntilStarted(frame.length);
     return { response };
   }
@@ -247,12 +247,11 @@ export class KafkaConnection {
     this.pendingBytes += bytes;
     if (this.pending.push(request) === 1) return void this.sendResponses();
     if (typeof response === "function") return;
-    // A rejection is handled when it is time to send this response.
     response.then((frame) => {
       request.ready = frame;
       this.readyBytes += frame?.length ?? 0;
       this.reportMemoryUse();
-    }, () => {});
+    }, ignoreBecause("`sendResponses` handles it"));
   }
 
   /** Answers the pending requests. After a failure they stay pending, so that none is answered. */

@@ -3,6 +3,7 @@
  * of each API, and sets up login and permissions for each connection.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
@@ -216,7 +217,7 @@ export class KafkaGateway implements OtherProtocol {
       FEATURE_LEVEL_WAIT_MS,
       levelReceived,
       timeoutError,
-    ).catch(() => {});
+    ).catch(ignoreBecause("the gateway works at the level that it knows"));
   }
 }
 

@@ -1,5 +1,6 @@
 /** This module builds the metadata for clients and the status of the cluster for operators. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import type { ResponseThrottle } from "../../base/load/response_throttle.ts";
 import { isValidName } from "../../base/limits.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
@@ -36,7 +37,7 @@ export class ClusterViews {
     await this.options.leadership.barrier(call, request.consistency);
     // A topic that is created right after a restart must get the default of the new flag.
     const change = request.consistency === "stale" ? null : this.options.defaultRetention.publish();
-    if (change !== null) await change.catch(() => {});
+    if (change !== null) await change.catch(ignoreBecause("the next check repeats the change"));
     if (this.partitionsOf(request.topics) > MAX_CHEAP_PARTITIONS) {
       await this.options.responseThrottle.acquire(call);
     }

@@ -5,6 +5,8 @@
  * their secret keys, and every other server stores a copy.
  */
 
+import type { Logger } from "../../base/logging/logger.ts";
+import { logFailure } from "../../base/logging/failure_log.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { every } from "../../base/async/periodic.ts";
 import { clusterKeys, type StoredKey } from "../../consensus/net/keys.ts";
@@ -30,7 +32,10 @@ export function storeSigningKey(source: SigningKeySource): Uint8Array {
 
 /** Stores the leading manager's key once the cluster has users. Returns null if none is needed. */
 export function copySigningKey(
-  { storedSigningKey: stored, clock }: SigningKeySource & { readonly clock: Clock },
+  { storedSigningKey: stored, clock, logger }: SigningKeySource & {
+    readonly clock: Clock;
+    readonly logger: Logger;
+  },
   users: { readonly required: boolean },
   requestKey: () => Promise<{ readonly key: Uint8Array }>,
 ): Timer | null {
@@ -41,7 +46,9 @@ export function copySigningKey(
     if (isRequesting || !users.required) return;
     isRequesting = true;
     // After a failure, such as a full disk or a leader of an earlier release, the next check retries.
-    requestKey().then(({ key }) => stored.store(key)).catch(() => {})
+    requestKey().then(({ key }) => stored.store(key)).catch(
+      logFailure(logger, "cannot store the cluster's signing key yet"),
+    )
       .finally(() => isRequesting = false);
   });
   return timer;

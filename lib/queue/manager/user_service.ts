@@ -3,6 +3,7 @@
  * answers them.
  */
 
+import { logFailure } from "../../base/logging/failure_log.ts";
 import { displayText } from "../../base/encoding/bytes.ts";
 import { ChangeNotifier } from "../../base/async/change_notifier.ts";
 import { sleep } from "../../base/time/clock.ts";
@@ -137,7 +138,8 @@ export class UserService {
       try {
         await leadership.barrier();
         this.loadUsers();
-      } catch {
+      } catch (thrown) {
+        logFailure(this.options.logger, "cannot load the users yet")(thrown);
         await sleep(clock, RETRY_DELAY_MS);
       }
     }

@@ -4,6 +4,7 @@
  * can create and look up registrations.
  */
 
+import { logFailure } from "../../base/logging/failure_log.ts";
 import type { Timer } from "../../base/time/clock.ts";
 import { every } from "../../base/async/periodic.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
@@ -65,7 +66,9 @@ class RegistrationUses {
     const uses = [...this.uses.values()];
     this.uses.clear();
     // After a failure, the next use is recorded again.
-    this.options.leadership.run(recordUses, { uses }).catch(() => {});
+    this.options.leadership.run(recordUses, { uses }).catch(
+      logFailure(this.options.logger, "cannot record the use of registrations"),
+    );
   }
 }
 

@@ -3,6 +3,7 @@
  * worker, so that names, values and messages are checked by the same rules.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { displayText, textOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -165,7 +166,7 @@ export class LocalJob {
         const error = thrown ?? `The handler threw ${thrown}`;
         return error instanceof PermanentError ? job.reject({ error }) : job.retry({ error });
       },
-    ).catch(() => {});
+    ).catch(ignoreBecause("`ended` has the outcome of the attempt"));
     return { job, ended };
   }
 

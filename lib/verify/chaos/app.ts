@@ -6,6 +6,7 @@
  */
 
 import { TextLineStream } from "@std/streams";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { unlessAborted } from "../../base/async/abort.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -139,7 +140,9 @@ class AppRun {
   private async watchGroup(client: Client): Promise<void> {
     while (!this.stopped) {
       await sleep(systemClock, CHECK_INTERVAL_MS);
-      this.finished = await hasFinished(client).catch(() => false);
+      this.finished = await hasFinished(client).catch(
+        ignoreBecause("faults make requests fail", false),
+      );
     }
   }
 

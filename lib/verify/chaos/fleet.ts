@@ -5,6 +5,7 @@
  */
 
 import { join } from "@std/path";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { privateFiles } from "../../base/platform/deno_private_files.ts";
 import { Retry } from "../../base/async/retry.ts";
@@ -261,8 +262,7 @@ export class Fleet {
     const logFile = join(this.root, "logs", `${name}.${this.starts}.log`);
     const process = new Child({ id: name, words: args, logFile, ...(shim && { env: shim.env }) });
     const started = process.listening();
-    // A server may be killed before it listens.
-    started.catch(() => {});
+    started.catch(ignoreBecause("a server may be killed before it listens"));
     return { process, started };
   }
 

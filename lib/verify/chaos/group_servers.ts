@@ -4,6 +4,7 @@
  * also called nodes.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
@@ -159,7 +160,11 @@ export class GroupServers {
 
   /** Returns the status of each node, or null for a node that does not respond. */
   private statuses(): Promise<(NodeStatus | null)[]> {
-    return Promise.all(this.nodes.map((one) => one.status(STATUS_TIMEOUT_MS).catch(() => null)));
+    return Promise.all(
+      this.nodes.map((one) =>
+        one.status(STATUS_TIMEOUT_MS).catch(ignoreBecause("faults make requests fail", null))
+      ),
+    );
   }
 }
 

@@ -6,6 +6,7 @@
  * like a network that drops packets for a while until TCP retransmits them.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { connect } from "../../base/platform/deno_connect.ts";
 import { unpack } from "../../base/encoding/msgpack.ts";
 
@@ -92,7 +93,7 @@ class Proxy {
   }
 
   private track(work: Promise<void>): void {
-    const task = work.catch(() => {});
+    const task = work.catch(ignoreBecause("a link is meant to break"));
     this.work.add(task);
     void task.then(() => this.work.delete(task));
   }

@@ -4,6 +4,7 @@
  * the end, the whole log is compared with the responses that the producers received.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { textOf } from "../../base/encoding/bytes.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -107,7 +108,7 @@ class Partition {
       const length = random.chance(0.5) ? 1 : random.between(2, MAX_BURST_MESSAGES);
       const sends = Array.from({ length }, () => this.send(producer, name, count += 1));
       if ((await Promise.all(sends)).includes(false)) {
-        await producer.stop().catch(() => {});
+        await producer.stop().catch(ignoreBecause("the failed sends are recorded"));
         producer = this.servers.client.producer();
       }
       await sleep(systemClock, random.between(10, 200));

@@ -4,6 +4,7 @@
  */
 
 import { join } from "@std/path";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { unlessAborted } from "../../base/async/abort.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -192,7 +193,9 @@ class Run {
     let ended = false;
     const watch = async () => {
       while (!ended) {
-        leadersByGroup = await workload.leaders().catch(() => new Map());
+        leadersByGroup = await workload.leaders().catch(
+          ignoreBecause("faults make requests fail", new Map()),
+        );
         this.recordLeaders(leadersByGroup);
         await sleep(systemClock, LEADER_POLL_MS);
       }

@@ -4,6 +4,7 @@
  * and the topics are audited.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { textOf } from "../../base/encoding/bytes.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -98,7 +99,9 @@ class StepsClients {
 
   close(): void {
     this.isDraining = false;
-    for (const loops of [this.producers, this.consumers]) loops.stop().catch(() => {});
+    for (const loops of [this.producers, this.consumers]) {
+      loops.stop().catch(ignoreBecause("the run is over"));
+    }
     for (const client of [this.servers.client, ...this.workerClients]) client.close();
   }
 

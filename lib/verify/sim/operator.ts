@@ -6,6 +6,7 @@
  * immediately, and in others it is a learner until it has caught up.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import type { MembershipTarget, ReplicaId } from "../../consensus/raft/types.ts";
 import { stableMembershipOf } from "../../queue/broker/links/leader_view.ts";
@@ -65,10 +66,10 @@ export class Operator {
     const leader = this.cluster.leader(group);
     if (leader === null || this.rebuildQuarantined(leader, group)) return;
     const next = this.nextMembership(leader, group);
-    // If the change is refused, for example because another one is in progress or leadership was
-    // lost, the next round retries it.
-    if (next !== null) leader.changeMembers(next).catch(() => {});
-    else if (this.needsRaise(leader, group)) raiseGroupLevel(leader, HIGHEST_LEVEL).catch(() => {});
+    if (next !== null) leader.changeMembers(next).catch(ignoreBecause("the next round repeats it"));
+    else if (this.needsRaise(leader, group)) {
+      raiseGroupLevel(leader, HIGHEST_LEVEL).catch(ignoreBecause("the next round repeats it"));
+    }
   }
 
   private needsRaise(leader: Replica, group: number): boolean {
@@ -101,7 +102,7 @@ export class Operator {
     const members = Object.entries(membership.nodes).map(([id, info]) => ({ id, ...info }));
     const without = (ids: readonly ReplicaId[]) => ids.filter((id) => id !== node.id);
     const next = membersOf(members, without(membership.voters), without(membership.learners));
-    leader.changeMembers(next).catch(() => {});
+    leader.changeMembers(next).catch(ignoreBecause("the next round repeats it"));
     return true;
   }
 

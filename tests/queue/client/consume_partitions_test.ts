@@ -212,15 +212,19 @@ Deno.test("messages that arrive during the lookup of a relative position do not 
   assertEquals((await new Run(world).start(8, busy).end()).length, 8);
 });
 
-Deno.test("a loss before the first message is reported, and a failed lookup is ignored", async () => {
+Deno.test("a loss before the first message is reported, and so is a failed lookup", async () => {
   await using world = await worldWith(1);
   world.partition("t", 0).applier.command({ kind: "advance", offset: 1_000 });
   world.partition("t", 0).produce("new");
   const losses: number[][] = [];
   const onLoss: ConsumeOptions["onLoss"] = ({ from, to }) => void losses.push([from, to]);
   const found = () => Promise.resolve(world.partition("t", 0).machine.missingOffsets);
+  const failures: string[] = [];
+  const onLookupFailure = ({ message }: Error) => void failures.push(message);
   for (const lostRanges of [found, () => Promise.reject(new Error("no answer"))]) {
-    assertEquals(await new Run(world, { onLoss, lostRanges }).start().end(), ["new"]);
+    const run = new Run(world, { onLoss, lostRanges, onLookupFailure });
+    assertEquals(await run.start().end(), ["new"]);
   }
+  assertEquals(failures, ["Cannot carry on: no answer"]);
   assertEquals(losses, [[0, 1_000]]);
 });

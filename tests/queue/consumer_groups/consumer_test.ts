@@ -4,6 +4,7 @@
  */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { forgetWarnings } from "../../../lib/queue/client/warnings.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import {
@@ -395,4 +396,25 @@ Deno.test("with pauses and lost responses nothing is skipped, and everything is 
       assertEquals(world.partition("t", number).committed(), produced, `seed ${seed}`);
     }
   }
+});
+
+Deno.test("automatic commits that are refused cause one warning, and lost ones cause none", async () => {
+  await using world = await worldWithMessages(1, 3);
+  const printed: string[] = [];
+  const { error } = console;
+  console.error = (line) => printed.push(line);
+  using _restore = { [Symbol.dispose]: () => console.error = error };
+  forgetWarnings();
+  let failure = new TrilogError("unavailable", "Cannot commit: no leader");
+  world.loses = (method) => {
+    if (method === "broker.commit") throw failure;
+    return false;
+  };
+  world.consume(["t"]);
+  await world.pass(20 * second);
+  assertEquals(printed, []);
+  failure = new TrilogError("not_authorized", "Cannot commit: no permission");
+  await world.pass(20 * second);
+  assertEquals(printed.length, 1);
+  assert(printed[0].endsWith("may be delivered again. Cannot commit: no permission"), printed[0]);
 });

@@ -8,6 +8,7 @@
  */
 
 import { setImmediate } from "node:timers";
+import { ignoreBecause } from "../../../lib/base/async/ignored_failures.ts";
 
 /** The kinds of frames. A header holds the frame's length, its kind and the number of a batch. */
 const [SUBSCRIBE, PRODUCE, APPEND, STORED, DONE, DATA] = [1, 2, 3, 4, 5, 6];
@@ -76,8 +77,9 @@ class Connection {
   }
 
   flush(): void {
-    // A broken connection also ends `read`, whose caller reports it.
-    if (this.queued > 0 && !this.isWriting) this.write().catch(() => {});
+    if (this.queued > 0 && !this.isWriting) {
+      this.write().catch(ignoreBecause("it also ends `read`, whose caller reports it"));
+    }
   }
 
   /** Passes each frame to the replicator, until the other side closes the connection. */
@@ -189,7 +191,9 @@ class Replicator {
 /** Connects to another replicator, which may not be listening yet. */
 async function connect(port: number): Promise<Deno.TcpConn> {
   while (true) {
-    const socket = await Deno.connect({ hostname, port }).catch(() => null);
+    const socket = await Deno.connect({ hostname, port }).catch(
+      ignoreBecause("the attempt is repeated", null),
+    );
     if (socket !== null) return socket;
     await new Promise((resolve) => setTimeout(resolve, 50));
   }

@@ -4,6 +4,7 @@
  * request id as the first attempt.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
@@ -73,7 +74,10 @@ export class LabClient {
     const responses = lines.map((line) => {
       const request = this.parse(line);
       if (typeof request === "string") return Promise.resolve(false);
-      return this.call(address, request).then(() => true, () => false);
+      return this.call(address, request).then(
+        () => true,
+        ignoreBecause("the call has reported it", false),
+      );
     });
     void Promise.all(responses).then((all) => {
       this.report(`${all.filter((answered) => answered).length} of ${size} commands were answered`);

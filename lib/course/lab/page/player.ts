@@ -3,6 +3,7 @@
  * contains no markup.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Chapter } from "../engine/director.ts";
 import { LESSONS } from "../engine/lessons.ts";
 import type { Link } from "../engine/link.ts";
@@ -225,7 +226,9 @@ export class Player {
 
   /** Runs `work` after the operation in progress has finished, so that no user input is lost. */
   private async exclusively(work: () => Promise<void>): Promise<void> {
-    while (this.currentOperation !== null) await this.currentOperation.catch(() => {});
+    while (this.currentOperation !== null) {
+      await this.currentOperation.catch(ignoreBecause("its own caller receives the error"));
+    }
     this.currentOperation = work();
     try {
       await this.currentOperation;

@@ -82,10 +82,15 @@ function handleEvent({ name, data }) {
   scheduleRedraw();
 }
 
+/** The page cannot import lib/base/async/ignored_failures.ts, which explains this function. */
+export const ignoreBecause = (_reason, fallback) => () => fallback;
+
 /** Checks whether the event stream failed because the user must sign in. */
 export async function checkToken() {
   const stop = new AbortController();
-  const response = await fetch("dashboard/events", { signal: stop.signal }).catch(() => null);
+  const response = await fetch("dashboard/events", { signal: stop.signal }).catch(
+    ignoreBecause("the page shows that it is disconnected", null),
+  );
   stop.abort();
   if (response?.status !== 401) return;
   store.needsToken = true;
@@ -156,7 +161,9 @@ export async function signOut() {
 /** Reads a response of the API. The error pages of a proxy are not JSON. */
 function fieldsOf(response, parse = JSON.parse) {
   const message = `Cannot reach this manager: a proxy answered with status ${response.status}`;
-  return response.text().then(parse).catch(() => ({ message }));
+  return response.text().then(parse).catch(
+    ignoreBecause("the status says more than a syntax error", { message }),
+  );
 }
 
 /** Calls the API. Throws an error with the server's message and `code` on failure. */

@@ -4,6 +4,7 @@
  * replaced a leader that is down.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { TcpPeers } from "../../../consensus/net/peers.ts";
 import type { Caller } from "../../../consensus/net/rpc_client.ts";
 import type { ReplicaId } from "../../../consensus/raft/types.ts";
@@ -45,8 +46,7 @@ export class LinkWitnesses {
       const witness = linked[absence.checks % linked.length].peer;
       this.followsAsLeader(witness, peer).then(
         (follows) => absence.wasSeenLeading ||= follows,
-        // The next check asks again.
-        () => {},
+        ignoreBecause("the next check asks again"),
       );
     }
     return missing.filter((peer) => this.absences.get(peer)?.wasSeenLeading);

@@ -3,6 +3,7 @@
  * them in its own log. From feature level 2 on, the coordinator partitions store them.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { CoordinatorPreparation } from "../feature_level.ts";
@@ -33,8 +34,7 @@ export async function changeInPartition(
   command: OffsetCommand,
   coordinators: CoordinatorPreparation,
 ): Promise<Packable> {
-  // If this fails, a later call tries again.
-  coordinators.prepare().catch(() => {});
+  coordinators.prepare().catch(ignoreBecause("a later call tries again"));
   // `keep_offset` is the offset commit of a Kafka client. Feature level 1 stores no leader epoch.
   const stored = command.kind === "keep_offset" ? { ...command, leaderEpoch: null } : command;
   const { response } = await partition.replica.propose(encodeCommand(stored));

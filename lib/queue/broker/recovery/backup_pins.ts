@@ -3,6 +3,7 @@
  * topic option `--until-done` from deleting messages that the backup still needs.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { encodeCommand } from "../../partition/commands.ts";
 import type { ServedPartition } from "../served_partition.ts";
 
@@ -14,7 +15,9 @@ export function isPinned({ machine: { backups }, replica }: ServedPartition): bo
   if (backups.isPinned && replica.isLeader && backups.hasExpiredPins(replica.logTimeMs())) {
     // The `stamp` command only records the log append time, which removes expired pins. If the
     // proposal fails, the next check retries it.
-    replica.propose(encodeCommand({ kind: "stamp" })).catch(() => {});
+    replica.propose(encodeCommand({ kind: "stamp" })).catch(
+      ignoreBecause("the next check repeats it"),
+    );
   }
   return backups.isPinned;
 }

@@ -16,6 +16,7 @@
  * participated or no longer does.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { LogFields } from "../../../base/logging/logger.ts";
 import type { LogId, Membership } from "../../../consensus/raft/types.ts";
@@ -403,7 +404,7 @@ export class Hosting {
       this.discard(pending.filter((replica) => !mayStart(replica)));
       this.start(pending.filter(mayStart));
     });
-    this.pendingStart = pendingStart.catch(() => {});
+    this.pendingStart = pendingStart.catch(ignoreBecause("its own caller receives the error"));
     return pendingStart;
   }
 

@@ -7,6 +7,7 @@
  * A partition is "quiescent" if its Raft group is idle, and "active" otherwise.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
 import { sleep, TIME_SLICE_MS } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
@@ -635,7 +636,9 @@ function wakeForLearners(
     membership.learners.includes(id) &&
     (lastContactMs === null || match < last.index || isLeftOut(id))
   );
-  if (hasLaggingLearner) replica.readBarrier().catch(() => {});
+  if (hasLaggingLearner) {
+    replica.readBarrier().catch(ignoreBecause("only the read's messages matter"));
+  }
 }
 
 /** The usual order, because clients wait for new replicas, and each deletion takes several syncs. */

@@ -25,7 +25,7 @@
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
-import { FailureLog } from "../../../base/logging/failure_log.ts";
+import { logFailure } from "../../../base/logging/failure_log.ts";
 import { COMPACTION_LEVEL } from "../../../base/levels.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
 import type { Random } from "../../../base/prng.ts";
@@ -79,10 +79,8 @@ export class Compaction {
   private readonly schedules = new WeakMap<ServedPartition, CompactionSchedule>();
   /** The partitions that are due, in the order in which they became due. */
   private readonly queue = new Map<ServedPartition, Omit<RoundContext, "settings">>();
-  private readonly failures: FailureLog;
 
   constructor(private readonly options: CompactionOptions) {
-    this.failures = new FailureLog(options.logger, "cannot compact a partition");
   }
 
   /**
@@ -108,7 +106,7 @@ export class Compaction {
       return schedule.plan(settings, nowMs) !== null || schedule.needsSearch(settings, nowMs);
     } catch (thrown) {
       // An unreadable entry must not stop the caller from checking the other partitions.
-      this.logFailure(partition, thrown);
+      this.failureHandler(partition)(thrown);
       return false;
     }
   }
@@ -133,13 +131,13 @@ export class Compaction {
     // A Map's iterator also visits entries that are added during the loop.
     for (const [partition, queued] of this.queue) {
       this.queue.delete(partition);
-      await this.compact(partition, queued).catch((thrown) => this.logFailure(partition, thrown));
+      await this.compact(partition, queued).catch(this.failureHandler(partition));
     }
     this.running = null;
   }
 
-  private logFailure({ label }: ServedPartition, thrown: unknown): void {
-    this.failures.add(thrown, { partition: label });
+  private failureHandler({ label }: ServedPartition): (thrown: unknown) => void {
+    return logFailure(this.options.logger, "cannot compact a partition", { partition: label });
   }
 
   /**

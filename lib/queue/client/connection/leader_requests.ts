@@ -1,5 +1,6 @@
 /** This module sends a request to a partition's leader, and retries it until it gets a response. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { Retry } from "../../../base/async/retry.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { COORDINATOR_LEVEL, isUnsupportedVersion } from "../../../base/levels.ts";
@@ -28,8 +29,9 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
 ): Promise<Result> {
   let isLost = false;
   if (group !== undefined) {
-    // A routing error is ignored here, because the attempts below will report it.
-    const route = await pinnedRoute(client, topic, partition, pin).catch(() => null);
+    const route = await pinnedRoute(client, topic, partition, pin).catch(
+      ignoreBecause("the attempts below report it", null),
+    );
     const sent = route &&
       await client.link.offsetRequests.sendToCoordinator(
         group,

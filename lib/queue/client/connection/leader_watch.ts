@@ -10,6 +10,7 @@
  * data arrives on them. An overdue long poll therefore also causes one request on its own connection.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { BackoffRange } from "../../../base/async/backoff.ts";
 import type { Clock, Timer } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
@@ -235,7 +236,7 @@ export class LeaderWatch {
     }
     for (const broker of brokers) {
       callMethod(this.caller, broker, leadersMethod, { groups: [] }, QUERY_TIMEOUT_MS)
-        .catch(() => {});
+        .catch(ignoreBecause("the call only tests the connection"));
     }
   }
 

@@ -5,6 +5,7 @@
  * many failing clients do not overload the managers.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { Backoff, type BackoffRange } from "../../../base/async/backoff.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
@@ -116,7 +117,7 @@ export class MetadataCache {
     const topic = await this.topic(name, deadlineMs);
     const isRecent = this.clock.monotonicMs() - this.updatedAtMs < 2 * MAX_AGE_MS;
     if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;
-    await this.updating.catch(() => {});
+    await this.updating.catch(ignoreBecause("the cached metadata is used"));
     return await this.topic(name, deadlineMs);
   }
 
@@ -197,7 +198,9 @@ export class MetadataCache {
   requestRefresh(): void {
     if (this.updating !== null || this.clock.monotonicMs() < this.pausedUntilMs) return;
     const consistency = this.unchangedRefreshes < MAX_STALE_READS ? "stale" : "linearizable";
-    this.update(consistency, UPDATE_TIMEOUT_MS).catch(() => {});
+    this.update(consistency, UPDATE_TIMEOUT_MS).catch(
+      ignoreBecause("the requests that need it report their own failure"),
+    );
   }
 
   private refreshIfOld(): void {
@@ -211,7 +214,9 @@ export class MetadataCache {
         : await this.fetchTopicsInUse(consistency, deadlineMs);
       this.updatedAtMs = this.clock.monotonicMs();
       this.hasLastRefreshFailed = false;
-      if (refresh === "unchanged") this.refreshManagers().catch(() => {});
+      if (refresh === "unchanged") {
+        this.refreshManagers().catch(ignoreBecause("the known managers stay in use"));
+      }
       const changed = refresh === "applied";
       this.unchangedRefreshes = changed ? 0 : this.unchangedRefreshes + 1;
       if (changed) this.backoff.reset();

@@ -4,6 +4,7 @@
  * coordinators read this copy, so they keep working without the managers.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
 import { resolvesWithin } from "../../../base/async/retry.ts";
@@ -71,16 +72,20 @@ export class TopicDirectory {
         .finally(() => this.running = null);
     if (this.running === null) return read();
     // The managers may have answered the running read before this call, so another must follow.
-    return this.next ??= this.running.catch(() => {}).then(() => {
-      this.next = null;
-      return read();
-    });
+    return this.next ??= this.running.catch(ignoreBecause("its own caller receives the error"))
+      .then(() => {
+        this.next = null;
+        return read();
+      });
   }
 
   /** Like {@link latest}, but it waits only briefly, and not at all during an outage. */
   async tryLatest(): Promise<boolean> {
     let isLatest = false;
-    const latest = this.latest().then(() => isLatest = true, () => {});
+    const latest = this.latest().then(
+      () => isLatest = true,
+      ignoreBecause("the result tells the caller"),
+    );
     if (this.isReachable) await resolvesWithin(this.clock, MAX_WAIT_MS, latest);
     return isLatest;
   }
@@ -96,7 +101,9 @@ export class TopicDirectory {
     };
     if (isIncluded() || await this.tryLatest()) return this.current!;
     // A manager without a quorum may still know the topic.
-    if (!isIncluded()) await this.read("stale", 0).catch(() => {});
+    if (!isIncluded()) {
+      await this.read("stale", 0).catch(ignoreBecause("the read below reports it"));
+    }
     return isIncluded() ? this.current! : await this.latest();
   }
 
@@ -107,7 +114,7 @@ export class TopicDirectory {
       // A long poll confirms the copy only at its end, which must come before the copy is overdue.
       const leftMs = Math.max(RETRY_DELAY_MS, Math.ceil(this.heardAtMs + LONG_POLL_MS - startMs));
       const maxWaitMs = this.isReachable && this.overdueMs === 0 ? leftMs : 0;
-      await this.read("linearizable", maxWaitMs).catch(() => {});
+      await this.read("linearizable", maxWaitMs).catch(ignoreBecause("`isReachable` records it"));
       const pauseMs = this.current === before
         ? startMs + RETRY_DELAY_MS - this.clock.monotonicMs()
         : PAUSE_MS.least + PAUSE_MS.perTopic * this.current!.byName.size;

@@ -5,9 +5,10 @@
  * not committed.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Timer } from "../../../base/time/clock.ts";
 import { awaitedLater } from "../../../base/async/deferred.ts";
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { type ErrorCode, isTemporary, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { every } from "../../../base/async/periodic.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { PartitionRequests } from "../connection/access.ts";
@@ -32,6 +33,14 @@ import {
 import { RebalanceListeners } from "./rebalance_listeners.ts";
 import { RepeatedExpulsions } from "./repeated_expulsions.ts";
 import { warnAboutUnknownFields, warnOnce } from "../warnings.ts";
+
+/** The codes with which a commit fails when the member has lost the partition or the topic. */
+const ENDING_CODES: readonly ErrorCode[] = [
+  "fenced",
+  "no_such_member",
+  "no_such_topic",
+  "topic_replaced",
+];
 
 /** The part of the client that a consumer uses. Tests implement it with a fake cluster. */
 export type ConsumerAccess = PartitionRequests & GroupAccess;
@@ -201,8 +210,11 @@ export class Consumer implements AsyncIterable<Message> {
         });
       }
     } catch (thrown) {
-      // A failed commit only repeats messages, and must not hide the handler's error.
-      await this.stop({ failed: true }).catch(() => {});
+      await this.stop({ failed: true }).catch(
+        ignoreBecause(
+          "a failed commit only repeats messages, and must not hide the handler's error",
+        ),
+      );
       throw thrown;
     }
     await this.stop();
@@ -459,8 +471,21 @@ export class Consumer implements AsyncIterable<Message> {
     this.timer = every(this.access.clock, this.settings.autoCommitMs, () => {
       // A failed commit is retried at the next tick. If the partition is lost, its next owner
       // redelivers the messages.
-      for (const partition of this.partitions.values()) partition.commit().catch(() => {});
+      for (const partition of this.partitions.values()) {
+        partition.commit().catch((thrown) => this.warnOfRefusedCommit(partition, thrown));
+      }
     });
+  }
+
+  /** An outage passes and the loop reports a lost topic, so neither needs a warning. */
+  private warnOfRefusedCommit(partition: ConsumedPartition, thrown: unknown): void {
+    const { code, message } = toTrilogError(thrown);
+    if (isTemporary(thrown) || partition.ended || ENDING_CODES.includes(code)) return;
+    warnOnce(
+      `the commits of group ${this.group}: ${code}`,
+      `The automatic commit of group ${this.group} has failed, so its messages may be ` +
+        `delivered again. ${message}`,
+    );
   }
 
   /** Returns whether `until` is set and has been reached in all partitions of this member. */

@@ -42,6 +42,7 @@
  *   immediately.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { Backoff, type BackoffRange } from "../../../base/async/backoff.ts";
 import { type Clock, sleep, type Timer } from "../../../base/time/clock.ts";
 import { toTrilogError, type TrilogError } from "../../../base/errors.ts";
@@ -197,13 +198,13 @@ export class GroupMembership {
     if (2 * stalledMs < this.options.sessionTimeoutMs || this.member === null) return;
     this.stallDetectedMs = nowMs;
     // Send an extra heartbeat, because the pending long poll may not return for a while.
-    this.heartbeat(this.member, 0).catch(() => {});
+    this.heartbeat(this.member, 0).catch(ignoreBecause("the regular heartbeats report it"));
   }
 
   private async depart(member: string): Promise<void> {
     const { group } = this.options;
     await this.access.groups.request(leaveGroupMethod, { group, member }, LEAVE_TIMEOUT_MS)
-      .catch(() => {});
+      .catch(ignoreBecause("the session expires instead"));
   }
 
   private async heartbeat(member: string, maxWaitMs: number): Promise<void> {

@@ -3,6 +3,7 @@
  * processes the current ones. Leader changes and lost connections only cause a delay.
  */
 
+import { awaitedLater } from "../../../base/async/deferred.ts";
 import { type ErrorCode, toTrilogError } from "../../../base/errors.ts";
 import { readBatchHeader } from "../../batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../batch/batch_reader.ts";
@@ -140,8 +141,7 @@ export class PartitionReader implements AsyncIterable<Message> {
     }
     if (this.position < endOffset) {
       this.prefetched = this.fetch(this.position);
-      // The next call, if there is one, handles the error.
-      this.prefetched.catch(() => {});
+      awaitedLater(this.prefetched);
     }
     return fetched;
   }

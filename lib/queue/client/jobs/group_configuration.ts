@@ -1,5 +1,6 @@
 /** This module sends the settings of a work group, and looks after the topics of its history. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { errorReason } from "../../../base/async/failures.ts";
 import { isUnsupportedVersion } from "../../../base/levels.ts";
@@ -95,10 +96,9 @@ export async function withTopicRetention(
 ): Promise<WorkSettings> {
   const { history } = settings;
   if (!history) return settings;
-  // A queue works without the managers, so it must be described without them too.
   const timeoutMs = Math.min(deadlineMs, RETENTION_TIMEOUT_MS);
   const topics = await readTopics(client, topicsOfHistory(history), timeoutMs).catch(
-    () => [],
+    ignoreBecause("a queue must be described without the managers too", []),
   );
   const common = (name: "retentionMs" | "retentionBytes") => {
     const [first, ...others] = new Set(topics.map((topic) => topic.settings[name]));

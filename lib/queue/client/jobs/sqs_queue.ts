@@ -4,6 +4,7 @@
  * nor Amazon's limits.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import {
   cancelMoveMethod,
@@ -115,13 +116,19 @@ export class SqsQueue {
     // If the request to end the poll fails, the poll continues until its time is over. Any messages
     // that it receives are made visible again below.
     const end = () =>
-      void this.call(endReceiveMethod, { name: this.settings.name, requestId }).catch(() => {});
+      void this.call(endReceiveMethod, { name: this.settings.name, requestId }).catch(
+        ignoreBecause("the poll ends when its time is over"),
+      );
     signal?.addEventListener("abort", end, { once: true });
     let messages: readonly DeliveredMessage[];
     try {
       messages = await this.poll(requestId, options);
     } catch (thrown) {
-      if (toTrilogError(thrown).outcomeUnknown) this.release(requestId, RELEASE_MS).catch(() => {});
+      if (toTrilogError(thrown).outcomeUnknown) {
+        this.release(requestId, RELEASE_MS).catch(
+          ignoreBecause("the visibility timeout returns the messages"),
+        );
+      }
       throw thrown;
     } finally {
       signal?.removeEventListener("abort", end);

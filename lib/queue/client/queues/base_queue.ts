@@ -1,5 +1,6 @@
 /** This module defines the methods with which a queue or a subscription runs and manages its jobs. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { unwrapDiskFull } from "../../../base/async/retry.ts";
 import { validDelayMs } from "../../protocol/jobs/delays.ts";
@@ -386,8 +387,9 @@ export class BaseQueue<
     id: string | undefined,
     duplicate: boolean,
   ): Promise<AddedJob<Result>> {
-    // The job is stored, so a failed lookup of its topic must not fail the call.
-    const metadata = await pinned.topic(this.setup.topic).catch(() => null);
+    const metadata = await pinned.topic(this.setup.topic).catch(
+      ignoreBecause("the job is stored, so the call must succeed", null),
+    );
     const { topic, partition, offset } = job;
     const raftGroupId = metadata?.partitions[partition]?.raftGroupId ?? null;
     const address = { topic, partition, offset, raftGroupId };

@@ -1,5 +1,6 @@
 /** This module defines the job that the handler of a queue receives. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { displayText } from "../../../base/encoding/bytes.ts";
 import { awaitedLater } from "../../../base/async/deferred.ts";
 import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
@@ -232,7 +233,7 @@ export class QueueJob<Data = unknown> {
       : `subscription ${groupName} does not have steps. Pass steps: true to event.subscription, or use event.workflow`;
     const message = `Cannot use steps, waits or messages: ${reason}`;
     const error = new TrilogError("invalid_argument", message);
-    this.job.retry({ error }).catch(() => {});
+    this.job.retry({ error }).catch(ignoreBecause("the worker handles a failed report"));
     return error;
   }
 

@@ -3,6 +3,7 @@
  * Unlike a queue object, they are given only the name of a group or of a topic.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { describeWorkMethod } from "../../protocol/mod.ts";
 import {
@@ -25,7 +26,10 @@ export function lookUpQueueKind(
   deadlineMs = LOOKUP_MS,
 ): Promise<QueueKind | null> {
   return callCoordinatorOf(client, group, describeWorkMethod, { group }, deadlineMs)
-    .then(({ lanes }) => queueKindOf(group, lanes.map(({ topic }) => topic)), () => null);
+    .then(
+      ({ lanes }) => queueKindOf(group, lanes.map(({ topic }) => topic)),
+      ignoreBecause("the kind only selects the words of a message", null),
+    );
 }
 
 /** Returns warnings about the group `name` in the terms of its queue, if it has one. */

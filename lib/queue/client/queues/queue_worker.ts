@@ -1,5 +1,6 @@
 /** This module runs the handler of a queue with decoded input, and checks its output. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { childQueueWarnings } from "./child_queues.ts";
 import { watchDefaults, withStableDefaults } from "./input_defaults.ts";
@@ -106,7 +107,9 @@ export function runnerOf<Input, Output, Data, Result>(
       if (queue.input) data = await validate(data);
     } catch (thrown) {
       const delayMs = isVerdict(thrown) ? grace?.releaseDelayMs(job, thrown) ?? null : null;
-      return delayMs === null ? asPermanent(thrown) : void job.release({ delayMs }).catch(() => {});
+      return delayMs === null
+        ? asPermanent(thrown)
+        : void job.release({ delayMs }).catch(ignoreBecause("the worker handles a failed report"));
     }
     const steps = job.steps as JobSteps | null;
     steps?.declare(queue.workflow === true, advice);

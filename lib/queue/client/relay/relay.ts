@@ -1,5 +1,6 @@
 /** This module defines the relay, which moves the rows of an outbox table to their queues. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/text/visible.ts";
@@ -62,8 +63,9 @@ export class Relay {
     });
     const names = queues.map(({ name }) => name);
     this.strayCheck = new RelayLoop(clock, STRAY_AGE_MS, async () => {
-      // The loops of the queues report a failure of the database.
-      const strays = await table.strayQueues(names).catch(() => []);
+      const strays = await table.strayQueues(names).catch(
+        ignoreBecause("the loops of the queues report it", []),
+      );
       if (strays.length > 0) report(strayError(table.name, strays), null);
       return false;
     }, () => {});

@@ -5,6 +5,8 @@
  * That shows a race that another step has won. Only the call stack shows one with a timer.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
+
 type Callback = ((value: never) => unknown) | null | undefined;
 
 /** A `wrapper` is a promise that an application has constructed around a step, as for a timeout. */
@@ -89,7 +91,7 @@ export class RaceWatch {
   /** Returns the promise to give to the handler, whose rejection never counts as unhandled. */
   watched<Value>(result: Promise<Value>): Promise<Value> {
     const promise = new WatchedPromise<Value>((resolve, reject) => result.then(resolve, reject));
-    promise.catch(() => {});
+    promise.catch(ignoreBecause("the handler need not await a step"));
     return this.promise = Object.assign(promise, { reactions: this.reactions, isObserved: false });
   }
 

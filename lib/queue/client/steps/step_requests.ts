@@ -1,5 +1,6 @@
 /** This module turns the calls of a handler into requests, and their responses into values. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import type { StepResponse } from "../../protocol/jobs/job_steps.ts";
@@ -54,6 +55,6 @@ export function patiently({ clock, job }: StepHost, create: () => unknown): Prom
 
 function fatal({ job }: StepHost, message: string): PermanentError {
   const error = awaitingRepair(new PermanentError(message));
-  job.reject({ error }).catch(() => {});
+  job.reject({ error }).catch(ignoreBecause("the worker handles a failed report"));
   return error;
 }

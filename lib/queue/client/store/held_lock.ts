@@ -6,6 +6,7 @@
  * allows for steps of the servers' clocks, and lets the holder end its work.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { afterLongDelay, type Timer } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { errorReason } from "../../../base/async/failures.ts";
@@ -71,7 +72,10 @@ export class HeldLock implements Lock {
       new TrilogError("cancelled", `Cannot keep lock ${visible(this.name)}: it was released`),
     );
     // A listener of the signal may have called this method meanwhile.
-    return this.released ??= this.free(ignoreHold, timeoutMs).then(() => true, () => false);
+    return this.released ??= this.free(ignoreHold, timeoutMs).then(
+      () => true,
+      ignoreBecause("the lock expires instead", false),
+    );
   }
 
   /** Tells the holder to stop. The key stays, because the holder needs time to end its work. */

@@ -3,6 +3,7 @@
  * the key and tries again. Waiters form no queue.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { unlessAborted } from "../../../base/async/abort.ts";
 import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
@@ -54,7 +55,8 @@ export class LockAcquisition {
       return grant;
     } catch (thrown) {
       if (this.request === null) throw thrown;
-      const cleanup = attempts.catch(() => {}).then(() => this.removeOwnKey()).catch(() => {});
+      const cleanup = attempts.catch(ignoreBecause("the first error is thrown"))
+        .then(() => this.removeOwnKey()).catch(ignoreBecause("the key expires instead"));
       await resolvesWithin(this.access.clock, CLEANUP_WAIT_MS, cleanup);
       throw thrown;
     }

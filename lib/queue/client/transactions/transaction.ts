@@ -8,6 +8,7 @@
  * have the same producer epoch, and would otherwise commit messages that this one sent late.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { errorFromWire, toTrilogError, TrilogError, type WireError } from "../../../base/errors.ts";
 import { errorReason } from "../../../base/async/failures.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
@@ -107,7 +108,7 @@ export class OpenTransaction implements Transaction {
         // terminate the process.
         if (!this.aborted.signal.aborted) throw thrown;
       });
-    this.produced.catch(() => {});
+    this.produced.catch(ignoreBecause("the commit reports it"));
     return this.produced;
   }
 
@@ -211,7 +212,7 @@ export class OpenTransaction implements Transaction {
     await output.sending;
     const request = { batch, acks: "quorum" as const };
     output.sending = this.request(topic, partition, produceMethod, request, pin).then(() => {});
-    output.sending.catch(() => {});
+    output.sending.catch(ignoreBecause("the commit reports it"));
   }
 
   /** Sends offsets to the group's coordinator, which holds them until the transaction ends. */

@@ -17,6 +17,7 @@
  * discarded, because a `begin` without one would fence the current owner of the transactional id.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { errorReason } from "../../../base/async/failures.ts";
 import type { Compression } from "../../batch/compression.ts";
@@ -70,7 +71,7 @@ export class TransactionalProducer {
     settings: TransactionSettings,
   ): Promise<T> {
     const result = this.lastTransaction.then(() => this.runOne(work, settings));
-    this.lastTransaction = result.catch(() => {});
+    this.lastTransaction = result.catch(ignoreBecause("its own caller receives the error"));
     return result;
   }
 
@@ -90,8 +91,9 @@ export class TransactionalProducer {
     } catch (thrown) {
       this.state = "aborting";
       await transaction.abort();
-      // If this fails, the timeout or the next begin aborts the transaction.
-      await this.end(transaction, false).catch(() => {});
+      await this.end(transaction, false).catch(
+        ignoreBecause("the timeout or the next begin aborts it"),
+      );
       throw thrown;
     }
     this.state = "committing";

@@ -1,5 +1,6 @@
 /** This module defines the job, which is a message that a work group has delivered to a worker. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { displayText, textOf } from "../../../base/encoding/bytes.ts";
 import { isError, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { RecordHeader } from "../../batch/batch_writer.ts";
@@ -474,7 +475,9 @@ export class Job {
    */
   timeOut(reason: Error): void {
     this.abort(reason);
-    this.end("retry", { error: reason.message }, reason).catch(() => {});
+    this.end("retry", { error: reason.message }, reason).catch(
+      ignoreBecause("the worker handles a failed report"),
+    );
     this.onTimeout?.();
   }
 

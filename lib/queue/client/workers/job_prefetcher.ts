@@ -3,6 +3,7 @@
  * reports their outcomes, and renews their leases while they are being processed.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { BUSY_SLICE_MS } from "../../../base/async/busy_loops.ts";
 import { type Clock, sleep, type Timer } from "../../../base/time/clock.ts";
 import {
@@ -370,7 +371,7 @@ export class JobPrefetcher {
   }
 
   private release(job: WorkJob): void {
-    this.reportOutcome(job, RELEASE).catch(() => {});
+    this.reportOutcome(job, RELEASE).catch(ignoreBecause("the worker handles a failed report"));
   }
 
   private fetchMore(): void {
@@ -460,7 +461,7 @@ export class JobPrefetcher {
       { group },
       REQUEST_TIMEOUT_MS,
     )
-      .catch(() => null);
+      .catch(ignoreBecause("the known number of retries stays in use", null));
     this.context.retries = described?.settings.retries ?? this.context.retries;
   }
 

@@ -4,6 +4,7 @@
  */
 
 import { AsyncResource } from "node:async_hooks";
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { afterLongDelay, type Clock, sleep, type Timer } from "../../../base/time/clock.ts";
 import { deferred } from "../../../base/async/deferred.ts";
 import { TrilogError } from "../../../base/errors.ts";
@@ -206,7 +207,7 @@ export class JobProcessor {
       isCausedByStop: (error) => this.isCausedByStop(error),
     };
     this.hasErrorCallback = options.onError !== undefined;
-    this.connection.promise.catch(() => {});
+    this.connection.promise.catch(ignoreBecause("`finished` rejects with the same error"));
     const stopListening = options.stopOnSignal ? stopAtSignal(() => this.stopForSignal()) : null;
     this.finished = this.run(concurrency, prepare).finally(stopListening);
   }
@@ -255,7 +256,7 @@ export class JobProcessor {
   private async stopWithin(timers: readonly Timer[]): Promise<void> {
     this.stopping.abort();
     void this.worker.stop();
-    await this.finished.catch(() => {});
+    await this.finished.catch(ignoreBecause("the application observes `finished` itself"));
     for (const timer of timers) timer.cancel();
   }
 
@@ -280,8 +281,9 @@ export class JobProcessor {
       for (const loop of loops) if (loop.status === "rejected") throw loop.reason;
     } catch (thrown) {
       this.hasFailed = true;
-      // A program that handles the rejection of `ready` must not crash because `finished` rejects too.
-      if (this.isReadyObserved && !this.isConnected) this.finished.catch(() => {});
+      if (this.isReadyObserved && !this.isConnected) {
+        this.finished.catch(ignoreBecause("the program handles the same rejection of `ready`"));
+      }
       const error = this.ownError(thrown);
       this.connection.reject(error);
       throw error;
@@ -348,7 +350,9 @@ export class JobProcessor {
       // The coordinator counts the timeout from the delivery, and allows only for a short wait.
       const isLate = job.timeout !== null &&
         this.clock.monotonicMs() - job.timeout.sinceMs >= RELEASE_UNSTARTED_AFTER_MS;
-      if (isLate || job.isAborted) return void job.release().catch(() => {});
+      if (isLate || job.isAborted) {
+        return void job.release().catch(ignoreBecause("the worker handles a failed report"));
+      }
     }
     if (hasWaited) job.timeout?.restart();
     let reported: Promise<void>;
@@ -363,7 +367,7 @@ export class JobProcessor {
         reported = job.release();
       } else reported = job.retry({ error });
     }
-    reported.catch(() => {});
+    reported.catch(ignoreBecause("the worker handles a failed report"));
   }
 
   /** A signal for the whole process group can end a command before this process handles it. */
@@ -378,7 +382,7 @@ export class JobProcessor {
     const reason = new TrilogError("cancelled", "Cannot finish the job: its worker was stopped");
     for (const [job, endWait] of [...this.running]) {
       // The release comes first, so that a listener of the signal cannot fail the attempt.
-      job.release().catch(() => {});
+      job.release().catch(ignoreBecause("the worker handles a failed report"));
       job.abort(reason);
       endWait();
     }

@@ -4,6 +4,7 @@
  * regardless of the number of partitions.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import type { Job } from "./job.ts";
 import { UnreportedOutcomeError } from "./job_errors.ts";
@@ -104,7 +105,7 @@ export class Worker implements AsyncIterable<Job> {
       for (let job = await this.next(); job !== null; job = await this.next()) {
         last = job;
         yield job;
-        job.reportMovedOn().catch(() => {});
+        job.reportMovedOn().catch(ignoreBecause("the worker handles a failed report"));
         last = null;
       }
     } finally {

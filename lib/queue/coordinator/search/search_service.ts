@@ -1,5 +1,6 @@
 /** This module serves the requests of a search that go to a coordinator, and checks their permissions. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
 import { noSuchWorkGroup } from "../../protocol/mod.ts";
@@ -84,8 +85,9 @@ async function addNewPartitions(
   groups: readonly WorkGroup[],
 ): Promise<void> {
   if (groups.length === 0) return;
-  // A search works without the managers.
-  await follower.queue.latestMetadata(METADATA_TIMEOUT_MS).catch(() => {});
+  await follower.queue.latestMetadata(METADATA_TIMEOUT_MS).catch(
+    ignoreBecause("a search works without the managers"),
+  );
   for (const { name, sharePartitions } of groups) {
     for (const topic of new Set(sharePartitions.values().map(({ topic }) => topic))) {
       await followTopic(follower, name, topic).catch((thrown) => {

@@ -4,6 +4,8 @@
  * be counted and listed.
  */
 
+import type { Logger } from "../../../base/logging/logger.ts";
+import { logFailure } from "../../../base/logging/failure_log.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
 import { restoredTopicsMethod } from "../../protocol/mod.ts";
 import type { GroupMachine } from "../machine.ts";
@@ -36,11 +38,13 @@ export async function followTopic(
   if (!isBeingRestored && hasOnlySome()) await registration.addPartitions(group, topic);
 }
 
-/** Calls {@link followTopic} for all groups. It ignores failures, because it is called regularly. */
-export async function followAllTopics(follower: TopicFollower): Promise<void> {
+/** Calls {@link followTopic} for all groups. It is called regularly, so it only logs failures. */
+export async function followAllTopics(follower: TopicFollower, logger: Logger): Promise<void> {
   for (const { name, sharePartitions } of follower.machine.list()) {
     for (const topic of new Set(sharePartitions.values().map(({ topic }) => topic))) {
-      await followTopic(follower, name, topic).catch(() => {});
+      await followTopic(follower, name, topic).catch(
+        logFailure(logger, "cannot add new partitions to a work group", { group: name, topic }),
+      );
     }
   }
 }

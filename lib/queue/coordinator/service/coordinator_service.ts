@@ -5,6 +5,7 @@
  * partition has work groups or receives a request about one.
  */
 
+import { logFailure } from "../../../base/logging/failure_log.ts";
 import type { Timer } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { ADDED_PARTITIONS_LEVEL, GROUP_TOPICS_LEVEL } from "../../../base/levels.ts";
@@ -181,17 +182,19 @@ export class CoordinatorService {
       ) {
         continue;
       }
-      // This fails if the replica loses the leadership meanwhile, which is harmless.
-      this.leaderships.leadership(coordinatorPartition).catch(() => {});
+      // This fails if the replica loses the leadership meanwhile. The next check repeats it.
+      this.leaderships.leadership(coordinatorPartition).catch(
+        logFailure(this.options.logger, "cannot start to lead a coordinator partition"),
+      );
     }
   }
 
   private async followTopics(): Promise<void> {
-    const { clock, queue } = this.options;
+    const { clock, queue, logger } = this.options;
     this.nextTopicCheckMs = Infinity;
     for (const [{ machine, replica }, { work }] of [...this.leaderships.all]) {
       if (work === null || replica.level < ADDED_PARTITIONS_LEVEL) continue;
-      await followAllTopics({ queue, machine, registration: work.registration });
+      await followAllTopics({ queue, machine, registration: work.registration }, logger);
     }
     this.nextTopicCheckMs = clock.monotonicMs() + TOPIC_CHECK_INTERVAL_MS;
   }

@@ -3,6 +3,7 @@
  * settings, and read and back up the errors and results of its jobs.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import {
   DEBOUNCE_LEVEL,
@@ -195,7 +196,11 @@ export function serveJobs(options: JobServiceOptions): void {
  * be given the partitions of a deleted topic in place of those of its successor.
  */
 async function tryToRefreshTopics({ clock, queue }: JobServiceOptions): Promise<void> {
-  await resolvesWithin(clock, REFRESH_MS, queue.latestMetadata(REFRESH_MS).catch(() => {}));
+  await resolvesWithin(
+    clock,
+    REFRESH_MS,
+    queue.latestMetadata(REFRESH_MS).catch(ignoreBecause("the cached topics are used")),
+  );
 }
 
 /** Refuses a history in another queue, whose workers would run its entries, or in a compacted topic. */

@@ -1,5 +1,6 @@
 /** This module finds the idempotency key of a job that sends messages, and gives them their origins. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { sleep } from "../../../base/time/clock.ts";
 import { SENT_ORIGINS_LEVEL, STABLE_SENT_KEYS_LEVEL } from "../../../base/levels.ts";
 import type { BatchRecord } from "../../batch/batch_reader.ts";
@@ -65,7 +66,9 @@ function requestsIn(group: GroupCall, given: readonly SentMessage[]): boolean[] 
 
 async function readKey(queue: Client, owner: SharePartition, offset: number) {
   const record = await Promise.race([
-    readJob(queue, owner, offset).catch(() => undefined),
+    readJob(queue, owner, offset).catch(
+      ignoreBecause("the caller allows for an unreadable job", undefined),
+    ),
     sleep(queue.clock, READ_TIMEOUT_MS),
   ]);
   return record ? keyOfStoredJob(owner, record) : null;

@@ -3,6 +3,7 @@
  * sends with the authority of a server and cannot report an error, so all checks come first.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { errorReason } from "../../../base/async/failures.ts";
@@ -98,7 +99,9 @@ export class SentMessages {
     for (const [group, ofGroup] of Map.groupBy(children, ({ childGroup }) => childGroup!)) {
       const problemIn = (described: WorkDescription) =>
         problemOfGroup(group, described, ofGroup, isUnderKey);
-      const cached = await this.describe(group).catch(() => null);
+      const cached = await this.describe(group).catch(
+        ignoreBecause("the second lookup reports it", null),
+      );
       if (cached !== null && problemIn(cached) === null) continue;
       this.groups.delete(group);
       const described = await this.describe(group).catch((thrown) => {

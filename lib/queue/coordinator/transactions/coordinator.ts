@@ -8,6 +8,7 @@
  * outcome.
  */
 
+import { logFailure } from "../../../base/logging/failure_log.ts";
 import { ChangeNotifier } from "../../../base/async/change_notifier.ts";
 import { errorToWire, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
@@ -249,10 +250,15 @@ export class TransactionCoordinator {
       const startedMs = time.clusterSteps.corrected(Math.max(sinceMs, this.leaderSinceMs));
       const isTimedOut = nowMs - startedMs > timeoutMs;
       // The abort may fail because the transaction ends at the same moment.
-      if (state === "open" && isTimedOut) this.abort(transaction).catch(() => {});
-      // The outcome of an ended transaction may not have been sent yet, because the proposal of its
-      // decision can be committed and still appear to fail.
-      else this.sendOutcome(transaction);
+      if (state === "open" && isTimedOut) {
+        this.abort(transaction).catch(
+          logFailure(this.options.logger, "cannot abort a transaction that has timed out"),
+        );
+      } else {
+        // The outcome of an ended transaction may not have been sent yet, because the proposal of
+        // its decision can be committed and still appear to fail.
+        this.sendOutcome(transaction);
+      }
     }
     if (this.closed.size > 0 && !this.isRecordingClosed) void this.recordClosed();
   }
@@ -270,7 +276,9 @@ export class TransactionCoordinator {
       this.idleSince.set(producer.producerId, sinceMs);
       // A failed query is retried at the next check.
       if (nowMs - sinceMs > STALE_TRANSACTION_MS) {
-        this.queryOutcome(producer, sinceMs).catch(() => {});
+        this.queryOutcome(producer, sinceMs).catch(
+          logFailure(this.options.logger, "cannot look up the outcome of a transaction"),
+        );
       }
     }
   }
@@ -291,8 +299,9 @@ export class TransactionCoordinator {
       const closed = batch.map(([id, index]) => ({ id, index }));
       await this.run({ kind: "closed_transactions", closed });
       for (const [id, index] of batch) if (this.closed.get(id) === index) this.closed.delete(id);
-    } catch {
+    } catch (thrown) {
       // The next check retries, or the next leader sends the outcome again.
+      logFailure(this.options.logger, "cannot record closed transactions")(thrown);
     }
     this.isRecordingClosed = false;
   }

@@ -9,6 +9,7 @@
  * replicated.
  */
 
+import { logFailure } from "../../../base/logging/failure_log.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import {
   JOB_ERRORS_LEVEL,
@@ -342,13 +343,15 @@ export class WorkGroupCoordinator {
 
   /**
    * Proposes an entry with the rate counters for the next leader, or returns null if none is needed.
-   * A failure is ignored, because that leader then starts as after a failover.
+   * A failure is only logged, because that leader then starts as after a failover.
    */
   passRates(roomBytes: number): Promise<unknown> | null {
     const { level, isOver } = this.options;
     if (this.stopped || isOver() || level() < PASSED_RATES_LEVEL) return null;
     const groups = this.handover.collect(roomBytes);
-    return groups.length === 0 ? null : this.run({ kind: "pass_rates", groups }).catch(() => {});
+    return groups.length === 0 ? null : this.run({ kind: "pass_rates", groups }).catch(
+      logFailure(this.options.logger, "cannot pass the rates to the next leader"),
+    );
   }
 
   /** Throws `not_leader` if this coordinator has stopped. */
@@ -652,16 +655,20 @@ export class WorkGroupCoordinator {
     this.isRaisingLevel = false;
   }
 
-  /** A failure is ignored, because a later check writes the entry again. */
+  /** A failure is only logged, because a later check writes the entry again. */
   private async writeEmptyEntry(): Promise<void> {
-    await this.run(EMPTY_WORK).catch(() => {});
+    await this.run(EMPTY_WORK).catch(
+      logFailure(this.options.logger, "cannot write an empty entry"),
+    );
   }
 
   private onReadFailed(sharePartition: SharePartition, thrown: unknown): void {
     const reason = toTrilogError(thrown).message;
     if (!isTopicDeletedError(thrown)) {
       this.options.logger.debug("Cannot read the messages of jobs yet", { reason });
-    } else this.run({ kind: "forget", raftGroupIds: [sharePartition.raftGroupId] }).catch(() => {});
+    } else {this.run({ kind: "forget", raftGroupIds: [sharePartition.raftGroupId] }).catch(
+        logFailure(this.options.logger, "cannot forget the jobs of a deleted topic"),
+      );}
   }
 
   /** Updates the in-memory state after the changes have been committed. */

@@ -2,6 +2,7 @@
  * This module handles CreateTopics. Any broker accepts the request and forwards it to the managers.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isValidName, limits, NAME_RULE } from "../../../base/limits.ts";
 import {
@@ -230,7 +231,9 @@ export function createTopicsHandler(host: KafkaHost, view: ClusterView): Handler
     const outcomes = await outcomesOf(host.clock, distinct, change, CREATE_CONCURRENCY);
     if (context.version < DESCRIBE_MIN_VERSION) return { topics: outcomes };
     const created = validateOnly ? [] : outcomes.filter(isSuccess).map(({ name }) => name);
-    const ids = await view.idsOf(created).catch(() => new Map<string, string>());
+    const ids = await view.idsOf(created).catch(
+      ignoreBecause("the topics exist, and their ids are optional", new Map<string, string>()),
+    );
     return {
       topics: outcomes.map((outcome) => ({
         ...outcome,

@@ -5,6 +5,7 @@
  * which also makes the client refresh its metadata.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { withTimeout } from "../../../base/async/retry.ts";
 import { isVisible } from "../security/authorized_operations.ts";
@@ -106,7 +107,9 @@ async function correct(
   const timeoutError = () =>
     new TrilogError("unavailable", "Cannot look up the topics: no manager responds");
   const lookup = topicsOf(view, withoutReplica);
-  const topics = await withTimeout(host.clock, MAX_WAIT_MS, lookup, timeoutError).catch(() => null);
+  const topics = await withTimeout(host.clock, MAX_WAIT_MS, lookup, timeoutError).catch(
+    ignoreBecause("the retriable code stands", null),
+  );
   if (topics === null || view.servesFromCache) return;
   const byName = new Map(topics.map((topic) => [topic.name, topic]));
   const byId = new Map(topics.map((topic) => [view.idOf(topic), topic]));

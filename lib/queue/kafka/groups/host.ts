@@ -3,6 +3,7 @@
  * contains the helper functions that they share.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
 import { GROUP_MIGRATION_LEVEL } from "../../../base/levels.ts";
 import { delegatedPartitions, requesterOf } from "../../access/delegation.ts";
@@ -171,7 +172,9 @@ export function isServerAssigned({ protocolType }: KafkaGroupView): boolean {
  * false if the coordinator does not respond.
  */
 export async function isShareGroup({ queue }: GroupsHost, group: string): Promise<boolean> {
-  return await settingsOfWork(queue, group).catch(() => null) !== null;
+  return await settingsOfWork(queue, group).catch(
+    ignoreBecause("the answer only selects an error code", null),
+  ) !== null;
 }
 
 /** Returns whether all coordinators understand the request fields of a feature level. */

@@ -3,6 +3,7 @@
  * classic consumer groups. The broker forwards them to the group's coordinator.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import {
   REPEATED_CHECKS_LEVEL,
@@ -159,7 +160,11 @@ export function joinGroupHandler(
     if (response === null || response.pending) {
       // The client gets a new member id when it retries. The current id is removed from the group,
       // so that the rebalance does not wait for it.
-      if (join.isNew) void leave(host, groupId, [{ id: member, instance: null }]).catch(() => {});
+      if (join.isNew) {
+        void leave(host, groupId, [{ id: member, instance: null }]).catch(
+          ignoreBecause("the member's session expires instead"),
+        );
+      }
       return refuse(kafkaError.coordinatorNotAvailable);
     }
     if (response.refusal !== "none") return refuse(codeOf(response.refusal));

@@ -3,6 +3,7 @@
  * DescribeGroups, ListGroups and DeleteGroups. `../DESIGN.md` explains how they work together.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { EMPTY_BYTES, utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
@@ -213,7 +214,7 @@ function describedGroup(view: KafkaGroupView) {
  */
 function listGroupsHandler(host: GroupsHost): Handler<"ListGroups"> {
   return async ({ statesFilter, typesFilter }) => {
-    const nodes = await host.nodes().catch(() => null);
+    const nodes = await host.nodes().catch(ignoreBecause("the client gets a retriable code", null));
     const response = await requestCoordinator(host, kafkaGroupsMethod, { groups: null });
     if (response === null || nodes === null) {
       return { errorCode: kafkaError.coordinatorNotAvailable, groups: [] };

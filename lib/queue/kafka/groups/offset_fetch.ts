@@ -1,5 +1,6 @@
 /** This module handles OffsetFetch, which returns the committed offsets of consumer groups. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
 import type { PartitionPin } from "../../client/connection/access.ts";
@@ -140,7 +141,7 @@ async function offsetsOf(
   // client would skip messages, and the Java client would ignore the new topic's lower epoch
   // forever.
   const raftGroups = await host.topicIds.raftGroupsOf(namedTopics.map(({ name }) => name)).catch(
-    () => null,
+    ignoreBecause("offsets can be read without the managers", null),
   );
   const found = await mapPartitions(host.clock, namedTopics, async (index, { name }) => {
     if (!mayConsume(context, [name])) return noOffset(index, kafkaError.topicAuthorizationFailed);

@@ -3,6 +3,7 @@
  * groups.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { isTemporary } from "../../../base/errors.ts";
 import { utf8 } from "../../../base/encoding/bytes.ts";
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
@@ -168,7 +169,9 @@ async function existingPartitions(
   { topicIds }: GroupsHost,
   topics: readonly { readonly name: string }[],
 ): Promise<(topic: string, partition: number) => boolean> {
-  const found = await topicIds.raftGroupsOf(topics.map(({ name }) => name)).catch(() => null);
+  const found = await topicIds.raftGroupsOf(topics.map(({ name }) => name)).catch(
+    ignoreBecause("offsets can be committed without the managers", null),
+  );
   return (topic, partition) => found === null || found.get(topic)?.[partition] !== undefined;
 }
 

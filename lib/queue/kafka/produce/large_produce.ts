@@ -5,6 +5,7 @@
  * batch at a time. That memory is reserved before the batch is read.
  */
 
+import { awaitedLater } from "../../../base/async/deferred.ts";
 import type { Release } from "../../../base/load/byte_reservations.ts";
 import { limits } from "../../../base/limits.ts";
 import { kafkaError } from "../wire/error_codes.ts";
@@ -149,8 +150,7 @@ class PartitionRequests {
     pendingResponses.push(partitionResponse);
     this.inFlight.push(partitionResponse);
     this.inFlightBytes += bytes;
-    // A rejection is handled later, when all responses are awaited.
-    partitionResponse.catch(() => {});
+    awaitedLater(partitionResponse);
     if (this.inFlightBytes < limits.kafkaRequestBytes) return;
     await Promise.all(this.inFlight);
     this.inFlight = [];

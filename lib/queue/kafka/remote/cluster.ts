@@ -4,6 +4,7 @@
  * its brokers. It uses only old API versions, which every cluster supports.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { Retry } from "../../../base/async/retry.ts";
@@ -67,7 +68,7 @@ export class RemoteCluster {
 
   close(): void {
     for (const connection of this.connections.values()) {
-      connection.then((open) => open.close(), () => {});
+      connection.then((open) => open.close(), ignoreBecause("the connection never opened"));
     }
   }
 

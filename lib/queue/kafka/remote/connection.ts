@@ -3,6 +3,7 @@
  * arrive in the order of their requests.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { withTimeout } from "../../../base/async/retry.ts";
@@ -56,7 +57,7 @@ export class RemoteConnection {
       return new RemoteConnection(address, socket, clock, timeoutMs);
     } catch (thrown) {
       attempt.abort();
-      connecting.then((socket) => socket.close(), () => {});
+      connecting.then((socket) => socket.close(), ignoreBecause("the first error is thrown"));
       if (thrown instanceof TrilogError) throw thrown;
       const reason = thrown instanceof Error ? thrown.message : String(thrown);
       const message = `Cannot connect to ${address}: ${reason}`;
@@ -84,7 +85,7 @@ export class RemoteConnection {
     const header = { version, correlationId: ++this.correlationId, clientId: CLIENT_ID };
     const written = (this.isPipelined ? this.written : this.answered)
       .then(() => this.write(writeRequest(name, header, request)));
-    this.written = written.catch(() => {});
+    this.written = written.catch(ignoreBecause("the response reports it"));
     const response = this.answered.then(async () => {
       try {
         const frame = await withTimeout(
@@ -99,7 +100,7 @@ export class RemoteConnection {
         throw toTrilogError(thrown);
       }
     });
-    this.answered = response.catch(() => {});
+    this.answered = response.catch(ignoreBecause("its own caller receives the error"));
     return response;
   }
 

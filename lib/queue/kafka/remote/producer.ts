@@ -4,6 +4,7 @@
  * stored only once.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { Retry } from "../../../base/async/retry.ts";
@@ -129,10 +130,14 @@ export class RemoteProducer {
         request,
       );
       const [{ errorCode, baseOffset }] = response.responses[0].partitionResponses;
-      if (RETRIABLE_CODES.includes(errorCode)) await this.cluster.refresh([topic]).catch(() => {});
+      if (RETRIABLE_CODES.includes(errorCode)) {
+        await this.cluster.refresh([topic]).catch(
+          ignoreBecause("the next attempt refreshes again"),
+        );
+      }
       return { code: errorCode, offset: baseOffset };
     } catch (thrown) {
-      await this.cluster.refresh([topic]).catch(() => {});
+      await this.cluster.refresh([topic]).catch(ignoreBecause("the first error is thrown"));
       throw thrown;
     }
   }

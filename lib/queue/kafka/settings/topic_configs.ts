@@ -6,6 +6,8 @@
  * the partition's assignment, so a slow refresh lets no batch of a new topic pass unchecked.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
+import { logFailure } from "../../../base/logging/failure_log.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../../base/limits.ts";
 import { withTimeout } from "../../../base/async/retry.ts";
@@ -18,6 +20,8 @@ import type { ClusterView } from "../cluster/cluster_view.ts";
 import { noSuchTopicError } from "../outcomes.ts";
 import { effectiveValue, explicitSettings, NO_CONFIG, type TopicConfig } from "./configs.ts";
 import type { KafkaHost } from "../host.ts";
+
+const REFRESH_FAILURE = "cannot refresh the settings of topics";
 
 type Options = ReadonlyMap<string, string>;
 
@@ -54,7 +58,9 @@ export class TopicConfigs {
    */
   private pendingRefresh: Promise<void> | null = null;
 
-  constructor(private readonly host: Pick<KafkaHost, "clock" | "managers" | "assignments">) {}
+  constructor(
+    private readonly host: Pick<KafkaHost, "clock" | "managers" | "assignments" | "logger">,
+  ) {}
 
   /** Fetches the current settings of a topic. Rejects if the topic does not exist. */
   async read(view: Pick<ClusterView, "read">, name: string): Promise<TopicConfig> {
@@ -76,8 +82,7 @@ export class TopicConfigs {
   /** Returns the topics in `missing` that may be created automatically. */
   async creatable(missing: readonly string[]): Promise<string[]> {
     if (missing.length === 0) return [];
-    // If no manager responds, the creation fails too and reports the reason to the client.
-    await this.refresh().catch(() => {});
+    await this.refresh().catch(ignoreBecause("the creation fails too, and reports the reason"));
     const allowsAutoCreate = (topic: string) =>
       this.optionsByTopic.get(topic)?.get(AUTO_CREATE) !== "false";
     return missing.filter((topic) => !this.deletedTopics.has(topic) && allowsAutoCreate(topic));
@@ -99,7 +104,7 @@ export class TopicConfigs {
       MAX_WAIT_MS,
       this.refresh(),
       timeoutError,
-    ).catch(() => {})
+    ).catch(logFailure(this.host.logger, REFRESH_FAILURE))
       .then(() => {
         if (this.pendingRefresh === pendingRefresh) this.pendingRefresh = null;
       });
@@ -109,7 +114,7 @@ export class TopicConfigs {
   /** Returns the newest settings that this broker has for a partition. */
   settingsOf(topic: string, partition: number): ProduceSettings {
     if (this.host.clock.monotonicMs() - this.refreshedAtMs > MAX_AGE_MS) {
-      void this.refresh().catch(() => {});
+      void this.refresh().catch(logFailure(this.host.logger, REFRESH_FAILURE));
     }
     const options = this.newerOptionsOf(topic, partition) ?? this.optionsByTopic.get(topic);
     if (options === undefined) return NO_SETTINGS;

@@ -8,6 +8,7 @@
  * request does not report them.
  */
 
+import { logFailure } from "../../../base/logging/failure_log.ts";
 import { sleep } from "../../../base/time/clock.ts";
 import { isTemporary, toTrilogError } from "../../../base/errors.ts";
 import { BatchBuilder, headersSize } from "../../batch/batch_writer.ts";
@@ -89,7 +90,9 @@ class ShareRequests {
   constructor(private readonly host: GroupsHost) {
     this.sessions = new ShareSessions(host.newRequestId, (session, peer) => {
       // If this fails, the messages are redelivered when the worker's lease expires.
-      this.abandon(session, peer).catch(() => {});
+      this.abandon(session, peer).catch(
+        logFailure(host.logger, "cannot release the messages of a share session"),
+      );
     });
   }
 

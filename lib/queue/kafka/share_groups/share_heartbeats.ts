@@ -3,6 +3,7 @@
  * only the broker that receives a member's heartbeats needs to know the member.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { RecentMap } from "../../../base/collections/lru.ts";
 import { settingsOfWork } from "../../client/jobs/work_groups.ts";
 import { storedGroupName } from "../../protocol/groups/group_names.ts";
@@ -94,7 +95,10 @@ async function nameRefusal(
   const view = await readGroupView(host, group);
   if (view?.state === "dead") return null;
   // Earlier releases let a consumer group take the name of a share group.
-  const settings = view && await settingsOfWork(host.queue, group).catch(() => undefined);
+  const settings = view &&
+    await settingsOfWork(host.queue, group).catch(
+      ignoreBecause("the client gets a retriable code", undefined),
+    );
   if (view === null || settings === undefined) {
     return heartbeatError(kafkaError.coordinatorLoadInProgress);
   }
@@ -105,8 +109,9 @@ async function nameRefusal(
 async function assignmentOf({ topicIds, queue }: GroupsHost, topics: readonly string[]) {
   const ids = await topicIds.idsOf(topics);
   return await Promise.all([...ids].map(async ([name, topicId]) => {
-    // The topic may just have been deleted. The next heartbeat corrects the assignment.
-    const { partitions } = await queue.topic(name).catch(() => ({ partitions: [] }));
+    const { partitions } = await queue.topic(name).catch(
+      ignoreBecause("the next heartbeat corrects the assignment", { partitions: [] }),
+    );
     return { topicId, partitions: partitions.map(({ partition }) => partition) };
   }));
 }

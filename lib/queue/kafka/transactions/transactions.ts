@@ -4,6 +4,7 @@
  * of the transactional id. The coordinator checks the client's permissions.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import {
   HOW_TO_RAISE_LEVEL,
@@ -214,7 +215,9 @@ function addPartitionsHandler(
     const forwarded = { id, producerId, producerEpoch, partitions, groups: [] };
     const code = await addParticipants(host, starts, context, forwarded);
     if (code !== kafkaError.unknownTopicOrPartition) return responseWith(() => code);
-    const found = await host.topicIds.raftGroupsOf(topicsIn(partitions)).catch(() => null);
+    const found = await host.topicIds.raftGroupsOf(topicsIn(partitions)).catch(
+      ignoreBecause("the client gets a retriable code", null),
+    );
     const exists = (topic: string, index: number) => found?.get(topic)?.[index] !== undefined;
     // Clients retry only if a partition has the retriable code, even if all exist by now.
     const areAllFound = partitions.every(({ topic, partition }) => exists(topic, partition));

@@ -1,5 +1,6 @@
 /** This module implements the actions that create, find, list, purge and delete queues. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { displayText, utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { SqsQueue } from "../../client/jobs/sqs_queue.ts";
@@ -137,7 +138,9 @@ export const purgeQueue: Action<"PurgeQueue"> = async ({ QueueUrl }, context) =>
   }
   await messages.purge();
   // The purge has succeeded. This wait only lets the queue count 0 when the action returns.
-  if (queue.redrive !== null) await messages.flushDeadLetters().catch(() => {});
+  if (queue.redrive !== null) {
+    await messages.flushDeadLetters().catch(ignoreBecause("the coordinator copies them later"));
+  }
 };
 
 export const getQueueUrl: Action<"GetQueueUrl"> = async ({ QueueName }, context) => {

@@ -3,6 +3,7 @@
  * queue share. Sending, receiving and deleting need the managers only for a queue's first routes.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Client } from "../../client/client.ts";
 import type { TopicDirectory, Topics } from "../../client/connection/topic_directory.ts";
 import { repeatAfterConflict } from "../../client/topic_changes.ts";
@@ -68,9 +69,8 @@ export class ServerQueues {
     const result = Promise.resolve(this.changes.get(name)).then(() =>
       repeatAfterConflict(this.client.clock, REQUEST_MS, () => this.latest().then(change))
     );
-    const ended: Promise<unknown> = result.catch(() => {}).then(() =>
-      this.changes.get(name) === ended && this.changes.delete(name)
-    );
+    const ended: Promise<unknown> = result.catch(ignoreBecause("its own caller receives the error"))
+      .then(() => this.changes.get(name) === ended && this.changes.delete(name));
     this.changes.set(name, ended);
     return result;
   }

@@ -3,6 +3,7 @@
  * When a program's process dies or stops, a new process replaces it.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { Session } from "./session.ts";
 
@@ -57,7 +58,7 @@ export class Program {
     if (session === null || running === null) return;
     this.running = null;
     const killed = new Promise<void>((resolve) => session.process.onKill(resolve));
-    await Promise.race([running.stop().catch(() => {}), killed]);
+    await Promise.race([running.stop().catch(ignoreBecause("the process is killed next")), killed]);
     if (this.session === session) this.kill(forMs);
   }
 }

@@ -3,6 +3,7 @@
  * use every front end, and records its calls in the history.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { sleep } from "../../../base/time/clock.ts";
 import { type ErrorCode, isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
@@ -210,7 +211,7 @@ export class Session extends ClientProcess {
       const response = request({ connect: () => connecting }, address, route, body, headers);
       return await inTime("connection_closed", response);
     } finally {
-      connecting.then((socket) => socket.close(), () => {});
+      connecting.then((socket) => socket.close(), ignoreBecause("the connection never opened"));
     }
   }
 }

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import logging
 import math
 import time
 from collections.abc import Callable
@@ -14,6 +15,8 @@ from .identity import REFUSALS
 from .leases import Leases
 from .preparation import prepare
 from .wakeup import Wakeup
+
+log = logging.getLogger("trilog")
 
 #: The coordinator of an idle queue rests while all polls last this long.
 _LONG_POLL_SECONDS = 10
@@ -138,9 +141,11 @@ class Polls:
 
     async def _list_jobs(self, response_timeout: float | None = None) -> None:
         """Ends a waiting poll, and releases the jobs that the supervisor does not know of."""
-        with contextlib.suppress(TrilogError):
+        try:
             if self._identity.is_offered:
                 await self._send(_NO_JOBS, None, response_timeout)
+        except TrilogError as error:
+            log.debug("Unknown jobs will return only when their lease expires: %s", error)
 
     async def _send(
         self,

@@ -95,6 +95,7 @@ def _exit_despite_threads(at: float) -> None:
         if exiting.acquire(blocking=False):
             atexit._run_exitfuncs()
             for stream in (sys.stdout, sys.stderr):
+                # The application may have closed or replaced the stream.
                 with contextlib.suppress(Exception):
                     stream.flush()
             os._exit(0)

@@ -88,6 +88,7 @@ def _stored(call: Call, value: object) -> Fields:
     """A finished job loses its input, so its result repeats as much of the call as fits."""
     action = "store the result of the task"
     for repeated in (call, dataclasses.replace(call, args=[], kwargs={})):
+        # If the result is too large, the next one is smaller. The last one raises.
         with contextlib.suppress(TrilogError):
             return dict(as_json({**repeated.fields(), "value": value}, action))
     return dict(as_json({"task": call.task, "value": value}, action))

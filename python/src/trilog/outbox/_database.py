@@ -91,6 +91,7 @@ class Database:
             else:
                 outcome.set_result(result)
         if connection is not None:
+            # The connection may be broken, which the operation has reported.
             with contextlib.suppress(Exception):
                 # Python would warn of the coroutine of a connection that was refused.
                 if inspect.iscoroutine(closing := connection.close()):

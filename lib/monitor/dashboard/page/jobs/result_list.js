@@ -1,7 +1,7 @@
 // This module shows the Completed tab: the stored results of a queue's finished jobs, newest first.
 
 import { html, useEffect, useRef, useState } from "../preact.js";
-import { callApi, readExactly } from "../store.js";
+import { callApi, ignoreBecause, readExactly } from "../store.js";
 import { duration, formatInteger, Note, useResponse, withQuery } from "../shared/parts.js";
 import { argumentWord, ClientCommand } from "../cluster/findings.js";
 import { asFinished } from "./job_lookup.js";
@@ -37,7 +37,7 @@ function useKeys(group, page, hasHistory) {
     isSearching.current = true;
     keysOfResults(group, results, (request) => callApi("/jobs/search", request))
       .finally(() => isSearching.current = false)
-      .then(setKeys, () => {});
+      .then(setKeys, ignoreBecause("the list is usable without keys"));
   }, [page, keys, hasHistory]);
   const withKey = (job) => ({ key: keys.get(job.address), ...job });
   return page && { ...page, jobs: page.jobs.map(withKey) };

@@ -2,7 +2,7 @@
 // parameters of `GET /jobs/search`.
 
 import { html, useEffect, useState } from "../preact.js";
-import { callApi, readExactly, store } from "../store.js";
+import { callApi, ignoreBecause, readExactly, store } from "../store.js";
 import {
   Failure,
   formatTimestamp,
@@ -104,7 +104,10 @@ function useWaitReasons(jobs, queues) {
   const waiting = jobs.filter(({ state }) => WAITING_STATES.includes(state));
   const groups = [...new Set(waiting.map(({ group }) => group))];
   const entryOf = (group) =>
-    callApi(abilitiesPath(group)).then(({ limits }) => [group, limits], () => [group, null]);
+    callApi(abilitiesPath(group)).then(
+      ({ limits }) => [group, limits],
+      ignoreBecause("the limits only refine a reason", [group, null]),
+    );
   const read = async () => new Map(await Promise.all(groups.map(entryOf)));
   const { answer } = useResponse("limits", null, read, groups.join());
   return (job) => {
@@ -198,7 +201,10 @@ function Omissions({ omissions }) {
 /** Reads the timeline of a suspended job, and again after each action. The job may have finished. */
 function useSuspension({ group, address, state }, revision) {
   const path = timelinePath(group, address);
-  const read = () => state === "suspended" ? readExactly(path).catch(() => null) : null;
+  const read = () =>
+    state === "suspended"
+      ? readExactly(path).catch(ignoreBecause("the job may have finished", null))
+      : null;
   return useResponse(path, null, read, revision).answer;
 }
 

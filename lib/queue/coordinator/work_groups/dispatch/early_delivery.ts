@@ -7,6 +7,7 @@
  * settings. `../DESIGN.md` has the reasons for the times.
  */
 
+import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
 import { sleep } from "../../../../base/time/clock.ts";
 import { TrilogError } from "../../../../base/errors.ts";
 import type { Delivery, WorkRequest, WorkSettings } from "../../../protocol/jobs/work.ts";
@@ -124,7 +125,10 @@ export class EarlyDelivery {
       const nowMs = clock.monotonicMs();
       if (this.unusedId === 0 && this.proposals === 0) await writeEmptyEntry();
       else if (nowMs - this.confirmedMs >= CONFIRMATION_INTERVAL_MS) {
-        const isConfirmed = await barrier().then(() => true, () => false);
+        const isConfirmed = await barrier().then(
+          () => true,
+          ignoreBecause("the leadership stays unconfirmed", false),
+        );
         if (isConfirmed) this.confirmedMs = Math.max(this.confirmedMs, nowMs);
       }
       await sleep(clock, CONFIRMATION_INTERVAL_MS);

@@ -5,6 +5,7 @@
  * at a time, and always continues at the end of the table.
  */
 
+import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
 import type { Release } from "../../../../base/load/byte_reservations.ts";
 import type { Clock } from "../../../../base/time/clock.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
@@ -389,8 +390,7 @@ export class PartitionScan {
     const { records, startOffset, endOffset } = fetched;
     this.startOffset = Math.max(this.startOffset, startOffset);
     if (isNextRange(endOffset, this.lostRangesEnd)) {
-      // A failure does not stop the scan, and the next read tries again.
-      await this.readLostRanges(endOffset).catch(() => {});
+      await this.readLostRanges(endOffset).catch(ignoreBecause("the next read tries again"));
     }
     this.endOffset = Math.max(this.endOffset, endOffset);
     if (!this.mayKeep(records)) return;
@@ -431,7 +431,9 @@ export class PartitionScan {
     const { clock, messages, sharePartition, onRead } = this.options;
     if (sharePartition.table.find(UNDELIVERED) === null) return;
     this.startLookupDueMs = Infinity;
-    const startOffset = await messages.offset(sharePartition, "earliest").catch(() => 0);
+    const startOffset = await messages.offset(sharePartition, "earliest").catch(
+      ignoreBecause("the lookup is repeated", 0),
+    );
     this.startLookupDueMs = clock.monotonicMs() + START_LOOKUP_INTERVAL_MS;
     // The lookup goes by name. A read that still waits shows that the topic is the same.
     if (!this.isReadingLong || startOffset <= this.startOffset) return;

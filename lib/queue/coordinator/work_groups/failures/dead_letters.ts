@@ -7,6 +7,7 @@
  * jobs.
  */
 
+import { logFailure } from "../../../../base/logging/failure_log.ts";
 import { cachedByVersion } from "../../../../base/collections/cached.ts";
 import { sleep } from "../../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../../base/errors.ts";
@@ -212,8 +213,9 @@ export class DeadLetters {
           dropOldCopies(next.sharePartition, next.settings, next.nowMs, copiedJobs, changes);
         });
       }
-    } catch {
+    } catch (thrown) {
       // The entry may be lost, in which case the next check finds the same jobs.
+      logFailure(this.options.logger, "cannot remove old dead jobs")(thrown);
     }
     this.nextDropMs = clock.monotonicMs() + DROP_INTERVAL_MS;
   }

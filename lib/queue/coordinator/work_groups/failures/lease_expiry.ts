@@ -10,6 +10,7 @@
  * jobs may still have that length.
  */
 
+import { logFailure } from "../../../../base/logging/failure_log.ts";
 import { cachedByVersion } from "../../../../base/collections/cached.ts";
 import type { Delivery } from "../../../protocol/jobs/work.ts";
 import type { JobChanges } from "../table/changes.ts";
@@ -132,14 +133,16 @@ export class LeaseExpiry {
    * that the next coordinator need not wait that long.
    */
   private lowerFormerLeases(): void {
-    const { workers, run } = this.options;
+    const { workers, run, logger } = this.options;
     for (const group of this.groupsWithFormerLease()) {
       const leaseMs = Math.max(group.settings.leaseMs, workers.longestLeaseMs(group.name));
       if (leaseMs >= group.formerLeaseMs) continue;
       // An orphan may still have the former lease length.
       if (this.orphansSinceMs(group) < Infinity && !this.orphansOf(group).next().done) continue;
       // If the entry is lost, the next check proposes it again.
-      run({ kind: "lower_longest_lease", group: group.name, leaseMs }).catch(() => {});
+      run({ kind: "lower_longest_lease", group: group.name, leaseMs }).catch(
+        logFailure(logger, "cannot shorten the lease of a work group"),
+      );
     }
   }
 

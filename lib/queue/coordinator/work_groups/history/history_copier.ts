@@ -4,6 +4,7 @@
  * appends their entries, and then advances the stored cursor, so a pass that fails is repeated.
  */
 
+import { logFailure } from "../../../../base/logging/failure_log.ts";
 import { cachedByVersion } from "../../../../base/collections/cached.ts";
 import { sleep } from "../../../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError } from "../../../../base/errors.ts";
@@ -159,7 +160,9 @@ export class HistoryCopier {
         logger.warn("Cannot copy finished jobs to their history", { group: group.name, reason });
       }
       // A skip that fails is repeated after the next failed pass.
-      await this.skipAfter(code, failingMs, group, results, end).catch(() => {});
+      await this.skipAfter(code, failingMs, group, results, end).catch(
+        logFailure(logger, "cannot skip jobs that their history refuses", { group: group.name }),
+      );
     }
   }
 

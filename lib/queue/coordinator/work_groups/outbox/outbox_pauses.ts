@@ -3,6 +3,7 @@
  * the views that they take meanwhile. Both exist only in the leader's memory.
  */
 
+import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
 import type { Timer } from "../../../../base/time/clock.ts";
 import { type BackupLease, BackupLeases } from "../../backup_leases.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
@@ -32,7 +33,8 @@ export class OutboxPauses {
     if (lease === undefined) return null;
     const take = () => this.keep(cutId, new BackupView(machine, groups, time, logTimeMs));
     // A repeated request must not replace the view, because it could arrive after the cut.
-    const request = () => writes.submit(1, () => take).catch(() => null);
+    const request = () =>
+      writes.submit(1, () => take).catch(ignoreBecause("the backup takes another cut", null));
     return await this.requestedViews.getOrInsertComputed(lease, request);
   }
 

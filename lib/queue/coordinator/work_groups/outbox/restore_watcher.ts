@@ -1,5 +1,6 @@
 /** This module releases the pages that a coordinator withholds, once their restore has ended. */
 
+import { logFailure } from "../../../../base/logging/failure_log.ts";
 import { type OutboxSenderOptions, partitionIdsOf } from "./outbox_sender.ts";
 import { RELAXED_CHECK_MS } from "../check_timer.ts";
 
@@ -13,13 +14,12 @@ export class RestoreWatcher {
   constructor(private readonly options: Omit<OutboxSenderOptions, "pauses">) {}
 
   check(): void {
-    const { clock, machine } = this.options;
+    const { clock, machine, logger } = this.options;
     if (machine.outbox.withheld.topics.size === 0 || clock.monotonicMs() < this.nextCheckMs) return;
     this.nextCheckMs = Infinity;
     // A check that fails is repeated.
-    this.releaseEnded().catch(() => {}).finally(() =>
-      this.nextCheckMs = clock.monotonicMs() + CHECK_INTERVAL_MS
-    );
+    this.releaseEnded().catch(logFailure(logger, "cannot check whether a restore has ended"))
+      .finally(() => this.nextCheckMs = clock.monotonicMs() + CHECK_INTERVAL_MS);
   }
 
   dueInMs(): number {

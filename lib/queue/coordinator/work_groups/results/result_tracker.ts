@@ -3,6 +3,7 @@
  * rounds, keeps the progress and the timings of jobs, and wakes the requests that wait for a job.
  */
 
+import { logFailure } from "../../../../base/logging/failure_log.ts";
 import { cachedByVersion } from "../../../../base/collections/cached.ts";
 import { TrilogError } from "../../../../base/errors.ts";
 import { MAX_PROGRESS_BYTES, type WireJobStatistics } from "../../../protocol/jobs/job_results.ts";
@@ -250,6 +251,8 @@ export class ResultTracker {
     const now = { logMs, trustedMs: Math.max(0, Math.floor(trustedMs)) };
     if (!machine.results.hasExpired(now, this.keepMsOf)) return;
     // If the entry is lost, the next check writes it again.
-    run({ kind: "expire_results", trustedMs: now.trustedMs }).catch(() => {});
+    run({ kind: "expire_results", trustedMs: now.trustedMs }).catch(
+      logFailure(this.options.logger, "cannot remove expired results"),
+    );
   }
 }

@@ -3,6 +3,7 @@
  * notice, such as the deletion of a message before its group has scanned it.
  */
 
+import { logFailure } from "../../../../base/logging/failure_log.ts";
 import { batched } from "../../../../base/collections/batched.ts";
 import type { Notice } from "../../../protocol/jobs/job_steps.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
@@ -24,11 +25,11 @@ export class ChildChecks {
   }
 
   check(): void {
-    const { clock, machine } = this.options;
+    const { clock, machine, logger } = this.options;
     if (machine.records.isEmpty || clock.monotonicMs() < this.nextCheckMs) return;
     this.nextCheckMs = Infinity;
     // A check that fails is repeated with the next ones.
-    this.run().catch(() => {}).finally(() =>
+    this.run().catch(logFailure(logger, "cannot check the children of jobs")).finally(() =>
       this.nextCheckMs = clock.monotonicMs() + CHILD_CHECK_MS
     );
   }
@@ -45,7 +46,10 @@ export class ChildChecks {
       for (const [group, notices] of Map.groupBy(batch, ({ child }) => child.group)) {
         if (isOver()) return;
         if (unreachable.has(group)) continue;
-        await transport.deliver(group, notices).catch(() => unreachable.add(group));
+        await transport.deliver(group, notices).catch((thrown) => {
+          unreachable.add(group);
+          logFailure(this.options.logger, "cannot check the children of jobs", { group })(thrown);
+        });
       }
     }
   }

@@ -3,6 +3,7 @@
  * replicas or its only usable one is corrupt. The operator then accepts the loss.
  */
 
+import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
 import { SALVAGE_LEVEL } from "../../../../base/levels.ts";
 import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
@@ -311,7 +312,9 @@ const salvage = sharedAction({
     const undo = corruptLog(machine, directory, place, mask);
     // A corrupt entry in an older segment stops the partition only when it is read.
     if (topic !== COORDINATOR_TOPIC) {
-      readAll(world.operator, topic, partition, () => "").catch(() => {});
+      readAll(world.operator, topic, partition, () => "").catch(
+        ignoreBecause("the read is meant to fail"),
+      );
     }
     const untilMs = world.nowMs + forMs + DETECTION_MS;
     const isNeedless = () => {

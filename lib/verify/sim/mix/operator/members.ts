@@ -1,5 +1,6 @@
 /** This module declares the operator's changes to the servers of a cluster and to their addresses. */
 
+import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
 import { limits } from "../../../../base/limits.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import type { MemberChange } from "../../../../consensus/node/protocol.ts";
@@ -101,7 +102,7 @@ async function changeManagers(
     // A retry can be refused although the change has happened, if a manager has lost its disk.
     const status = await managers
       .request(clusterStatusMethod, { consistency: "linearizable" }, MANAGER_CHANGE_MS)
-      .catch(() => null);
+      .catch(ignoreBecause("faults make requests fail", null));
     if (status === null) continue;
     managers.update(status.managers);
     const role = status.managers.find(({ id }) => id === name)?.role;

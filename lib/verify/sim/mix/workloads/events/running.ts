@@ -1,5 +1,6 @@
 /** This module runs the publishers and the workers of the workload `events`. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import type { EventTopic } from "../../../../../queue/client/events/event.ts";
 import { PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
 import { ONLY_GROUP_HEADER } from "../../../../../queue/protocol/jobs/only_group.ts";
@@ -208,7 +209,10 @@ export class RunningEvents implements RunningWorkload {
       ledger.recordDelivery(event, !isRejected);
       if (isRejected) throw withoutStack(new PermanentError("planned"));
     }, { prefetch: 10, onError: () => {} });
-    worker.ready.then(() => ledger.creations.push({ startMs, endMs: world.nowMs }), () => {});
+    worker.ready.then(
+      () => ledger.creations.push({ startMs, endMs: world.nowMs }),
+      ignoreBecause("faults make requests fail"),
+    );
     return worker;
   }
 }

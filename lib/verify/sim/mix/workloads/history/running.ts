@@ -1,5 +1,6 @@
 /** This module runs the queue of the workload `history`, with its workers and its application. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { PermanentError } from "../../../../../queue/client/mod.ts";
 import type { Queue } from "../../../../../queue/client/queues/queue.ts";
@@ -218,7 +219,11 @@ export class RunningHistory implements RunningWorkload {
     const { world } = this;
     for (this.isAssisting = true; this.isAssisting; await world.sleep(500)) {
       const isStuck = backlogOf(world.deployment, QUEUE).length > 0;
-      if (isStuck) await this.queueOf(world.operator).cancel({ state: "dead" }).catch(() => {});
+      if (isStuck) {
+        await this.queueOf(world.operator).cancel({ state: "dead" }).catch(
+          ignoreBecause("faults make requests fail"),
+        );
+      }
     }
   }
 }

@@ -1,5 +1,6 @@
 /** This module adds the jobs of the workload `jobs` through each front end, and judges their ids. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { utf8 } from "../../../../../base/encoding/bytes.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import { BatchBuilder } from "../../../../../queue/batch/batch_writer.ts";
@@ -233,7 +234,9 @@ export class JobAdder {
           this.record(additions[at], result as Enqueued);
         } else if (isCertain(result.code) && !isRepeated) additions[at].outcome = "refused";
       }
-      const response = isRepeated ? await send().catch(() => null) : null;
+      const response = isRepeated
+        ? await send().catch(ignoreBecause("the outcome stays unknown", null))
+        : null;
       // The first request may still take effect, so the call as a whole stays unknown.
       for (
         const [at, result] of (response === null ? [] : response.results ?? [response]).entries()

@@ -1,5 +1,6 @@
 /** This module manages the group of the workload `jobs`, through the library and HTTP. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/cluster_time.ts";
 import type { JobGroup } from "../../../../../queue/client/jobs/job_group.ts";
 import type { JobPage } from "../../../../../queue/client/jobs/job_types.ts";
@@ -97,7 +98,9 @@ export class JobOperator {
     const { history, nowMs } = ledger.world;
     let after: string | null = null;
     do {
-      const page: JobPage | null = await this.group.list({ after, limit: 1_000 }).catch(() => null);
+      const page: JobPage | null = await this.group.list({ after, limit: 1_000 }).catch(
+        ignoreBecause("faults make requests fail", null),
+      );
       await Promise.all((page?.jobs ?? []).map(({ value, address, state }) => {
         const job = ledger.jobOf(value, address);
         if (job === null || job.plan === null || state === "dead") return null;

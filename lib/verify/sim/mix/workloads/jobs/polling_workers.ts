@@ -4,6 +4,7 @@
  * worker follows docs/jobs/rest.md, and the share consumer follows KIP-932 and KIP-1222.
  */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { batchesIn, recordsOf } from "../../../../../queue/batch/batch_reader.ts";
 import { kafkaError } from "../../../../../queue/kafka/wire/error_codes.ts";
@@ -77,7 +78,7 @@ abstract class PollingWorker {
         await this.report(job, await handle(this.context, job.delivery));
       }
     }
-    await this.leave().catch(() => {});
+    await this.leave().catch(ignoreBecause("the leases expire instead"));
   }
 
   private async keepLease({ delivery, renew }: LeasedJob): Promise<void> {
@@ -86,7 +87,7 @@ abstract class PollingWorker {
       await this.session.sleep(this.waitMs / 2);
       if (delivery.outcome !== null) return;
       const sentMs = world.nowMs;
-      const isHeld = await renew().catch(() => null);
+      const isHeld = await renew().catch(ignoreBecause("the outcome stays unknown", null));
       if (delivery.outcome !== null) return;
       if (isHeld) delivery.renewedMs = sentMs;
       if (isHeld === false) delivery.lostMs = world.nowMs;
@@ -98,7 +99,7 @@ abstract class PollingWorker {
     const outcome = wanted === "release" && delivery.poll.kind === "kafka" ? "retry" : wanted;
     ledger.report(delivery, outcome);
     for (let tries = 0; tries < REPORT_TRIES; tries += 1) {
-      const isAccepted = await report(outcome).catch(() => null);
+      const isAccepted = await report(outcome).catch(ignoreBecause("the report is repeated", null));
       if (isAccepted) delivery.acknowledgedMs = ledger.world.nowMs;
       if (isAccepted !== null) return;
       await this.session.sleep(RETRY_DELAY_MS);

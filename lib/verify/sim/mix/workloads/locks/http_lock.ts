@@ -1,5 +1,6 @@
 /** This module holds a lock over HTTP, as the section "Locks" of docs/store/http.md describes. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import type { TrilogError } from "../../../../../base/errors.ts";
 import type { Session } from "../../session.ts";
 import type { HeldLock } from "./ledger.ts";
@@ -39,7 +40,7 @@ export class HttpLock implements HeldLock {
   release(): Promise<boolean> {
     this.validUntilMs = 0;
     return this.session.http(`DELETE /kv/${this.key}`, undefined, { headers: this.ifHeld })
-      .then(() => true, () => false);
+      .then(() => true, ignoreBecause("the lock expires instead", false));
   }
 
   private get ifHeld(): Record<string, string> {

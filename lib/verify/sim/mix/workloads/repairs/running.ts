@@ -1,5 +1,6 @@
 /** This module runs the queues of the workload `repairs`, repairs their jobs, and judges the effects. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { PermanentError, type Queue, type QueueJob } from "../../../../../queue/client/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
@@ -211,7 +212,9 @@ export class RunningRepairs implements RunningWorkload {
       await this.repair(world.operator);
       if (this.excuse === null) continue;
       for (const state of ["suspended", "dead"] as const) {
-        await this.queueOf(world.operator, PURCHASES).cancel({ state }).catch(() => {});
+        await this.queueOf(world.operator, PURCHASES).cancel({ state }).catch(
+          ignoreBecause("faults make requests fail"),
+        );
       }
     }
   }

@@ -1,5 +1,6 @@
 /** This module simulates the programs that add workflows, signal and cancel their jobs, and await them. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { JobFailedError, type JobHandle } from "../../../../../queue/client/jobs/job_handle.ts";
 import type { JobTimeline } from "../../../../../queue/client/steps/step_types.ts";
 import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
@@ -95,7 +96,9 @@ export class Application {
   /** Returns null if the timeline cannot be read. */
   timeline(job: JobLife): Promise<JobTimeline | null> {
     const route = { via: "library", by: "address" } as const;
-    return this.handleOf(this.session(), job, route).timeline().catch(() => null);
+    return this.handleOf(this.session(), job, route).timeline().catch(
+      ignoreBecause("faults make requests fail", null),
+    );
   }
 
   cancel(job: JobLife, route: Route): Promise<Call<number>> {
@@ -135,7 +138,7 @@ export class Application {
     let foundMs = Infinity;
     if (timeoutMs >= LONG_WAIT_MS) {
       this.handleOf(session, job, { via: "library", by }).status()
-        .then(() => foundMs = this.world.nowMs, () => {});
+        .then(() => foundMs = this.world.nowMs, ignoreBecause("faults make requests fail"));
     }
     const call = await waiting;
     const { value, error } = call;

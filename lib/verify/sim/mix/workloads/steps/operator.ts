@@ -1,5 +1,6 @@
 /** This module simulates the operator of the queues with steps, who finally helps every job to its end. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { DEAD_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
 import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";
 import type { JobFilter } from "../../../../../queue/client/jobs/job_types.ts";
@@ -95,7 +96,9 @@ export class QueueOperator {
     for (const state of ["suspended", "dead"] as const) {
       let after: string | null = null;
       do {
-        const page = await this.queue(name).list({ state, after, limit: 1_000 }).catch(() => null);
+        const page = await this.queue(name).list({ state, after, limit: 1_000 }).catch(
+          ignoreBecause("faults make requests fail", null),
+        );
         for (const { data, address } of page?.jobs ?? []) {
           // A dead job whose message an unclean recovery has lost is skipped when it is retried.
           if (data === undefined && state === "dead") {

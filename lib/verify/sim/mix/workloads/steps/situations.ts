@@ -3,6 +3,7 @@
  * such as a cancelled parent with a dead child. Each adds the workflow that it needs.
  */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { CHILD_TIMEOUTS_LEVEL, RESCANNED_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
@@ -102,7 +103,8 @@ export const SITUATIONS = {
       const parent = await add(running, parentOf(queue, [plan]));
       const child = parent && childOf(running, parent);
       if (child === null || !await happens(running, () => child.runs > 0)) return false;
-      const get = (job: string | { id: string }) => operator.queue(queue).get(job).catch(() => {});
+      const get = (job: string | { id: string }) =>
+        operator.queue(queue).get(job).catch(ignoreBecause("faults make requests fail"));
       const byId = await get({ id: first.name });
       // Between partitions, the timestamps of two machines decide which job is the newest.
       const hasWrongClock =
@@ -129,7 +131,9 @@ export const SITUATIONS = {
       if (job === null || !await happens(running, () => job.at === 0)) return false;
       job.hasRemovedWaits = true;
       await running.world.sleep(PATIENCE.pauseMs);
-      const before = await running.operator.queue(queue).get(job.address!).catch(() => null);
+      const before = await running.operator.queue(queue).get(job.address!).catch(
+        ignoreBecause("faults make requests fail", null),
+      );
       if (before?.state !== "suspended") return false;
       const call = await running.operator.rerun(job);
       job.isFreed = call.outcome === "done";

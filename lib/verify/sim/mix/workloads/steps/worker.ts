@@ -1,5 +1,6 @@
 /** This module runs the jobs of generated workflows with the client library, and judges their errors. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { asError, PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { SAVE_MESSAGES_LEVEL } from "../../../../../base/levels.ts";
@@ -132,7 +133,9 @@ export class WorkflowWorker {
   /** Reads a cursor as a page that shows the progress of a job would. */
   private async checkCursor(life: JobLife, name: string, saved: number): Promise<void> {
     const handle = queueOf(this.session, this.ledger.settings, this.queue).job(life.address!);
-    const timeline = await handle.timeline().catch(() => null);
+    const timeline = await handle.timeline().catch(
+      ignoreBecause("faults make requests fail", null),
+    );
     const stored = timeline?.steps.find((step) => step.name === name)?.value ?? saved;
     const evidence = () => `has saved the value ${saved} of cursor ${name}, but shows ${stored}`;
     this.ledger.require(life, Number(stored) >= saved, "A cursor never goes back", evidence);

@@ -1,7 +1,7 @@
 """The command `manage.py trilog_setup`."""
 
 import argparse
-import contextlib
+import logging
 from dataclasses import replace
 from typing import Any
 
@@ -14,6 +14,8 @@ from ...._errors import TrilogError
 from ...._requests import Operation, Request
 from ...._transport import Transport
 from ..._worker import add_queue_arguments, chosen_queues
+
+log = logging.getLogger("trilog")
 
 
 class Command(BaseCommand):
@@ -53,7 +55,10 @@ def _check_schedules(queue: Definition) -> Operation[None]:
     """A schedule outlives the release that has set it, and this one may have renamed its task."""
     if queue.check_schedule is None:
         return
-    # The queue is set up, even if this user may not read its schedules.
-    with contextlib.suppress(TrilogError):
+    try:
         for schedule in (yield Request("GET", queue.topic_path("schedules")))["schedules"]:
             queue.check_schedule(schedule["name"], schedule.get("message") or "")
+    except TrilogError as error:
+        # The queue is set up, even if this user may not read its schedules.
+        if error.code != "not_authorized":
+            log.warning("The tasks of the queue's schedules were not checked. %s", error)
