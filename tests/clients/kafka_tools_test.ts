@@ -1,5 +1,5 @@
 /**
- * These tests run every command-line tool of Kafka 4.4 that docs/kafka.md lists as working, without
+ * These tests run every command-line tool of Kafka 4.4 that the reference lists as working, without
  * modification.
  */
 
@@ -80,8 +80,11 @@ const commands: Readonly<Record<string, readonly [line: string, printed: RegExp]
   ],
 };
 
-Deno.test("docs/kafka.md names all tools, and each that works is started", () => {
-  const named = readReadmeTable("kafka", join(import.meta.dirname!, "../../docs/kafka.md"))
+Deno.test("docs/reference/kafka.md names all tools, and each that works is started", () => {
+  const named = readReadmeTable(
+    "kafka",
+    join(import.meta.dirname!, "../../docs/reference/kafka.md"),
+  )
     .flatMap(([, , , tools]) => tools.split(", ")).filter((one) => one !== "");
   assertEquals(named.length, TOOLS);
   const working = named.filter((one) => !one.startsWith("("));

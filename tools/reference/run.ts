@@ -1,6 +1,6 @@
 /**
- * This script (`deno task docs`) writes the reference pages, the lists of docs/permissions.md,
- * the alert rules and the Grafana dashboard.
+ * This script (`deno task docs`) writes the reference pages, the alert rules and the Grafana
+ * dashboard.
  */
 
 import { dirname, join } from "@std/path";

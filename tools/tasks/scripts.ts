@@ -193,7 +193,7 @@ export const SUITES: Scripts = {
     script: "tests/clients/kafka/differential/run.ts",
     description: "send the same requests to a real Kafka and to trilog, and compare the " +
       "responses (--only NAME --seed N); needs Java, Maven and Go; writes " +
-      "docs/reference/kafka-differences.md",
+      "docs/reference/kafka.md",
   },
   "kafka-gaps": {
     script: "tests/clients/kafka/gaps/run.ts",

@@ -1,4 +1,4 @@
-/** This test checks that docs/permissions.md matches the table that the permission tests run. */
+/** This test checks that the reference matches the table that the permission tests run. */
 
 import { assertEquals } from "@std/assert";
 import { readMarkedText } from "../../support/readme_table.ts";
@@ -9,7 +9,7 @@ function wordsOf(markdown: string): string[] {
   return markdown.trim().split(/\s+/);
 }
 
-Deno.test("permissions: docs/permissions.md shows the table", () => {
+Deno.test("permissions: docs/reference/permissions.md shows the table", () => {
   for (const protocol of PROTOCOLS) {
     const outdated = `The page is outdated. Run: ${WRITE_PAGE}`;
     const shown = readMarkedText(protocol, PAGE);

@@ -1,4 +1,4 @@
-/** These tests check that the requests listed in docs/kafka.md are the ones that brokers offer. */
+/** These tests check that the requests listed in the reference are the ones that brokers offer. */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
@@ -8,11 +8,11 @@ import { KafkaWorld } from "./world.ts";
 import { skipWithoutData } from "../../runner/skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "../../..");
-const requests = readReadmeTable("kafka", join(ROOT, "docs/kafka.md"))
+const requests = readReadmeTable("kafka", join(ROOT, "docs/reference/kafka.md"))
   .flatMap(([, , named]) => named.split(", ")).filter((one) => one !== "");
 const refused = requests.filter((one) => !one.includes(" "));
 
-Deno.test("docs/kafka.md lists the requests that brokers accept, with their newest versions", async () => {
+Deno.test("the reference lists the requests that brokers accept, with their newest versions", async () => {
   const names = new Map<number, string>(Object.entries(apis).map(([name, { key }]) => [key, name]));
   await using world = await KafkaWorld.start(1);
   using client = await world.client("b1");
@@ -25,7 +25,7 @@ Deno.test("docs/kafka.md lists the requests that brokers accept, with their newe
 const SCHEMAS = join(ROOT, "../shared/data/kafka-messages-4.4");
 
 Deno.test({
-  name: "docs/kafka.md names every request that clients of Kafka 4.4 send",
+  name: "docs/reference/kafka.md names every request that clients of Kafka 4.4 send",
   ignore: skipWithoutData(SCHEMAS),
   fn() {
     const sent = [...Deno.readDirSync(SCHEMAS)].map(({ name }) => name)

@@ -1,10 +1,10 @@
-/** This module writes the list of accepted differences into docs/reference/kafka-differences.md. */
+/** This module writes the list of accepted differences into docs/reference/kafka.md. */
 
 import { join } from "@std/path";
 import { markdownTable, writeReadmeTable } from "../../../support/readme_table.ts";
 import { acceptedDifferences } from "./program.ts";
 
-const PAGE = join(import.meta.dirname!, "../../../../docs/reference/kafka-differences.md");
+const PAGE = join(import.meta.dirname!, "../../../../docs/reference/kafka.md");
 
 export async function writeDifferences(): Promise<void> {
   const rows = (await acceptedDifferences())

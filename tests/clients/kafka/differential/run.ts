@@ -1,6 +1,6 @@
 /**
  * This script sends the same requests to Kafka and to trilog, and compares the responses. README.md
- * describes its flags. A full run that passes writes docs/reference/kafka-differences.md.
+ * describes its flags. A full run that passes writes docs/reference/kafka.md.
  */
 
 import { parseArgs } from "@std/cli/parse-args";

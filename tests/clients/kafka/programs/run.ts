@@ -67,7 +67,7 @@ const [JAVA, ONCE] = ["kafka_java_test.ts", "kafka_transactions_test.ts"];
 const [CHECKS, KILLS] = ["kafka/programs/checks.ts", "kafka/programs/kills.ts"];
 
 const rows: Readonly<Record<string, Row>> = {
-  "tools": tested("the 29 tools above, of 31", "tools", "kafka_tools_test.ts"),
+  "tools": tested("29 of the 31 tools", "tools", "kafka_tools_test.ts"),
   "streams": tested(
     "Streams: windows, lost state, `exactly_once_v2`",
     "Streams",

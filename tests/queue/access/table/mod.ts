@@ -1,6 +1,6 @@
 /**
  * This module lists every operation of every protocol with the permission that it needs.
- * `../permissions_test.ts` tests the list, and docs/permissions.md shows it. `deno task docs`
+ * `../permissions_test.ts` tests the list, and the reference shows it. `deno task docs`
  * writes that page.
  */
 
@@ -22,7 +22,7 @@ export const TABLE = {
 export type Protocol = keyof typeof TABLE;
 export const PROTOCOLS = Object.keys(TABLE) as Protocol[];
 
-export const PAGE = join(import.meta.dirname!, "../../../../docs/permissions.md");
+export const PAGE = join(import.meta.dirname!, "../../../../docs/reference/permissions.md");
 export const WRITE_PAGE = "deno task docs";
 
 function permissionOf({ needs, alternative, isFiltered }: Row): string {
