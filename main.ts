@@ -6,6 +6,7 @@
 import { COMMAND_PURPOSES } from "./cmd/shared/purposes.ts";
 import { VERSION_TEXT } from "./lib/base/version.ts";
 import { raiseOpenFileLimit } from "./lib/base/platform/deno_open_files.ts";
+import { postponeNextTick } from "./lib/base/time/system_clock.ts";
 import { keepOnlyPermissions } from "./lib/terminal/deno_permissions.ts";
 import { DenoSignals } from "./lib/terminal/deno_signals.ts";
 import { denoTerminal } from "./lib/terminal/deno_terminal.ts";
@@ -56,6 +57,7 @@ const commands: CommandTable = {
 
 if (import.meta.main) {
   raiseOpenFileLimit();
+  postponeNextTick();
   const signals = new DenoSignals();
   const status = await runProgram(Deno.args, {
     version: VERSION_TEXT,

@@ -3,7 +3,7 @@
 # The first run unpacks both into a cache directory. Each file is moved there atomically and named
 # after a hash of its content, so concurrent first runs and crashes are harmless. Cached files are
 # used only if they belong to this user or only root could have written them. Every run verifies the
-# modules by checksum and deno (90 MiB) by size.
+# modules that it may load by checksum, and deno (90 MiB) by size.
 set -u
 self=$0
 stub_size=1@STUB_SIZE@
@@ -11,7 +11,6 @@ stub_size=$((stub_size - 10000000000))
 temporary=
 reasons=
 is_new=no
-owner=$(id -u 2>/dev/null)
 
 # A shell that is process 1 of a container receives only the signals that it traps.
 trap 'exit 130' INT
@@ -94,12 +93,39 @@ deno_is_valid() {
   is_trusted "$deno" && [ -f "$deno" ] && [ -x "$deno" ] && [ "$(wc -c <"$deno")" -eq @DENO_SIZE@ ]
 }
 
-# use DIRECTORY: makes sure that deno and the program are unpacked in the directory. On failure, it
-# appends the reason to $reasons.
-use() {
+# locate DIRECTORY: names the files of this build in a cache directory.
+locate() {
   cache=$1
   deno=$cache/deno-@DENO_HASH@
   program=$cache/trilog-@PROGRAM_HASH@
+}
+
+# is_intact COMMAND: succeeds in the usual case of a complete cache that belongs to this user. It
+# checks what `use` checks, with fewer programs, and only the modules that a short command can load.
+# It fails in a shell without `test -O`.
+is_intact() (
+  LC_ALL=C
+  export LC_ALL
+  case $1 in
+    @SHORT_COMMANDS@
+    *) modules='*.js' sum='@PROGRAM_SUM@' ;;
+  esac
+  cd "$program" && [ -f "$deno" ] && [ -x "$deno" ] || exit
+  for file in "$cache" "$program" "$deno" $modules; do
+    [ -O "$file" ] && [ ! -L "$file" ] || exit
+  done
+  # Whatever find prints changes the checksum.
+  [ "$({
+    find "$cache" "$deno" -prune \( -type d \( -perm -020 -o -perm -002 \) \
+      -o -type f ! -size @DENO_SIZE@c \) 2>&1
+    exec cksum -- $modules
+  } | cksum)" = "$sum" ]
+) >/dev/null 2>&1
+
+# use DIRECTORY: makes sure that deno and the program are unpacked in the directory. On failure, it
+# appends the reason to $reasons.
+use() {
+  locate "$1"
   installed=no
   [ -d "$cache" ] || (umask 077 && mkdir -p "$cache") 2>/dev/null || refuse "no permission" || return
   if is_own "$cache"; then
@@ -121,13 +147,19 @@ use() {
   deno_is_valid || unpack_deno
 }
 
-# If XDG_CACHE_HOME is set, it is the only location tried. Service and container users may have no
+# use_any: tries only XDG_CACHE_HOME if that is set. Service and container users may have no
 # writable home directory, so the fallback is a per-user temporary directory.
-if [ -n "${XDG_CACHE_HOME:-}" ]; then
-  use "$XDG_CACHE_HOME/trilog"
-else
-  { [ -n "${HOME:-}" ] && use "$HOME/.cache/trilog"; } || use "${TMPDIR:-/tmp}/trilog-$owner"
-fi || {
+use_any() {
+  owner=$(id -u 2>/dev/null)
+  if [ -n "${XDG_CACHE_HOME:-}" ]; then
+    use "$XDG_CACHE_HOME/trilog"
+  else
+    { [ -n "${HOME:-}" ] && use "$HOME/.cache/trilog"; } || use "${TMPDIR:-/tmp}/trilog-$owner"
+  fi
+}
+
+locate "${XDG_CACHE_HOME:-${HOME:-}/.cache}/trilog"
+is_intact "${1:-}" || use_any || {
   # A missing program makes a step fail as if the cache were at fault.
   for program in id find cksum wc mkdir chmod head tail tar mv rm; do
     command -v "$program" >/dev/null && continue

@@ -7,8 +7,9 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
+import { modulesOf } from "../../tools/build/modules.ts";
 import { isSelfExtracting } from "./forms.ts";
-import { binary, processes, skippedIf, sleep } from "./harness.ts";
+import { binary, freeAddress, processes, skippedIf, sleep } from "./harness.ts";
 import { skipIf } from "../runner/skipping.ts";
 import { currentWorkspace } from "../runner/workspace.ts";
 
@@ -182,6 +183,52 @@ unpacking.test("attack: files that lie in the cache already are run", async (har
     assertEquals((await run(cache, ["--version"])).code, 0);
     assertEquals(Deno.lstatSync(file).isSymlink, false);
     Deno.removeSync(planted, { recursive: true });
+  }
+});
+
+unpacking.test("a short command repairs the modules that it loads, even if their size is right", async () => {
+  const directory = join(SHARED_CACHE, "trilog");
+  assertEquals((await run(SHARED_CACHE, ["--version"])).code, 0);
+  const program = [...Deno.readDirSync(directory)].find(({ name }) => /^trilog-\w+$/.test(name))!;
+  const modules = [...Deno.readDirSync(join(directory, program.name))]
+    .map(({ name }) => join(directory, program.name, name));
+  const shared = modules.find((path) => Deno.readTextFileSync(path).includes("function utf8("))!;
+  const onDemand = modules.find((path) => path.includes("/kv_node-"))!;
+  for (const [command, path] of [["produce", shared], ["kv", onDemand]]) {
+    const text = Deno.readTextFileSync(path);
+    Deno.writeFileSync(path, new Uint8Array(Deno.statSync(path).size));
+    assertEquals((await run(SHARED_CACHE, [command, "--help"])).code, 0);
+    assertEquals(Deno.readTextFileSync(path), text);
+  }
+});
+
+unpacking.test("the short commands load none of the runtime's slow modules", async (harness) => {
+  assertEquals((await run(SHARED_CACHE, ["--version"])).code, 0);
+  // Each of those modules is reached through `process`, unless a file imports it.
+  const spy = harness.temporaryPath("spy.js");
+  Deno.writeTextFileSync(
+    spy,
+    'Object.defineProperty(globalThis, "process", { get() { console.trace(); Deno.exit(9); } });',
+  );
+  const directory = join(SHARED_CACHE, "trilog");
+  const program = join(
+    directory,
+    [...Deno.readDirSync(directory)].find(({ name }) => /^trilog-\w+$/.test(name))!.name,
+  );
+  for (const name of modulesOf(program, "produce").filter((name) => name.startsWith("chunk-"))) {
+    const head = /^\/\/ \S+\n(?:import .*\n)*import .* "node:(process|fs|crypto|zlib)";$/m;
+    assertEquals(head.exec(Deno.readTextFileSync(join(program, name)))?.[0], undefined);
+  }
+  const address = freeAddress();
+  const commands = [
+    ["--version"],
+    ["kv", "--connect", address, "--timeout", "100ms", "get", "a"],
+    ["topic", "list", "--bootstrap", address, "--timeout", "100ms"],
+  ];
+  const deno = ["run", "-A", "--no-config", "--preload", spy, join(program, "main.js")];
+  for (const words of commands) {
+    const { code, stderr } = await run(SHARED_CACHE, [...deno, ...words], Deno.execPath());
+    assertEquals(code, words.length === 1 ? 0 : 3, stderr);
   }
 });
 

@@ -14,11 +14,14 @@ const UNAFFECTED = [
   "TRILOG_CGROUP_LIMITS",
   "TRILOG_ROUTES",
   "cgroup",
+  "file",
   "found",
   "hierarchy",
   "limit_file",
   "limit_files",
+  "modules",
   "package",
+  "sum",
   "table",
 ];
 

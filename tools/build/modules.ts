@@ -2,12 +2,31 @@
 
 import { join } from "@std/path";
 import { ignoreBecause } from "../../lib/base/async/ignored_failures.ts";
+import { withLazyBuiltins } from "./lazy_builtins.ts";
 import { outputOf } from "./steps.ts";
 
 /** Returns the names of the modules, in the order of their bytes. */
 export function moduleNames(directory: string): string[] {
   return [...Deno.readDirSync(directory)].map(({ name }) => name)
     .filter((name) => name.endsWith(".js")).sort();
+}
+
+/**
+ * Returns the names of all modules that the program can load when its first argument is `word`,
+ * which must not be a command that lists the others.
+ */
+export function modulesOf(directory: string, word: string): string[] {
+  const all = moduleNames(directory);
+  const reached = new Set(["main.js"]);
+  for (const name of reached) {
+    const text = Deno.readTextFileSync(join(directory, name));
+    for (const [, other] of text.matchAll(/"(?:\.\/)?([\w-]+\.js)"/g)) {
+      // Apart from shared code, `main.js` names the module of each command.
+      const isOtherCommand = name === "main.js" && !["chunk", word].includes(other.split("-")[0]);
+      if (!isOtherCommand && all.includes(other)) reached.add(other);
+    }
+  }
+  return [...reached];
 }
 
 function rewrite(directory: string, change: (text: string) => string): void {
@@ -33,7 +52,7 @@ export async function bundleModules(directory: string, deno: string): Promise<vo
     describeCommit(),
     outputOf([deno, "bundle", ...flags, "main.ts"]),
   ]);
-  rewrite(directory, (text) => text.replaceAll("@TRILOG_BUILD@", commit));
+  rewrite(directory, (text) => withLazyBuiltins(text.replaceAll("@TRILOG_BUILD@", commit)));
   const embed = "lib/course/grade/deno_embed.ts";
   await outputOf([deno, "run", "--quiet", "--no-check", "--allow-all", embed, directory]);
 }

@@ -5,14 +5,26 @@
 
 import { join } from "@std/path";
 import { Buffer } from "node:buffer";
+import { modulesOf } from "./modules.ts";
 import { targetDeno } from "./runtime.ts";
 import { type Build, denoOptions, outputOf, readLauncherFile, shortHash } from "./steps.ts";
 
 const STUB_PARTS = ["save_environment.sh", "self_extracting.sh", "start_deno.sh"];
 const SIZE_DIGITS = 10;
+/** Scripts repeat these commands, so the stub verifies only the modules that they can load. */
+const SHORT_COMMANDS = ["--version", "atm", "kv", "produce", "job", "topic"];
 
 async function checksumOf(path: string): Promise<string> {
   return (await outputOf(["sh", "-c", 'cksum <"$0"', path])).trim();
+}
+
+/** Returns the branch of the stub's `case` that names a command's modules and their checksum. */
+async function branchOf(command: string, { modules }: Build): Promise<string> {
+  const names = modulesOf(modules, command);
+  const sum = await outputOf(["sh", "-c", 'cksum -- "$@" | cksum', "sh", ...names], {
+    cwd: modules,
+  });
+  return `${command}) modules='${names.join(" ")}' sum='${sum.trim()}' ;;`;
 }
 
 function stubWith(values: Readonly<Record<string, string | number>>): string {
@@ -43,7 +55,9 @@ export async function buildSelfExtracting(build: Build): Promise<string> {
   ]);
   Deno.writeTextFileSync(sumsPath, sums);
   const archive = Deno.readFileSync(archivePath);
+  const branches = await Promise.all(SHORT_COMMANDS.map((command) => branchOf(command, build)));
   const stub = stubWith({
+    SHORT_COMMANDS: branches.join("\n    "),
     PROGRAM_HASH: shortHash(sums),
     PROGRAM_SUM: await checksumOf(sumsPath),
     ARCHIVE_SIZE: archive.length,

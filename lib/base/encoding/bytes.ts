@@ -1,12 +1,19 @@
 /** This module provides helpers for `Uint8Array`. None of them keeps a reference to its input. */
 
-/** The faster functions for text that all server runtimes have. The lab's browser lacks them. */
-const { Buffer: buffers } = globalThis as {
-  Buffer?: {
-    byteLength(text: string): number;
-    from(buffer: ArrayBufferLike, offset: number, length: number): { toString(): string };
-  };
-};
+interface Buffers {
+  byteLength(text: string): number;
+  from(buffer: ArrayBufferLike, offset: number, length: number): { toString(): string };
+}
+
+let loadedBuffers: Buffers | undefined;
+
+/**
+ * Returns the faster functions for text that all server runtimes have. The lab's browser lacks them,
+ * and Deno loads them when they are first read.
+ */
+function buffers(): Buffers | undefined {
+  return loadedBuffers ??= (globalThis as { Buffer?: Buffers }).Buffer;
+}
 
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
@@ -38,7 +45,7 @@ export function shortUtf8(text: string): Uint8Array {
 export function utf8Length(text: string): number {
   let length = text.length;
   // The runtime is faster from this length on, but counts a lone surrogate differently.
-  if (length > 32 && buffers?.byteLength(text) === length) return length;
+  if (length > 32 && buffers()?.byteLength(text) === length) return length;
   for (let at = 0; at < text.length; at += 1) {
     const unit = text.charCodeAt(at);
     // A pair of surrogates takes four bytes.
@@ -50,7 +57,7 @@ export function utf8Length(text: string): number {
 /** Decodes UTF-8. Throws a `TypeError` if the bytes are not valid UTF-8. */
 export function textOf(bytes: Uint8Array): string {
   // A call of the decoder costs three times as much, so it only judges what may be invalid.
-  const text = buffers?.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
+  const text = buffers()?.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
   return text === undefined || text.includes("\ufffd") ? strictDecoder.decode(bytes) : text;
 }
 

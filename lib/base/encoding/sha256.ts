@@ -1,11 +1,13 @@
 /**
- * This module computes SHA-256 (FIPS 180-4) for job ids. It hashes an input of one block itself,
- * because the call into the runtime costs several times as much as that.
+ * This module computes SHA-256 (FIPS 180-4) of short inputs: job ids and the proofs of a handshake.
+ * A call into the runtime costs several times as much as hashing one block here, and loading its
+ * module takes as long as the start of a command.
  */
 
 import { createHash } from "node:crypto";
 
-/** A block has 64 bytes, of which the padding and the length take at least nine. */
+const BLOCK_BYTES = 64;
+/** The padding and the length take at least nine bytes of the last block. */
 const ONE_BLOCK_BYTES = 55;
 
 // deno-fmt-ignore
@@ -24,15 +26,54 @@ const ROUND_CONSTANTS = new Int32Array([
   0x748f82ee, 0x78a5636f, 0x84c87814, 0x8cc70208, 0x90befffa, 0xa4506ceb, 0xbef9a3f7, 0xc67178f2,
 ]);
 const words = new Int32Array(64);
+const state = new Int32Array(8);
 
 /** Returns the first 16 bytes of the hash. */
 export function truncatedSha256(input: Uint8Array): Uint8Array {
-  if (input.length > ONE_BLOCK_BYTES) {
-    return new Uint8Array(createHash("sha256").update(input).digest().subarray(0, 16));
+  if (input.length <= ONE_BLOCK_BYTES) return digest(input, 16);
+  return new Uint8Array(createHash("sha256").update(input).digest().subarray(0, 16));
+}
+
+/** Computes HMAC-SHA-256 (RFC 2104). No branch and no index depends on the key's bytes. */
+export function hmacSha256(key: Uint8Array, message: Uint8Array): Uint8Array {
+  const shortKey = key.length > BLOCK_BYTES ? digest(key) : key;
+  const hashWithKey = (mask: number, text: Uint8Array) => {
+    const input = new Uint8Array(BLOCK_BYTES + text.length);
+    input.set(shortKey);
+    for (let at = 0; at < BLOCK_BYTES; at += 1) input[at] ^= mask;
+    input.set(text, BLOCK_BYTES);
+    return digest(input);
+  };
+  return hashWithKey(0x5c, hashWithKey(0x36, message));
+}
+
+/** Returns the first `bytes` of the hash. The input must be shorter than 512 MiB. */
+function digest(input: Uint8Array, bytes = 32): Uint8Array {
+  const { length } = input;
+  state.set(INITIAL_STATE);
+  for (let start = 0; start <= length + 8; start += BLOCK_BYTES) {
+    words.fill(0, 0, 16);
+    const count = Math.min(length + 1 - start, BLOCK_BYTES);
+    for (let at = 0; at < count; at += 1) {
+      words[at >> 2] |= (start + at < length ? input[start + at] : 0x80) << 24 - 8 * (at & 3);
+    }
+    if (length - start <= ONE_BLOCK_BYTES) words[15] = 8 * length;
+    compress();
   }
-  expand(input);
-  let a = INITIAL_STATE[0], b = INITIAL_STATE[1], c = INITIAL_STATE[2], d = INITIAL_STATE[3];
-  let e = INITIAL_STATE[4], f = INITIAL_STATE[5], g = INITIAL_STATE[6], h = INITIAL_STATE[7];
+  const hash = new Uint8Array(bytes);
+  for (let at = 0; at < bytes; at += 1) hash[at] = state[at >> 2] >>> 24 - 8 * (at & 3);
+  return hash;
+}
+
+/** Adds the block in the first 16 `words` to the state. */
+function compress(): void {
+  for (let at = 16; at < 64; at += 1) {
+    const x = words[at - 15], y = words[at - 2];
+    words[at] = words[at - 16] + (rotate(x, 7) ^ rotate(x, 18) ^ x >>> 3) + words[at - 7] +
+      (rotate(y, 17) ^ rotate(y, 19) ^ y >>> 10);
+  }
+  let a = state[0], b = state[1], c = state[2], d = state[3];
+  let e = state[4], f = state[5], g = state[6], h = state[7];
   for (let at = 0; at < 64; at += 1) {
     const sum1 = rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25);
     const sum0 = rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22);
@@ -41,27 +82,8 @@ export function truncatedSha256(input: Uint8Array): Uint8Array {
     h = g, g = f, f = e, e = d + t1 | 0;
     d = c, c = b, b = a, a = t1 + t2 | 0;
   }
-  const state = [a, b, c, d];
-  const hash = new Uint8Array(16);
-  for (let at = 0; at < hash.length; at += 1) {
-    hash[at] = state[at >> 2] + INITIAL_STATE[at >> 2] >>> 24 - 8 * (at & 3);
-  }
-  return hash;
-}
-
-/** Pads the input, and writes its message schedule into `words`. */
-function expand(input: Uint8Array): void {
-  const { length } = input;
-  words.fill(0, 0, 15);
-  for (let at = 0; at <= length; at += 1) {
-    words[at >> 2] |= (at < length ? input[at] : 0x80) << 24 - 8 * (at & 3);
-  }
-  words[15] = 8 * length;
-  for (let at = 16; at < 64; at += 1) {
-    const x = words[at - 15], y = words[at - 2];
-    words[at] = words[at - 16] + (rotate(x, 7) ^ rotate(x, 18) ^ x >>> 3) + words[at - 7] +
-      (rotate(y, 17) ^ rotate(y, 19) ^ y >>> 10);
-  }
+  state[0] += a, state[1] += b, state[2] += c, state[3] += d;
+  state[4] += e, state[5] += f, state[6] += g, state[7] += h;
 }
 
 function rotate(word: number, bits: number): number {

@@ -45,6 +45,10 @@ export const systemClock: Clock = {
   },
   afterMicrotasks(run) {
     if (chainLength >= MAX_CHAIN_LENGTH) return void setImmediate(run);
+    if (callsWithoutNextTick > 0) {
+      callsWithoutNextTick -= 1;
+      return void setImmediate(run);
+    }
     if (chainLength === 0 && chained.length === 0) queueMicrotask(scheduleChained);
     chained.push(run);
   },
@@ -67,6 +71,16 @@ const MAX_CHAIN_LENGTH = 3;
 /** The number of times that waiting calls have run since the current event began. */
 let chainLength = 0;
 let chained: (() => void)[] = [];
+
+let callsWithoutNextTick = 0;
+
+/**
+ * Lets the next calls of `afterMicrotasks` wait for the event loop. A short command then never needs
+ * `process.nextTick`, whose module takes as long to load as the runtime takes to start.
+ */
+export function postponeNextTick(): void {
+  callsWithoutNextTick = 100;
+}
 
 /** Called in a microtask, `process.nextTick` runs its callback once no microtask is left. */
 function scheduleChained(): void {

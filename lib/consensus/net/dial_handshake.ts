@@ -6,11 +6,12 @@
 import { type ErrorCode, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { pack, type Packable } from "../../base/encoding/msgpack.ts";
+import { hmacSha256 } from "../../base/encoding/sha256.ts";
+import { equalBytes } from "../../base/encoding/bytes.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import * as handshake from "./handshake.ts";
-import { hmac } from "./keys.ts";
 import { MIN_ITERATIONS } from "./credentials.ts";
-import { equalInConstantTime, MAX_ITERATIONS } from "./scram.ts";
+import { MAX_ITERATIONS } from "./scram.ts";
 
 /** The result of a handshake. */
 export interface HandshakeResult {
@@ -85,8 +86,9 @@ export class DialHandshake {
     if (credential.kind === "anonymous") return [signed, null];
     if (credential.kind !== "user") {
       const { key } = credential;
-      this.verifySignature = (response, proof) => equalInConstantTime(hmac(key, response), proof);
-      return [signed, hmac(key, message)];
+      // The time of this comparison reveals nothing of use, because a proof covers a fresh nonce.
+      this.verifySignature = (response, proof) => equalBytes(hmacSha256(key, response), proof);
+      return [signed, hmacSha256(key, message)];
     }
     // Too few iterations would expose the password to guessing, and too many would keep this
     // process busy.

@@ -5,11 +5,12 @@
 
 import { createHmac } from "node:crypto";
 import { hexOf, utf8 } from "../../base/encoding/bytes.ts";
+import { hmacSha256 } from "../../base/encoding/sha256.ts";
 import type { UserDirectory } from "./credentials.ts";
 import type { LoginAttempts } from "./login_attempts.ts";
 import { passwordForms, PasswordKeys } from "./scram.ts";
 
-/** Computes HMAC-SHA-256. */
+/** Computes HMAC-SHA-256 in the runtime. What every command needs uses `hmacSha256` instead. */
 export function hmac(key: Uint8Array, message: Uint8Array): Uint8Array {
   return new Uint8Array(createHmac("sha256", key).update(message).digest());
 }
@@ -25,8 +26,8 @@ const CLIENT_TOKEN = /^trilog-client-([0-9a-f]{64})$/;
 
 /** Derives the keys from the cluster's token. The keys of the empty token are public. */
 export function clusterKeys(token: string): ClusterKeys {
-  const secret = utf8(token);
-  return { peer: hmac(secret, utf8("trilog peer")), client: hmac(secret, utf8("trilog client")) };
+  const keyFor = (label: string) => hmacSha256(utf8(token), utf8(label));
+  return { peer: keyFor("trilog peer"), client: keyFor("trilog client") };
 }
 
 /**

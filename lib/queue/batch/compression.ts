@@ -160,8 +160,11 @@ function isOverflow(thrown: unknown): boolean {
   return isError(thrown) && "code" in thrown && thrown.code === "ERR_BUFFER_TOO_LARGE";
 }
 
-/** Whether the runtime has zstd, which Node.js lacks before version 22.15. */
-export const HAS_ZSTD = "zstdCompressSync" in zlib;
+/**
+ * Whether the runtime has zstd, which Node.js lacks before version 22.15. Deno is not asked, so that
+ * a command does not have to load the module.
+ */
+export const HAS_ZSTD = "Deno" in globalThis || "zstdCompressSync" in zlib;
 
 function requireZstd(): void {
   if (HAS_ZSTD) return;
