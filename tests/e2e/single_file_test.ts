@@ -222,14 +222,14 @@ unpacking.test("the short commands load none of the runtime's slow modules", asy
   const address = freeAddress();
   const commands = [
     ["--version"],
-    ["kv", "--connect", address, "--timeout", "100ms", "get", "a"],
-    ["topic", "list", "--bootstrap", address, "--timeout", "100ms"],
+    ["kv", "--connect", address, "--timeout", "750ms", "get", "a"],
+    ["produce", "t", "--bootstrap", address, "--timeout", "750ms"],
   ];
   const deno = ["run", "-A", "--no-config", "--preload", spy, join(program, "main.js")];
-  for (const words of commands) {
+  await Promise.all(commands.map(async (words) => {
     const { code, stderr } = await run(SHARED_CACHE, [...deno, ...words], Deno.execPath());
     assertEquals(code, words.length === 1 ? 0 : 3, stderr);
-  }
+  }));
 });
 
 unpacking.test("a PATH without the system's programs is named as the cause", async (harness) => {

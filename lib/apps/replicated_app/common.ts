@@ -16,7 +16,7 @@ import {
 } from "../../consensus/node/member_commands.ts";
 import type { MemberChange, MemberState, NodeStatus } from "../../consensus/node/protocol.ts";
 import type { Finding } from "../../monitor/explain/evidence.ts";
-import { explainMembers } from "../../monitor/explain/collect_evidence.ts";
+import { explainMembers } from "../../monitor/explain/member_contacts.ts";
 import { findingLines } from "../../monitor/explain/format_findings.ts";
 import type { ResponseView, Usage } from "./command.ts";
 import {

@@ -26,10 +26,8 @@ import type {
   UserRecord,
   WorkSettings,
 } from "../../queue/protocol/mod.ts";
-import {
-  MAX_SKIPPED_REVISION,
-  restoreKeysMethod,
-} from "../../queue/protocol/backups/store_backups.ts";
+import { restoreKeysMethod } from "../../queue/protocol/backups/store_backups.ts";
+import { MAX_SKIPPED_REVISION } from "../../queue/protocol/store_format.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import { clipBatch } from "./backup_batches.ts";
 import { type BackedUpTopic, type BackupFile, type Part } from "./backup_file.ts";

@@ -3,7 +3,8 @@
  * its nodes sees it.
  */
 
-import { type CallServer, explainMembers } from "../explain/collect_evidence.ts";
+import type { CallServer } from "../explain/collect_evidence.ts";
+import { explainMembers } from "../explain/member_contacts.ts";
 import type { NodeState } from "../explain/group.ts";
 import { CLUSTER } from "../../queue/access/access.ts";
 import type { Route } from "../../queue/http/exchange.ts";

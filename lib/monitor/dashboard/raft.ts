@@ -10,7 +10,8 @@ import type { Route } from "../../queue/http/exchange.ts";
 import { metadataMethod } from "../../queue/protocol/mod.ts";
 import type { Json } from "../../queue/http/message.ts";
 import { raftViewMethod } from "../../consensus/node/raft_view.ts";
-import { type CallServer, contactFailure } from "../explain/collect_evidence.ts";
+import type { CallServer } from "../explain/collect_evidence.ts";
+import { contactFailure } from "../explain/member_contacts.ts";
 import { viewRoute } from "./route.ts";
 
 export interface GroupLocation {

@@ -18,12 +18,12 @@ import {
 import { backupRoutineIn } from "./backup_findings.ts";
 import { corruptGroupsIn } from "./corruption_findings.ts";
 import { diskUsageIn } from "./disk_reports.ts";
-import type { Contact, Finding, ReplicaLag } from "./evidence.ts";
+import type { Contact, ReplicaLag } from "./evidence.ts";
 import { fitnessReportsIn } from "./fitness_findings.ts";
-import { explainGroup, type NodeState } from "./group.ts";
 import { jobReportsIn } from "./job_reports.ts";
 import { lagsIn } from "./lagging.ts";
 import { droppedLinesIn } from "./log_findings.ts";
+import { contactFailure } from "./member_contacts.ts";
 import { groupsMissingMessagesOf } from "./missed_messages.ts";
 import { loopDelaysIn } from "./overload_findings.ts";
 import { storeUsageIn } from "./store_findings.ts";
@@ -54,8 +54,6 @@ export type CallServer = <Request, Reply>(
  */
 const LINEARIZABLE_TIMEOUT_MS = 4_000;
 const STALE_TIMEOUT_MS = 2_000;
-/** The time after which a bank or key-value node counts as unresponsive. */
-const NODE_TIMEOUT_MS = 1_000;
 /**
  * The time after which a server of a queue cluster counts as unresponsive. It is short enough to
  * report an outage within a second.
@@ -195,39 +193,6 @@ function flagsOf(families: readonly MetricFamily[]): Record<string, string> | nu
 function infoLabel(families: readonly MetricFamily[], label: string): string | null {
   const family = families.find(({ name }) => /^trilog_(data|manager)_info$/.test(name));
   return family === undefined ? null : labelOf(family.samples[0].labels, label) || null;
-}
-
-/**
- * Diagnoses the Raft group of the node that returned `status`, by contacting each member directly.
- */
-export async function explainMembers(
-  status: NodeState,
-  statusAt: (address: string, timeoutMs: number) => Promise<NodeState>,
-): Promise<readonly Finding[]> {
-  const nodes = status.members.map(({ name, address }) =>
-    statusAt(address, NODE_TIMEOUT_MS).then(
-      (response) => ({ name, address, answer: response, failure: null }),
-      (thrown) => {
-        const { message, subcode } = toTrilogError(thrown);
-        const failure = contactFailure(thrown) ?? message;
-        return { name, address, answer: null, failure, isIsolated: subcode === "isolated" };
-      },
-    )
-  );
-  return explainGroup(status, await Promise.all(nodes));
-}
-
-/**
- * Returns the reason why a server did not respond, without the description of the request. Returns
- * null if the server responded, even with an error.
- */
-export function contactFailure(thrown: unknown): string | null {
-  const { answered, code, message } = toTrilogError(thrown);
-  if (answered) return null;
-  if (code === "deadline_exceeded") return "no answer within a second";
-  const rejection = rejectionOf(thrown);
-  if (rejection !== null) return `its certificate is rejected, because ${rejection.reason}`;
-  return /[^:]*$/.exec(message)![0].trim().replace(/ \(os error \d+\)$/, "");
 }
 
 export type ContactOutcome = Pick<Contact, "failure" | "isCertificateRejected">;

@@ -157,3 +157,6 @@ export const WATCH_METHOD = "kv.watch";
 export function storeRequestId(requests: number, unique: string): string {
   return `t${requests}.${unique}`;
 }
+
+/** The highest revision to which a store can be raised. It leaves 10^15 revisions below 2^53. */
+export const MAX_SKIPPED_REVISION = 8e15;

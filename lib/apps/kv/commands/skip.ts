@@ -5,8 +5,7 @@
  */
 
 import type { Packable } from "../../../base/encoding/msgpack.ts";
-import { MAX_SKIPPED_REVISION } from "../../../queue/protocol/backups/store_backups.ts";
-import { commandForms } from "../../../queue/protocol/store_format.ts";
+import { commandForms, MAX_SKIPPED_REVISION } from "../../../queue/protocol/store_format.ts";
 import { refuse } from "../refusals.ts";
 import type { Store } from "../store.ts";
 import { revisionResponse } from "./watch.ts";

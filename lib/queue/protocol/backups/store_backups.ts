@@ -13,9 +13,6 @@ import { keyValue } from "../store_format.ts";
 /** The limits of one page of keys. A larger key and value get a page of their own. */
 export const KEY_PAGE = { keys: 2_000, bytes: 512 * 1024 } as const;
 
-/** The highest revision to which a store can be raised. It leaves 10^15 revisions below 2^53. */
-export const MAX_SKIPPED_REVISION = 8e15;
-
 /**
  * Returns one page of a point-in-time view of the store. The request for the first page creates the
  * view, which exists only in the leader's memory.
