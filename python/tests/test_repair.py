@@ -53,6 +53,8 @@ def test_retrying_a_repairable_child_continues_its_parent(client, name, work):
         return [child for step in order.timeline()["steps"] for child in step["children"]]
 
     eventually(lambda: any(one.get("awaits_retry") for one in children()))
+    [step] = order.history().timeline.steps
+    assert [(child.group, child.awaits_retry) for child in step.children] == [(name, True)]
     labels.append("printed")
     assert queue.retry(state="dead") == 1
     assert order.result(PATIENCE) == ["done", "printed"]

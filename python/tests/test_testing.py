@@ -243,6 +243,9 @@ def test_a_test_reads_the_history_of_a_job(trilog_server):
     history = orders.job(id="order-42").history()
     assert (history.state, history.data, history.result) == ("done", {"order": 42}, 43)
     assert [(step["name"], step["value"]) for step in history.steps] == [("add", 43)]
+    [step] = history.timeline.steps
+    assert (step.name, step.kind, step.value, step.error) == ("add", "step", 43, None)
+    assert step.started_at <= step.ended_at
     assert ["no response" in error.message for error in history.errors] == [True]
     # A worker sends its lines apart from its outcomes, so `idle` does not wait for them.
     eventually(lambda: len(orders.job(id="order-42").history().lines) >= 2)

@@ -10,7 +10,7 @@ const MODEL = "tests/queue/partition/model_test.ts";
 const PRODUCERS = "tests/queue/partition/producers_test.ts";
 const RETENTION = "tests/queue/partition/retention_plan_test.ts";
 const RECONCILE = "tests/queue/broker/reconcile_test.ts";
-const HOSTING = "tests/queue/broker/hosting_test.ts";
+const QUARANTINE = "tests/queue/broker/quarantine_test.ts";
 const GROUPS = "tests/queue/consumer_groups/commands_test.ts";
 const POSITIONS = "tests/queue/consumer_groups/offset_summaries_test.ts";
 const COMPACTION = "tests/queue/broker/compaction_test.ts";
@@ -314,7 +314,7 @@ export const queueMutants: readonly Mutant[] = [
     put: "if (assigned.hadDurableFiles === null) return",
     breaks: "An initial replica whose directory is lost bootstraps its partition again with an " +
       "empty log.",
-    killers: [HOSTING],
+    killers: [QUARANTINE],
     filter: "started earlier counts as lost",
   },
   {
@@ -334,7 +334,7 @@ export const queueMutants: readonly Mutant[] = [
     breaks:
       "A replica that is recreated on a broker votes without regard to its earlier votes and " +
       "acknowledgements.",
-    killers: [HOSTING],
+    killers: [QUARANTINE],
     filter: "started earlier counts as lost",
   },
   {

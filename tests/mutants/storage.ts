@@ -288,7 +288,7 @@ export const storageMutants: readonly Mutant[] = [
     find: "return voters.length > 0 &&",
     put: "return voters.length < 0 &&",
     breaks: "One failed read makes a partition of a single server unavailable for good.",
-    killers: ["tests/queue/broker/hosting_test.ts"],
+    killers: ["tests/queue/broker/quarantine_test.ts"],
     filter: "quarantined sole voter",
   },
   {

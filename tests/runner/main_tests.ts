@@ -11,9 +11,12 @@ const BY_COMPONENT = {
   broker: [
     "queue/broker/broker",
     "queue/broker/committed_offsets",
+    "queue/broker/disk_refusals",
     "queue/broker/fetching",
     "queue/broker/hosting",
     "queue/broker/hosting_crash",
+    "queue/broker/quarantine",
+    "queue/broker/replicated_retention",
     "queue/broker/retention",
     "queue/broker/unclean_recovery",
   ],

@@ -251,12 +251,14 @@ export function importsOf(file: SourceFile): string[] {
  * functions and those for the type checker count too.
  */
 function pythonImportsOf(file: SourceFile, paths: ReadonlySet<string>): string[] {
-  const statement = /^[ \t]*from (\.+)([\w.]*) import (\([^)]*\)|.*)/gm;
+  const statement = /^[ \t]*from (\.+|trilog\b)([\w.]*) import (\([^)]*\)|.*)/gm;
   const fileOf = (module: string) =>
     [`${module}.py`, `${module}/__init__.py`].find((path) => paths.has(path));
-  return [...file.text.matchAll(statement)].flatMap(([, dots, name, imported]) => {
-    const module = join(file.path, "../".repeat(dots.length), name.replaceAll(".", "/"))
-      .replace(/\/$/, "");
+  return [...file.text.matchAll(statement)].flatMap(([, start, name, imported]) => {
+    const folder = start === "trilog"
+      ? "python/src/trilog"
+      : join(file.path, "../".repeat(start.length));
+    const module = join(folder, name.replaceAll(".", "/")).replace(/\/$/, "");
     const names = imported.replace(/#.*|\bas \w+/g, "").match(/\w+/g) ?? [];
     return [
       ...new Set(names.flatMap((name) => fileOf(`${module}/${name}`) ?? fileOf(module) ?? [])),

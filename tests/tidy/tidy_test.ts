@@ -273,6 +273,7 @@ const RULES: readonly {
       "lib/monitor/page/x.js": `import { a } from "./x.js";`,
       "python/p/x.py": "if TYPE_CHECKING:\n    from .x import A",
       "python/p/y.py": "from . import (\n    y,\n)",
+      "python/src/trilog/q/z.py": "def f():\n    from trilog.q.z import a",
       "python/p/q/__init__.py": "from ..q import a",
     },
     good: {

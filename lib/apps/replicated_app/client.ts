@@ -16,7 +16,7 @@ import type { AnyApplication, QueryOf, RequestOf, ResponseOf } from "./applicati
 import { type CommonRequest, type CommonResponse, queryNode } from "./common.ts";
 import { changeIsolation, type OwnNode } from "./isolation_commands.ts";
 import { type Failed, failed, type Language } from "./language.ts";
-import { ticketedRequestId } from "./request_memory.ts";
+import { countedRequestId } from "./request_memory.ts";
 
 export interface AppClientOptions<B extends Backend = Backend> {
   readonly backend: B;
@@ -239,7 +239,7 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
   private nextRequestId(requests: number): string {
     this.random ??= this.options.unique();
     this.idCount += 1;
-    return ticketedRequestId(requests, `${this.random}-${this.idCount}`);
+    return countedRequestId(requests, `${this.random}-${this.idCount}`);
   }
 
   protected toOutcome(request: AnyRequest, response: AnyResponse): Outcome<App> {

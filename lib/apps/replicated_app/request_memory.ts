@@ -4,10 +4,10 @@
  * nothing.
  *
  * The window is bounded, so a retry could arrive after its id was evicted. The ids that trilog
- * creates therefore carry a "ticket", which here means the total number of requests that had been
- * recorded when the id was created (4711 in `t4711.9f...`). Once enough requests have followed that
- * the id may have been evicted, it is refused with `session_expired` instead of being executed
- * twice. An id that the user supplies has no ticket and is safe to retry only within the window.
+ * creates therefore carry a request count: the total number of requests that had been recorded when
+ * the id was created (4711 in `t4711.9f...`). Once enough requests have followed that the id may
+ * have been evicted, it is refused with `session_expired` instead of being executed twice. An id
+ * that the user supplies has no count and is safe to retry only within the window.
  */
 
 import { batched } from "../../base/collections/batched.ts";
@@ -24,23 +24,23 @@ const FRAME_BYTES = 64 * 1024;
 /** The approximate size of a request in a snapshot, excluding its id. */
 const REQUEST_BYTES = 32;
 
-/** Returns a request id whose ticket is `requests`, the state machine's current request count. */
-export function ticketedRequestId(requests: number, unique: string): string {
+/** Returns a request id that carries `requests`, the state machine's current request count. */
+export function countedRequestId(requests: number, unique: string): string {
   return `t${requests}.${unique}`;
 }
 
-/** Returns the ticket of an id from {@link ticketedRequestId}, or Infinity for any other id. */
-function ticketOf(requestId: string): number {
+/** Returns the count in an id from {@link countedRequestId}, or Infinity for any other id. */
+function requestCountOf(requestId: string): number {
   if (requestId.charCodeAt(0) !== LETTER_T) return Infinity;
   const end = requestId.indexOf(".");
   if (end < 2 || end > 16) return Infinity;
-  let ticket = 0;
+  let count = 0;
   for (let at = 1; at < end; at += 1) {
     const digit = requestId.charCodeAt(at) - DIGIT_0;
     if (digit < 0 || digit > 9) return Infinity;
-    ticket = ticket * 10 + digit;
+    count = count * 10 + digit;
   }
-  return ticket;
+  return count;
 }
 
 const LETTER_T = 0x74;
@@ -90,7 +90,7 @@ export class RequestMemory {
     if (index >= 0) {
       return this.digests[index] === digest ? this.responses[index] : refuse("invalid_argument");
     }
-    if (ticketOf(requestId) + REQUEST_WINDOW < this.count) return refuse("session_expired");
+    if (requestCountOf(requestId) + REQUEST_WINDOW < this.count) return refuse("session_expired");
     const response = run();
     this.remember(requestId, digest, response, hash);
     return response;

@@ -28,7 +28,7 @@ export interface Call {
    * The connection's login, which may become invalid while a call waits. A call that a server makes
    * to a broker on behalf of a client has no login.
    */
-  readonly login?: Pick<AuthenticatedLogin, "isValid">;
+  readonly login: Pick<AuthenticatedLogin, "isValid"> | undefined;
   /** The `host:port` that the call came from, for audit logs. */
   readonly from: string;
   /** The milliseconds left until the caller's deadline, or 0 if it has passed. */

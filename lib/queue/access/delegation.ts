@@ -206,6 +206,7 @@ export function callOnBehalfOf(call: Call, { kind, user, from }: Requester, meth
     principal: kind === "user" ? { kind, name: user } : { kind },
     from,
     caller,
+    login: undefined,
     connection,
     get deadlineMs() {
       return call.deadlineMs;

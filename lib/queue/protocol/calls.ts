@@ -108,24 +108,21 @@ export interface Handlers<Call> {
   acceptLargeRequests?(name: string): void;
 }
 
-/** Returns the caller's feature level, or undefined if it is unknown. */
-function levelOfCaller(call: unknown): number | undefined {
-  const caller = (call as { readonly caller?: HasFeatureLevel } | undefined)?.caller;
-  return caller && levelOf(caller);
-}
-
-/** Returns whether the caller's user was removed or has changed password since the call began. */
-export function hasLoginEnded(call: unknown): boolean {
-  return (call as { readonly login?: { readonly isValid: boolean } } | undefined)?.login
-    ?.isValid === false;
+/**
+ * The part of a call that {@link serve} reads. Both fields are required even where they have no
+ * value, so that renaming one in the RPC server is a type error and cannot disable a check.
+ */
+export interface ServedCall {
+  readonly caller: (HasFeatureLevel & { readonly isOfFirstRelease?: true }) | undefined;
+  readonly login: { readonly isValid: boolean } | undefined;
 }
 
 /**
- * Throws a retryable error if {@link hasLoginEnded}. The client then logs in again, and the retry
- * succeeds only if its credentials are still valid.
+ * Throws a retryable error if the caller's user was removed or has changed password since the call
+ * began. The client then logs in again, and the retry succeeds only if its credentials are valid.
  */
-export function requireLogin(call: unknown): void {
-  if (!hasLoginEnded(call)) return;
+export function requireLogin({ login }: Pick<ServedCall, "login">): void {
+  if (login === undefined || login.isValid) return;
   const message = "Cannot answer request: the user's account has changed; log in again";
   throw new TrilogError("unavailable", message);
 }
@@ -134,18 +131,18 @@ export function requireLogin(call: unknown): void {
  * Registers the handler of a method. Responses are encoded for the caller's feature level. A
  * synchronous handler does not allocate a promise.
  */
-export function serve<Request, Reply, Call>(
+export function serve<Request, Reply, Call extends ServedCall>(
   rpc: Handlers<Call>,
   method: Method<Request, Reply>,
   run: (request: Request, call: Call) => Reply | Promise<Reply>,
   allowedCallers: AllowedCallers = "clients",
 ): void {
   const handler = (params: Packable, call: Call) => {
-    const format = firstReleaseFormat(method.name, call);
+    const format = firstReleaseFormat(method.name, call.caller);
     const request = format.request === undefined ? params : format.request(params);
     const response = run(method.request.decode(request, method.name), call);
     const encode = (value: Reply) => {
-      const packed = method.answer.encode(value, levelOfCaller(call));
+      const packed = method.answer.encode(value, call.caller && levelOf(call.caller));
       return format.answer === undefined ? packed : format.answer(packed);
     };
     if (!(response instanceof Promise)) return encode(response);

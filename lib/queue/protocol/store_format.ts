@@ -151,8 +151,8 @@ export type StoreResponse = Variant<typeof storeResponses>;
 export const WATCH_METHOD = "kv.watch";
 
 /**
- * Returns a request id whose ticket is `requests`, the number of write requests that the store has
- * recorded so far. The store can tell from the ticket whether it may have forgotten the request.
+ * Returns a request id that carries `requests`, the number of write requests that the store has
+ * recorded so far. The store can tell from that count whether it may have forgotten the request.
  */
 export function storeRequestId(requests: number, unique: string): string {
   return `t${requests}.${unique}`;

@@ -41,6 +41,7 @@ from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer
 from ._rerun import LeftOutJobs, RerunReport, StillDeadJobs
 from ._schedules import AsyncSchedules, ScheduleOptions, Schedules
 from ._search import FoundJob, SearchFilter, SearchOmission, SearchPage
+from ._timeline import PendingSignal, StepFailure, Timeline, TimelineChild, TimelineStep
 from ._worker.worker import Worker
 
 __all__ = [
@@ -85,6 +86,7 @@ __all__ = [
     "NewJob",
     "NewMessage",
     "Parent",
+    "PendingSignal",
     "PerKey",
     "Percentiles",
     "PermanentError",
@@ -107,10 +109,14 @@ __all__ = [
     "Statistics",
     "Step",
     "StepError",
+    "StepFailure",
     "StillDeadJobs",
     "Subscription",
     "SubscriptionOptions",
     "Suspended",
+    "Timeline",
+    "TimelineChild",
+    "TimelineStep",
     "TrilogError",
     "Worker",
 ]

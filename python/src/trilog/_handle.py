@@ -282,7 +282,10 @@ class JobHandle(_Handle, Generic[Output]):
         return self._run(self._signal(name, value))
 
     def timeline(self) -> dict[str, Any]:
-        """Returns the `parent`, `steps` and `signals` of an unfinished job, as the API does."""
+        """Returns the `parent`, `steps` and `signals` of an unfinished job, as the API does.
+
+        `history().timeline` has the same with types.
+        """
         return self._run(self._timeline())
 
     def history(self) -> JobHistory:

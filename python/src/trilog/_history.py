@@ -7,6 +7,7 @@ from typing import Any, Literal
 from ._json import convert
 from ._options import Fields
 from ._search import FoundJob, found_job_of
+from ._timeline import Timeline
 
 
 @dataclass(frozen=True)
@@ -25,7 +26,7 @@ class LogLine:
 class JobHistory(FoundJob):
     """A finished or unfinished job with its input, result, errors, steps and log lines."""
 
-    #: `parent`, `steps` and `signals` are as `JobHandle.timeline` returns them.
+    #: `parent`, `steps` and `signals` are the API's JSON. `timeline` has them with types.
     parent: dict[str, Any] | None
     #: The stored steps, waits and children.
     steps: list[dict[str, Any]]
@@ -37,6 +38,13 @@ class JobHistory(FoundJob):
     lines: list[LogLine]
     #: Whether `lines` is empty because the user may not consume from their topic.
     lines_hidden: bool
+
+    @property
+    def timeline(self) -> Timeline:
+        """`parent`, `steps` and `signals` as typed records."""
+        fields = {"parent": self.parent, "steps": self.steps, "signals": self.signals}
+        timeline: Timeline = convert(Timeline, fields, "read the timeline")
+        return timeline
 
 
 def history_of(response: Fields) -> JobHistory:

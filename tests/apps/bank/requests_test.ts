@@ -6,8 +6,8 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { bankApp, type BankResponse, type Command } from "../../../lib/apps/bank/application.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
 import {
+  countedRequestId,
   REQUEST_WINDOW,
-  ticketedRequestId,
 } from "../../../lib/apps/replicated_app/request_memory.ts";
 
 function deposit(requestId: string, cents = 100, account = "alice"): Command {
@@ -73,7 +73,7 @@ Deno.test("requests are evicted in log order, also on a restored state machine",
   assertEquals(copy.machine.snapshot(), bank.machine.snapshot());
 });
 
-Deno.test("an id with a ticket is refused once it may have been evicted, and is never executed twice", () => {
+Deno.test("an id with a request count is refused once it may have been evicted, and is never executed twice", () => {
   const bank = new Bank();
   const requests = () => {
     const answer = bank.query({ op: "requests" });
@@ -81,7 +81,7 @@ Deno.test("an id with a ticket is refused once it may have been evicted, and is 
     return answer.requests;
   };
   bank.applyWithId(deposit("before", 1));
-  const id = ticketedRequestId(requests(), "abc");
+  const id = countedRequestId(requests(), "abc");
   assertEquals(id, "t1.abc");
   const first = bank.applyWithId(deposit(id, 1));
   for (let at = 0; at < REQUEST_WINDOW - 1; at += 1) bank.applyWithId(deposit(`r${at}`, 1));

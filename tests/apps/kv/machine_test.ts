@@ -129,7 +129,7 @@ Deno.test("the same id with a different long value is not treated as a retry", (
   assertEquals(codeOf(setting(`${long}1`)), "ok");
 });
 
-Deno.test("an id with a ticket that may have been evicted is refused", () => {
+Deno.test("an id with a request count that may have been evicted is refused", () => {
   const store = new Store();
   const command = { op: "delete", requestId: "t0.x", key: utf8("a") } as const;
   assertEquals(codeOf(store.run(command)), "ok");

@@ -5,6 +5,7 @@
  */
 
 import { join } from "@std/path";
+import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { type Clock, sleep } from "../../../lib/base/time/clock.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -343,6 +344,8 @@ export class TestBrokers {
    * segments.
    */
   journalBytes = 0;
+  /** Is called at the moment at which a broker logs a line at level info. */
+  onLog = (_message: string) => {};
 
   private constructor(
     private readonly segmentBytes: number,
@@ -389,8 +392,14 @@ export class TestBrokers {
     const disk = new LimitedDisk(this.directory(name), this.clock);
     disk.capacityBytes = capacityBytes;
     const { sockets } = this.environment;
+    const logger = {
+      ...silentLogger,
+      info: (message: string) => this.onLog(message),
+      with: () => logger,
+    };
     const broker = Broker.start({
       ...serverOptions(name),
+      logger,
       clock: this.clock,
       ...(sockets && { sockets }),
       newIdentity: () => identityFrom(this.identities),

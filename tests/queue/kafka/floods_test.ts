@@ -64,7 +64,7 @@ async function flood(world: KafkaWorld, bytes: Uint8Array): Promise<void> {
   assert(closed < count, "those that hold little stay");
   {
     using client = await world.client("b1");
-    assertEquals((await client.ask("ApiVersions", 0, {})).errorCode, 0);
+    assertEquals((await client.ask("ApiVersions", 0, {})).errorCode, kafkaError.none);
   }
   for (const socket of sockets) socket.close();
 }
@@ -202,7 +202,7 @@ Deno.test("attack: one request asks for thousands of partitions that do not exis
   using client = await world.client("b1");
   const partitions = Array.from({ length: 10_000 }, (_, at) => at + 1);
   const responses = await assertYields(() => client.fetch(0, { maxBytes: 1_000, partitions }));
-  assert(responses.every(({ errorCode }) => errorCode === 3));
+  assert(responses.every(({ errorCode }) => errorCode === kafkaError.unknownTopicOrPartition));
 });
 
 Deno.test("attack: a partition that is fetched thousands of times in one request", async () => {
@@ -210,7 +210,10 @@ Deno.test("attack: a partition that is fetched thousands of times in one request
   using client = await world.client("b1");
   const partitions = Array(5_000).fill(0);
   const responses = await client.fetch(0, { maxWaitMs: 60_000, maxBytes: 1_000, partitions });
-  assertEquals([...new Set(responses.map(({ errorCode }) => errorCode))], [0, 42]);
+  assertEquals([...new Set(responses.map(({ errorCode }) => errorCode))], [
+    kafkaError.none,
+    kafkaError.invalidRequest,
+  ]);
 });
 
 Deno.test("attack: Kafka clients that ask for transactions fill the log of a broker", async () => {

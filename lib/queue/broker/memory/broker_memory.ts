@@ -109,18 +109,18 @@ export class BrokerMemory {
   metricFamilies(): MetricFamily[] {
     const { budget, options: { memory } } = this;
     if (budget.bytes === Infinity) return [];
-    this.measure();
+    const usedBytes = this.currentUse();
     const collector = new MetricCollector();
     collector.add("trilog_memory_budget_bytes", [], budget.bytes);
     if (memory?.runtime) {
       collector.add("trilog_memory_resident_bytes", [], memory.runtime.usage().residentBytes);
     }
-    for (const [name, bytes] of this.usedBytes) {
+    for (const [name, bytes] of usedBytes) {
       if (budget.shareBytes(name) === Infinity) continue;
       collector.add("trilog_memory_share_bytes", [name], budget.shareBytes(name));
       collector.add("trilog_memory_share_used_bytes", [name], bytes);
     }
-    for (const [name, ratio] of this.fillRatios()) {
+    for (const [name, ratio] of this.fillRatios(usedBytes)) {
       if (isRefusing(name)) collector.add("trilog_memory_fill_ratio", [name], ratio);
     }
     return collector.families();
@@ -128,27 +128,32 @@ export class BrokerMemory {
 
   private measure(): void {
     const { clock, replicas, writeCount } = this.options;
-    const usedBytes = new Map<ShareName, number>();
     let leaders = 0;
     this.coordinatorPartitions = [];
     for (const served of replicas()) {
       if (served instanceof CoordinatorPartition) this.coordinatorPartitions.push(served);
       if (served.replica.isLeader) leaders += 1;
-      const tables = served.tableBytes();
-      for (const name of Object.keys(tables) as ShareName[]) {
-        usedBytes.set(name, (usedBytes.get(name) ?? 0) + tables[name]!);
-      }
     }
-    this.usedBytes = usedBytes;
+    this.usedBytes = this.currentUse();
     this.measured = { atMs: clock.monotonicMs(), writeCount: writeCount() };
     const cacheBytes = this.budget.shareBytes("entry_caches") / Math.max(1, leaders);
     this.entryCacheBytes = Math.min(limits.entryCacheBytes, cacheBytes);
     this.updateUsedUp();
   }
 
-  private fillRatios(): (readonly [string, number])[] {
-    const ratioOf = (name: ShareName) =>
-      (this.usedBytes.get(name) ?? 0) / this.budget.shareBytes(name);
+  private currentUse(): Map<ShareName, number> {
+    const usedBytes = new Map<ShareName, number>();
+    for (const served of this.options.replicas()) {
+      const tables = served.tableBytes();
+      for (const name of Object.keys(tables) as ShareName[]) {
+        usedBytes.set(name, (usedBytes.get(name) ?? 0) + tables[name]!);
+      }
+    }
+    return usedBytes;
+  }
+
+  private fillRatios(usedBytes: ReadonlyMap<ShareName, number>): (readonly [string, number])[] {
+    const ratioOf = (name: ShareName) => (usedBytes.get(name) ?? 0) / this.budget.shareBytes(name);
     return [
       [WHOLE_PROCESS, this.guard?.fillRatio ?? 0],
       ...REPORTED_SHARES.map((name) => [name, ratioOf(name)] as const),
@@ -157,7 +162,9 @@ export class BrokerMemory {
 
   private updateUsedUp(): void {
     const { usedUp: before, options: { logger, onChange } } = this;
-    const usedUp = this.fillRatios().filter(([, ratio]) => ratio >= 1).map(([name]) => name);
+    const usedUp = this.fillRatios(this.usedBytes).filter(([, ratio]) => ratio >= 1).map(([name]) =>
+      name
+    );
     if (usedUp.join() === before.join()) return;
     this.usedUp = usedUp;
     for (const share of usedUp.filter((name) => isRefusing(name) && !before.includes(name))) {

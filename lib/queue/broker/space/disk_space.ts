@@ -110,10 +110,11 @@ export class DiskSpace {
   }
 
   /**
-   * Returns whether `bytes` of new data fit without the spare file. Each of the group's `voters` may
-   * be admitting data for this disk at the same time, so this broker gets only its share of the space.
+   * Reserves space for `bytes` of new data. If they do not fit without the spare file, it marks the
+   * disk as full and returns false. Each of the group's `voters` may be admitting data for this disk
+   * at the same time, so this broker gets only its share of the space.
    */
-  admits(bytes: number, voters: number): boolean {
+  tryReserve(bytes: number, voters: number): boolean {
     if (this.isFull) return false;
     this.admissibleBytes -= bytes;
     if (this.admissibleBytes < 0) {
@@ -145,8 +146,7 @@ export class DiskSpace {
   }
 
   metricFamilies(): MetricFamily[] {
-    this.measure();
-    const usedBytes = this.storedBytes + this.disk.sizeBytes;
+    const usedBytes = sizesOf(this.options.replicas()).storedBytes + this.disk.sizeBytes;
     return [
       metric("trilog_disk_used_ratio", usedBytes / Math.max(1, usedBytes + this.freeBytes())),
       metric("trilog_disk_spare_bytes", this.disk.sizeBytes),
@@ -164,12 +164,7 @@ export class DiskSpace {
   }
 
   private measure(): void {
-    let [storedBytes, segmentBytes, checkpointBytes] = [0, 0, 0];
-    for (const { store, checkpoints } of this.options.replicas()) {
-      storedBytes += store.bytes() + checkpoints.newestBytes;
-      checkpointBytes = Math.max(checkpointBytes, checkpoints.newestBytes);
-      for (const { bytes } of store.segmentStarts()) segmentBytes = Math.max(segmentBytes, bytes);
-    }
+    const { storedBytes, segmentBytes, checkpointBytes } = sizesOf(this.options.replicas());
     const neededBytes = Math.max(MIN_SEGMENTS_BYTES, 2 * segmentBytes) + checkpointBytes;
     this.wantedSpareBytes = storedBytes < MIN_STORED_BYTES
       ? 0
@@ -210,4 +205,15 @@ export class DiskSpace {
     } else logger.info("the disk has space for new messages and keys again");
     onChange();
   }
+}
+
+/** Returns the size of all logs and checkpoints, and of the largest segment and checkpoint. */
+function sizesOf(replicas: Iterable<Replica>) {
+  let [storedBytes, segmentBytes, checkpointBytes] = [0, 0, 0];
+  for (const { store, checkpoints } of replicas) {
+    storedBytes += store.bytes() + checkpoints.newestBytes;
+    checkpointBytes = Math.max(checkpointBytes, checkpoints.newestBytes);
+    for (const { bytes } of store.segmentStarts()) segmentBytes = Math.max(segmentBytes, bytes);
+  }
+  return { storedBytes, segmentBytes, checkpointBytes };
 }

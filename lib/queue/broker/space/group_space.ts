@@ -80,7 +80,10 @@ export class GroupSpace implements ReplicaSpace {
   }
 
   refusal(action: string, bytes: number): TrilogError | null {
-    const hasSpace = this.broker.local.admits(bytes, this.replica.raft.membership.voters.length);
+    const hasSpace = this.broker.local.tryReserve(
+      bytes,
+      this.replica.raft.membership.voters.length,
+    );
     const hasMajority = this.voters.hasMajority(hasSpace);
     if (hasSpace && hasMajority) return null;
     if (hasMajority) this.voters.transferLeadership();

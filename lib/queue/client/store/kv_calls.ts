@@ -113,7 +113,7 @@ export class StoreCalls {
       if (retry.mayHaveHappened || givenId !== undefined) {
         throw unknownOutcome(operation, errorReason(FORGOTTEN), FORGOTTEN);
       }
-      // The ticket was already too old when it was first sent, because this client had been idle.
+      // This client had been idle, so the count in the id was too old from the start.
       if (retry.remainingMs <= 0) throw failure(operation.action(), TOO_MANY_WRITES);
     }
   }

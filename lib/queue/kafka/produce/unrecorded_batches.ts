@@ -1,7 +1,15 @@
 /**
- * This module remembers the batches that were refused before they reached a replica, which therefore
- * has no record of their arrival (`../../broker/produce/first_batches.ts`). If the replica is created a moment
- * later, it must not take the batch behind such a batch for its producer's oldest one.
+ * This module keeps a Kafka producer's batches in order while their replica is being created.
+ *
+ * A producer sends several batches without waiting for responses. Suppose that this broker refuses
+ * the first, because it has no replica of the partition yet, and that the replica exists when the
+ * second arrives. The replica has never heard of the first batch, so it would accept the second as
+ * the producer's oldest. The producer would take that success for the success of both, and the
+ * first batch would be lost.
+ *
+ * The gateway therefore remembers such refusals for each connection, and can tell that a batch has
+ * an earlier one before it. `../../broker/produce/first_batches.ts` does the same for the batches
+ * that a replica has refused itself.
  */
 
 import type { Clock } from "../../../base/time/clock.ts";

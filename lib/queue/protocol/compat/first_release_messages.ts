@@ -74,7 +74,9 @@ const formats: Readonly<Record<string, FirstReleaseFormat>> = {
 };
 
 /** Returns the transforms to apply for a caller of a method. Most callers and methods need none. */
-export function firstReleaseFormat(method: string, call: unknown): FirstReleaseFormat {
-  const { caller } = call as { readonly caller?: { readonly isOfFirstRelease?: boolean } };
+export function firstReleaseFormat(
+  method: string,
+  caller: { readonly isOfFirstRelease?: true } | undefined,
+): FirstReleaseFormat {
   return caller?.isOfFirstRelease ? formats[method] ?? {} : {};
 }

@@ -132,6 +132,23 @@ export const EXCUSES = {
     page: "jobs/worker-details.md",
     sentence: "A delivery can end without a report from its worker.",
   },
+  delays_after_sleep: {
+    page: "operations/troubleshooting.md",
+    sentence: "delays, sleeps and ticks follow after a minute",
+  },
+  slow_disk_detection: {
+    page: "operations/troubleshooting.md",
+    sentence: "once it has spent a fifth of 30 seconds in syncs",
+  },
+  load_recovery: {
+    page: "operations/overload.md",
+    sentence: "It recovers by itself when the load falls.",
+  },
+  relay_backoff: { page: "jobs/database.md", sentence: "retries at least every 15 seconds" },
+  killed_member: {
+    page: "streams/consumer-groups.md",
+    sentence: "keeps its partitions until its session expires",
+  },
   lost_lock: {
     page: "store/locks.md",
     sentence: "a holder whose lock the store has lost may overlap with a new one",

@@ -262,16 +262,27 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
 
   private async requireProgress(when: string, withinMs: number): Promise<void> {
     const probes = new Set(this.workloads.keys());
+    const endsMs = new Map<string, number>();
     for (const [name, workload] of this.workloads) {
-      this.world.judge.watch(workload.probe().then(() => probes.delete(name)));
+      this.world.judge.watch(
+        workload.probe().then(() => {
+          probes.delete(name);
+          endsMs.set(name, this.world.nowMs);
+        }),
+      );
     }
     const promise = `New work progresses ${when}`;
-    const allowanceOf = (name: string) => this.workloads.get(name)!.probeAllowanceMs?.() ?? 0;
+    const allowanceOf = (name: string) => this.workloads.get(name)!.probeAllowance?.() ?? null;
     const describe = (name: string) => `the probe of ${name} has not ended`;
-    const prompt = () => [...probes].filter((name) => allowanceOf(name) === 0).map(describe);
+    const prompt = () => [...probes].filter((name) => allowanceOf(name) === null).map(describe);
     const waitedMs = await this.poll(promise, prompt, withinMs);
-    const allowanceMs = Math.max(0, ...[...probes].map(allowanceOf));
+    const allowances = new Map([...probes].map((name) => [name, allowanceOf(name)]));
+    const allowanceMs = Math.max(0, ...allowances.values().map((one) => one?.ms ?? 0));
+    const usualEndMs = this.world.nowMs + withinMs - waitedMs;
     await this.poll(promise, () => [...probes].map(describe), withinMs + allowanceMs, waitedMs);
+    for (const [name, allowance] of allowances) {
+      if (allowance && endsMs.get(name)! > usualEndMs) this.world.judge.excuse(allowance.excuse);
+    }
     const pending = () => [...this.workloads.values()].flatMap((one) => one.pending?.() ?? []);
     await this.poll(`All work ends ${when}`, pending, 2 * PROGRESS_MS);
   }

@@ -4,6 +4,7 @@
  * run: a call of a client, a command of the operator, or a fault.
  */
 
+import type { ExcuseName } from "./excuses.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { Draft } from "./draft.ts";
 import type { DrawingSetting, Setting, WorkloadPlan } from "./plan.ts";
@@ -79,8 +80,8 @@ export interface RunningWorkload {
    * lasts, it is called both before and after that fault ends.
    */
   probe(): Promise<void>;
-  /** Returns the time that its probe may rightly take in addition, as after a kill of a program. */
-  probeAllowanceMs?(): number;
+  /** Returns why its probe may take longer than others, or null if it may not. */
+  probeAllowance?(): ProbeAllowance | null;
   /** Describes the work that must still end. It is polled until it is empty. */
   pending?(): readonly string[];
   /** Reads the final state through the front ends, and compares it with the history. */
@@ -116,3 +117,9 @@ export interface Workload<Settings = unknown, Running extends RunningWorkload = 
 
 // deno-lint-ignore no-explicit-any
 export type AnyWorkload = Workload<any, any>;
+
+/** The additional time that a probe may take, and the excuse that allows it. */
+export interface ProbeAllowance {
+  readonly excuse: ExcuseName;
+  readonly ms: number;
+}

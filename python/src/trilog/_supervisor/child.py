@@ -13,15 +13,24 @@ from collections.abc import Callable
 
 from .._errors import TrilogError
 from .._options import Fields
+from .._worker import trilog_launcher
 from .._worker.interpreter import start_interpreter
 from .._worker.protocol import HardLimit, Message, timeout_message
-from .._worker.trilog_launcher import CODE, Setup
+from .._worker.trilog_launcher import Setup
 from .supervisor import Supervisor
 
 #: The time between the request to exit and the kill, in which `atexit` functions can flush.
 _EXIT_SECONDS = 2
 #: A handler has this long to notice its timeout.
 _HARD_TIMEOUT_MARGIN_SECONDS = 5
+
+#: The code of a handler process, which imports the package only after the launcher has run.
+_CODE = f"""sys.path.append({os.path.dirname(trilog_launcher.__file__)!r})
+from trilog_launcher import launch
+sys.path.pop()
+if not launch(setup):
+    from trilog._worker.process import main
+    main(setup)"""
 
 
 class Child:
@@ -46,7 +55,7 @@ class Child:
         try:
             self._popen, connection = start_interpreter(
                 f"Handler process {index} of a trilog worker.",
-                CODE,
+                _CODE,
                 dataclasses.asdict(setup),
                 inherited=[lifeline],
                 env={**os.environ, "TRILOG_WORKER_PROCESS": str(index)},

@@ -16,11 +16,6 @@ from typing import Any
 #: Holds the setup while the command's program runs again, so that it starts no second supervisor.
 SETUP_VARIABLE = "TRILOG_WORKER_SETUP"
 
-CODE = f"""sys.path.append({os.path.dirname(__file__)!r})
-from trilog_launcher import launch
-sys.path.pop()
-launch(setup)"""
-
 
 @dataclass(frozen=True)
 class Program:
@@ -74,17 +69,16 @@ class Setup:
         return cls(**own, program=Program(**program) if program else None)
 
 
-def launch(text: str) -> None:
+def launch(text: str) -> bool:
+    """Runs the command's program, which starts the worker. Returns False if there is none."""
     setup = Setup.of(json.loads(text))
     sys.argv[:] = setup.argv
     _customize_like_supervisor(setup.sitecustomize)
     if setup.program is None:
-        from trilog._worker.process import main
-
-        main(text)
-    else:
-        os.environ[SETUP_VARIABLE] = text
-        setup.program.run()
+        return False
+    os.environ[SETUP_VARIABLE] = text
+    setup.program.run()
+    return True
 
 
 def _arguments_after(program: str) -> list[str]:

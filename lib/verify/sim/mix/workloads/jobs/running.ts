@@ -6,7 +6,7 @@ import { afterUpgrade, keyOptionsOf } from "../../keys/settings.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
-import type { RunningWorkload } from "../../workload.ts";
+import type { ProbeAllowance, RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { backlogOf } from "../steps/backlog.ts";
 import { startWorker } from "../workers.ts";
@@ -71,10 +71,11 @@ export class RunningJobs implements RunningWorkload {
   }
 
   /** After a sleep of all machines, delayed jobs may fill a small table until delays follow the jump. */
-  probeAllowanceMs(): number {
+  probeAllowance(): ProbeAllowance | null {
     const { history, nowMs, plan } = this.world;
     const sleeps = history.periodsBetween(["sleep"], nowMs - 2 * JUMP_FOLLOWED_AFTER_MS, nowMs);
-    return plan.cluster.limits?.tableSpans && sleeps.length > 0 ? JUMP_FOLLOWED_AFTER_MS : 0;
+    if (!plan.cluster.limits?.tableSpans || sleeps.length === 0) return null;
+    return { excuse: "delays_after_sleep", ms: JUMP_FOLLOWED_AFTER_MS };
   }
 
   pending(): string[] {

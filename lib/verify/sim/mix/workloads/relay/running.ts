@@ -5,7 +5,7 @@ import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";
-import type { RunningWorkload } from "../../workload.ts";
+import type { ProbeAllowance, RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { type Row, TableInMemory } from "./table.ts";
 
@@ -58,8 +58,8 @@ export class RunningRelays implements RunningWorkload {
     while (sending.outcome !== "done") await this.world.sleep(200);
   }
 
-  probeAllowanceMs(): number {
-    return LONGEST_BACKOFF_MS;
+  probeAllowance(): ProbeAllowance {
+    return { excuse: "relay_backoff", ms: LONGEST_BACKOFF_MS };
   }
 
   pending(): string[] {

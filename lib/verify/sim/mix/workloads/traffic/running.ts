@@ -4,7 +4,7 @@
  */
 
 import type { Message } from "../../messages.ts";
-import type { RunningWorkload } from "../../workload.ts";
+import type { ProbeAllowance, RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 
 export const QUEUES = ["q1", "q2", "q3", "q4"];
@@ -88,8 +88,9 @@ export class Traffic implements RunningWorkload {
     await this.requirePace("beside a slow disk", period, 0);
   }
 
-  probeAllowanceMs(): number {
-    return 2 * ADAPTATION_MS;
+  probeAllowance(): ProbeAllowance {
+    const excuse = this.world.lastingFault === null ? "load_recovery" : "slow_disk_detection";
+    return { excuse, ms: 2 * ADAPTATION_MS };
   }
 
   pending(): string[] {

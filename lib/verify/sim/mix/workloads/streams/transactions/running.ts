@@ -6,7 +6,7 @@ import { SESSION_TIMEOUT_MS } from "../../../../../../queue/kafka/groups/consume
 import type { Loss } from "../../../history.ts";
 import type { WorkloadPlan } from "../../../plan.ts";
 import type { Session } from "../../../session.ts";
-import type { RunningWorkload } from "../../../workload.ts";
+import type { ProbeAllowance, RunningWorkload } from "../../../workload.ts";
 import type { MixWorld } from "../../../world.ts";
 import { Sender } from "../sender.ts";
 import { restartAfterLosses } from "../support.ts";
@@ -77,11 +77,11 @@ export class Transactions implements RunningWorkload {
   }
 
   /** A killed member keeps its partitions until its session expires, as it does in Kafka. */
-  probeAllowanceMs(): number {
+  probeAllowance(): ProbeAllowance | null {
     const hasKilledMember = this.slots.some(({ kind, processes }) =>
       kind === "kafka_member" && processes.some(({ context }) => !context.session.process.alive)
     );
-    return hasKilledMember ? SESSION_TIMEOUT_MS : 0;
+    return hasKilledMember ? { excuse: "killed_member", ms: SESSION_TIMEOUT_MS } : null;
   }
 
   pending(): string[] {
