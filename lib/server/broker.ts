@@ -52,17 +52,17 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       addresses: () => ({ address: broker.address, publicAddress: options.publicAddress }),
       appends: broker.process.appends,
       clientsBufferBytes: mux.clients.maxBytes,
-      managers: broker.queue.managers,
+      managers: broker.client.managers,
       // The data directory's feature level is a lower bound even while no manager responds.
       level: () => Math.max(broker.level, directory.level),
       levelReceived: broker.registering ?? Promise.resolve(),
       freeBytes: () => options.disk.freeBytes(),
       managersLog: () => {
         const request = { group: MANAGERS_GROUP, after: 0 };
-        return broker.queue.managers.request(raftViewMethod, request, VIEW_TIMEOUT_MS);
+        return broker.client.managers.request(raftViewMethod, request, VIEW_TIMEOUT_MS);
       },
-      queue: broker.queue,
-      groups: broker.queue.groups,
+      client: broker.client,
+      groups: broker.client.groups,
       clusterId: () => directory.cluster,
       topicOf: (raftGroupId) => broker.topicOf(raftGroupId),
       assignments: broker.assignments,

@@ -209,7 +209,7 @@ function newApi(
   const { process: { options: { clock, token }, directory }, access, operations } = options;
   return new HttpApi({
     registrationHandlers,
-    queue: client,
+    client,
     managers,
     logger,
     admission: new Admission({ token: clientToken, access, attempts: new LoginAttempts(clock) }),

@@ -78,7 +78,7 @@ async function serveDashboard() {
   const api = new HttpApi({
     registrationHandlers,
     ...common,
-    queue: client,
+    client,
     managers: client.managers,
     admission: new Admission({
       token: "",

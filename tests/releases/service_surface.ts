@@ -71,7 +71,8 @@ export async function httpLines(source: string): Promise<string[]> {
   // Releases up to 0.5.0 import these handlers themselves.
   const registrations = join(source, "lib/queue/registrations/routes.ts");
   const passedIn = existsSync(registrations) ? await import(`${toFileUrl(registrations)}`) : {};
-  const options = { queue: anything, observation: anything, admission: anything };
+  // Releases up to 0.7.0 call the client `queue`.
+  const options = { client: anything, queue: anything, observation: anything, admission: anything };
   const api = new HttpApi({ ...options, ...passedIn });
   // Routes are indexed by path and then by method. Some releases keep them in a separate router.
   const byPath: Map<string, Map<string, Route>> = (api.router ?? api).routes;

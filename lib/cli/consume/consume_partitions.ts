@@ -16,7 +16,7 @@ import type { LostRange } from "../../queue/protocol/mod.ts";
 import type { MessagePrinter } from "./message_printer.ts";
 
 /** The client methods that this module uses. Tests supply a fake. */
-export type Queue = Pick<Client, "offset" | "reader" | "partitionRequest">;
+export type ReadingClient = Pick<Client, "offset" | "reader" | "partitionRequest">;
 
 export interface ConsumeOptions {
   readonly topic: string;
@@ -59,21 +59,21 @@ const PARTITION_CHECK_INTERVAL_MS = 500;
  * reached or the signal aborts.
  */
 export async function consumePartitions(
-  queue: Queue,
+  client: ReadingClient,
   options: ConsumeOptions,
   positionIn: (partition: number) => LogPosition = () => options.position,
 ): Promise<void> {
   const { partitions, follow, added } = options;
   const readTasks = partitions.map((partition) =>
-    consumePartition(queue, partition, positionIn(partition), options)
+    consumePartition(client, partition, positionIn(partition), options)
   );
-  if (follow && added) readTasks.push(consumeAdded(queue, options, added));
+  if (follow && added) readTasks.push(consumeAdded(client, options, added));
   await Promise.all(readTasks);
 }
 
 /** Prints partitions that are added later, each from its first message. */
 async function consumeAdded(
-  queue: Queue,
+  client: ReadingClient,
   options: ConsumeOptions,
   { clock, count }: AddedPartitions,
 ): Promise<void> {
@@ -85,7 +85,7 @@ async function consumeAdded(
     const currentCount = count() ?? startedCount;
     for (; startedCount < currentCount; startedCount += 1) {
       const position = { kind: "offset", offset: 0 } as const;
-      const read = consumePartition(queue, startedCount, position, options);
+      const read = consumePartition(client, startedCount, position, options);
       readTasks.push(read.catch((thrown) => void (failure ??= thrown)));
     }
     await new ChangeNotifier(clock).wait(() => false, PARTITION_CHECK_INTERVAL_MS, signal);
@@ -100,7 +100,7 @@ async function consumeAdded(
  * memory.
  */
 export async function consumeLast(
-  queue: Queue,
+  client: ReadingClient,
   count: number,
   options: ConsumeOptions,
 ): Promise<void> {
@@ -108,11 +108,11 @@ export async function consumeLast(
   const endOffsets = new Map<number, number>();
   let newest: readonly PartitionRecord[] = [];
   for (const partition of partitions) {
-    const end = await offsetAt(queue, partition, options, "latest");
+    const end = await offsetAt(client, partition, options, "latest");
     endOffsets.set(partition, end);
     const partitionRecords: PartitionRecord[] = [];
-    const from = await startOffset(queue, partition, { kind: "before_end", count }, end, options);
-    for await (const records of recordsBetween(queue, partition, from, end, options)) {
+    const from = await startOffset(client, partition, { kind: "before_end", count }, end, options);
+    for await (const records of recordsBetween(client, partition, from, end, options)) {
       for (const record of records) {
         partitionRecords.push({ partition, record: copyRecord(record) });
       }
@@ -125,24 +125,24 @@ export async function consumeLast(
   }
   if (!follow) return;
   await consumePartitions(
-    queue,
+    client,
     options,
     (at) => ({ kind: "offset", offset: endOffsets.get(at)! }),
   );
 }
 
 async function consumePartition(
-  queue: Queue,
+  client: ReadingClient,
   partition: number,
   position: LogPosition,
   options: ConsumeOptions,
 ): Promise<void> {
   const { follow, printer } = options;
-  const end = follow ? Infinity : await offsetAt(queue, partition, options, "latest");
-  const from = await startOffset(queue, partition, position, end, options);
+  const end = follow ? Infinity : await offsetAt(client, partition, options, "latest");
+  const from = await startOffset(client, partition, position, end, options);
   if (position.kind === "earliest" && from > 0) await reportLossesBefore(partition, from, options);
   const minOffset = position.kind === "offset" ? position.offset : 0;
-  for await (const records of recordsBetween(queue, partition, from, end, options)) {
+  for await (const records of recordsBetween(client, partition, from, end, options)) {
     await printer.print(partition, records.filter(({ offset }) => offset >= minOffset));
     if (printer.isFull) return;
   }
@@ -169,13 +169,13 @@ async function reportLossesBefore(
  * aborts.
  */
 async function* recordsBetween(
-  queue: Queue,
+  client: ReadingClient,
   partition: number,
   from: number,
   end: number,
   { topic, onBehind, follow, signal, onLoss }: ConsumeOptions,
 ): AsyncGenerator<readonly BatchRecord[], void, undefined> {
-  const reader = queue.reader(topic, partition, {
+  const reader = client.reader(topic, partition, {
     from,
     onBehind,
     onLoss: (from, to) => onLoss?.({ topic, partition, from, to }),
@@ -208,7 +208,7 @@ async function nextRecords(
  * because nothing is read after that.
  */
 async function offsetAt(
-  queue: Queue,
+  client: ReadingClient,
   partition: number,
   { topic, follow, signal }: ConsumeOptions,
   at: "earliest" | "latest" | "time",
@@ -216,7 +216,7 @@ async function offsetAt(
 ): Promise<number> {
   for (;;) {
     try {
-      return await unlessAborted(queue.offset(topic, partition, at, timeMs), signal) ?? 0;
+      return await unlessAborted(client.offset(topic, partition, at, timeMs), signal) ?? 0;
     } catch (thrown) {
       if (!follow || !toTrilogError(thrown).retryable) throw thrown;
     }
@@ -228,13 +228,13 @@ async function offsetAt(
  * with `follow`. Relative positions count back from the end.
  */
 async function startOffset(
-  queue: Queue,
+  client: ReadingClient,
   partition: number,
   position: LogPosition,
   end: number,
   options: ConsumeOptions,
 ): Promise<number> {
-  const lastOffset = () => end === Infinity ? offsetAt(queue, partition, options, "latest") : end;
+  const lastOffset = () => end === Infinity ? offsetAt(client, partition, options, "latest") : end;
   if (position.kind === "offset") {
     // Offset 0 needs no lookup. A lookup could fail, because a newly added partition may have no
     // leader yet.
@@ -244,12 +244,12 @@ async function startOffset(
   }
   if (position.kind === "before_end") {
     const last = await lastOffset();
-    const start = await offsetAt(queue, partition, options, "earliest");
+    const start = await offsetAt(client, partition, options, "earliest");
     const range = { topic: options.topic, partition, start, end: last };
-    return await moveWithin(queue, range, last, -position.count);
+    return await moveWithin(client, range, last, -position.count);
   }
   const timeMs = position.kind === "time" ? position.timeMs : 0;
-  return await offsetAt(queue, partition, options, position.kind, timeMs);
+  return await offsetAt(client, partition, options, position.kind, timeMs);
 }
 
 interface PartitionRecord {

@@ -148,7 +148,7 @@ export function runServer(
         ...forwardedFlags(rawFlags, forwardableFlags),
         `--memory=${memory.budget.bytes}`,
       ],
-      managers: broker.queue.managers,
+      managers: broker.client.managers,
       newRequestId: randomIdentity,
     });
     cores.start();

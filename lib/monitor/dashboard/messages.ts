@@ -14,7 +14,7 @@ import {
 import { partitionOfKey } from "../../queue/batch/murmur2.ts";
 import { moveWithin } from "../../queue/client/consumer/group_offsets.ts";
 import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
-import type { Queue, Route } from "../../queue/http/exchange.ts";
+import type { ApiClient, Route } from "../../queue/http/exchange.ts";
 import type { Json } from "../../queue/http/message.ts";
 import { viewRoute } from "./route.ts";
 
@@ -33,18 +33,18 @@ const MAX_BYTES_PER_TURN = 8 * 1024 * 1024;
  * Returns the route that reads messages. It starts at the offset `from`, at the first message at or
  * after `time`, or `last` messages before the end.
  */
-export function messagesRoute(queue: Queue): Route {
+export function messagesRoute(client: ApiClient): Route {
   return viewRoute("messages", async ({ parameters, remainingMs, signal }) => {
     const topic = parameters.text("topic");
     const partition = parameters.whole("partition");
     const timeMs = parameters.optionalTime("time");
     const last = parameters.optionalWhole("last");
     const requestOptions = () => ({ deadlineMs: remainingMs(), signal });
-    const reader = new PartitionReads(queue, { topic, partition }, requestOptions);
+    const reader = new PartitionReads(client, { topic, partition }, requestOptions);
     const earliest = await reader.offset("earliest");
     const beforeEnd = async (count: number) => {
       const end = await reader.offset("latest");
-      return await moveWithin(queue, { topic, partition, start: earliest, end }, end, -count);
+      return await moveWithin(client, { topic, partition, start: earliest, end }, end, -count);
     };
     const requestedOffset = timeMs !== null
       ? await reader.offset("time", timeMs)
@@ -77,17 +77,17 @@ export function messagesRoute(queue: Queue): Route {
  * which producers send that key. `from` defaults to the first message. The response's `next` is the
  * offset at which to continue.
  */
-export function searchRoute(queue: Queue): Route {
-  const { clock } = queue;
+export function searchRoute(client: ApiClient): Route {
+  const { clock } = client;
   const budget = new TurnBudget(clock, MAX_BYTES_PER_TURN);
   return viewRoute("search", async ({ parameters, remainingMs, signal }) => {
     const topic = parameters.text("topic");
     const key = utf8(parameters.text("key"));
-    const { length } = (await queue.topic(topic)).partitions;
+    const { length } = (await client.topic(topic)).partitions;
     const partition = parameters.optionalWhole("partition") ?? partitionOfKey(key, length);
     const from = parameters.optionalWhole("from") ?? 0;
     const requestOptions = () => ({ deadlineMs: remainingMs(), signal });
-    const reader = new PartitionReads(queue, { topic, partition }, requestOptions);
+    const reader = new PartitionReads(client, { topic, partition }, requestOptions);
     const messages: Json[] = [];
     const endMs = clock.monotonicMs() + SEARCH_MS;
     const shouldContinue = () => clock.monotonicMs() < endMs && messages.length < MAX_MESSAGES;

@@ -129,7 +129,7 @@ interface Addressed {
  * the leader checks that principal's permissions.
  */
 export function delegatedPartitions<Bounds>(
-  queue: Partitions<Bounds>,
+  client: Partitions<Bounds>,
   principal: Principal,
   from: string,
 ): Partitions<Bounds> {
@@ -137,7 +137,7 @@ export function delegatedPartitions<Bounds>(
   return {
     async partitionRequest(topic, partition, method, request, bounds) {
       const send = (methodToSend: typeof method) =>
-        queue.partitionRequest(topic, partition, methodToSend, request, bounds);
+        client.partitionRequest(topic, partition, methodToSend, request, bounds);
       // The gateway has already authenticated this caller. A caller that is not a named user has
       // all permissions.
       if (principal.kind !== "user") return await send(method);

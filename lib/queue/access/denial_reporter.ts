@@ -15,7 +15,7 @@ import { logUnrecorded } from "./unrecorded_audit.ts";
 export interface DenialReporterOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly queue: { readonly managers: ManagerRequests; readonly newRequestId: () => string };
+  readonly client: { readonly managers: ManagerRequests; readonly newRequestId: () => string };
 }
 
 const WINDOW_MS = 60_000;
@@ -31,7 +31,7 @@ export class DenialReporter {
 
   /** Reports an operation in the background if it has failed for lack of a permission. */
   report({ principal, from }: Call, action: string, thrown: unknown): void {
-    const { clock, logger, queue } = this.options;
+    const { clock, logger, client } = this.options;
     const { code } = toTrilogError(thrown);
     if (code !== "not_authorized") return;
     if (clock.monotonicMs() >= this.windowEndMs) {
@@ -43,8 +43,8 @@ export class DenialReporter {
     if (actions.has(action) || actions.size >= MAX_PER_USER) return;
     actions.add(action);
     const entry = { who, from, act: action, outcome: code };
-    const request = { requestId: queue.newRequestId(), ...entry };
-    queue.managers.request(recordAuditMethod, request, REQUEST_MS)
+    const request = { requestId: client.newRequestId(), ...entry };
+    client.managers.request(recordAuditMethod, request, REQUEST_MS)
       .catch((failure) => logUnrecorded(logger, entry, failure));
   }
 }

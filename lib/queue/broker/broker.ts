@@ -87,7 +87,7 @@ export class Broker {
   /**
    * A client of the cluster, which this broker uses to reach partitions that other brokers lead.
    */
-  readonly queue: Client;
+  readonly client: Client;
   private readonly coordinators: CoordinatorService;
   private readonly coordinatorLink: CoordinatorLink;
   private readonly committedOffsets: CommittedOffsets;
@@ -155,7 +155,7 @@ export class Broker {
       clusterLevel: () => this.knownLevel(),
       coordinators: {
         prepare: () => this.coordinatorLink.prepare(),
-        verifyPartition: (query) => verifyPartition(this.queue, query),
+        verifyPartition: (query) => verifyPartition(this.client, query),
       },
     });
     const { hosting, access } = this;
@@ -173,11 +173,11 @@ export class Broker {
       () => this.reconciler.takeRecentlyActive(),
     );
     const runtime = { clock: calendar, random, ...newRequestId && { newRequestId } };
-    const queue = this.queue = Client.unconnected({ bootstrap, caller, ...runtime });
-    const { managers } = queue;
+    const client = this.client = Client.unconnected({ bootstrap, caller, ...runtime });
+    const { managers } = client;
     this.topics = new TopicDirectory(clock, managers);
     this.coordinators = this.newCoordinators();
-    this.coordinatorLink = new CoordinatorLink(queue, () => this.level);
+    this.coordinatorLink = new CoordinatorLink(client, () => this.level);
     this.committedOffsets = new CommittedOffsets(this.coordinatorLink);
     this.users = options.access !== undefined
       ? null
@@ -215,12 +215,12 @@ export class Broker {
   }
 
   private newCoordinators(): CoordinatorService {
-    const { access, queue, options: { logger }, process: { rpc, calendar } } = this;
+    const { access, client, options: { logger }, process: { rpc, calendar } } = this;
     return new CoordinatorService({
       clock: calendar,
       logger,
       access,
-      queue,
+      client,
       topics: this.topics,
       limits: this.hosting.limits,
       fetchLocally: (partition, request) => this.localFetches.fetch(partition, request),
@@ -278,7 +278,7 @@ export class Broker {
     return new Maintenance({
       options: this.options,
       process: this.process,
-      queue: this.queue,
+      client: this.client,
       hosting: this.hosting,
       assignments: this.assignments,
       replicas: this.replicas,
@@ -315,7 +315,7 @@ export class Broker {
     const { options, clock } = this;
     const { directory } = this.process;
     return new ManagerLink({
-      managers: this.queue.managers,
+      managers: this.client.managers,
       clock,
       logger: options.logger,
       registration: () => ({
@@ -429,7 +429,7 @@ export class Broker {
     this.journaledDisk.closeAndRemove();
     await this.process.stop();
     this.servedReplica(COORDINATOR_TOPIC, STORE_PARTITION)?.close();
-    this.queue.close();
+    this.client.close();
     if (!hasManyLogs) return;
     await this.syncs.flush().catch(({ message: reason }: Error) => {
       this.options.logger.warn("cannot sync the marks of the closed logs", { reason });

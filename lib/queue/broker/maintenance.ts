@@ -33,7 +33,7 @@ import { HeldIds } from "./produce/held_ids.ts";
 interface MaintainedParts {
   readonly options: BrokerOptions;
   readonly process: ServerProcess;
-  readonly queue: Client;
+  readonly client: Client;
   readonly hosting: Hosting;
   readonly assignments: LatestAssignments;
   readonly replicas: ReplicaLookup;
@@ -58,14 +58,14 @@ export class Maintenance {
   private readonly rounds = new MaintenanceRounds();
 
   constructor(private readonly parts: MaintainedParts) {
-    const { options, queue, coordinators, coordinatorLink } = parts;
+    const { options, client, coordinators, coordinatorLink } = parts;
     const { clock, logger, random } = options;
     const { settledClock, caller } = parts.process;
     this.retention = new Retention({ clock: settledClock, logger, random, marks: options.marks });
     const finishedOffsets = new FinishedOffsets(coordinatorLink);
     this.finishedMessages = new FinishedMessages(finishedOffsets, clock, logger);
     this.heldIds = new HeldIds(coordinatorLink, clock, logger);
-    this.offsetCleaner = new OffsetCleaner(queue, coordinators.offsets, logger);
+    this.offsetCleaner = new OffsetCleaner(client, coordinators.offsets, logger);
     this.senderEviction = new SenderEviction(logger);
     this.logStarts = new LogStarts(caller, logger);
   }

@@ -7,7 +7,7 @@ import { limits } from "../../base/limits.ts";
 import type { KeyValueStore } from "../client/store/kv_types.ts";
 import { clusterHandlers } from "./cluster.ts";
 import type { Declaration, Declarations } from "./declaration.ts";
-import type { Exchange, Handlers, Queue, Route } from "./exchange.ts";
+import type { ApiClient, Exchange, Handlers, Route } from "./exchange.ts";
 import { searchHandlers } from "./search_routes.ts";
 import { resultHandlers } from "./result_routes.ts";
 import { stepHandlers } from "./step_routes.ts";
@@ -30,10 +30,10 @@ import { withQueueRefusals } from "./queue_refusals.ts";
 type DerivedOptions = "clock" | "newIdentity" | "routes";
 
 export interface HttpApiOptions extends Omit<HttpRouterOptions, DerivedOptions> {
-  readonly queue: Queue & { readonly kv: KeyValueStore };
+  readonly client: ApiClient & { readonly kv: KeyValueStore };
   readonly observation: Observation;
   /** Creates the handlers for registered producers and consumers, which a higher layer has. */
-  readonly registrationHandlers: (queue: Queue) => Handlers<typeof SUBJECTS.registrations>;
+  readonly registrationHandlers: (client: ApiClient) => Handlers<typeof SUBJECTS.registrations>;
 }
 
 type RouteFlags = Omit<Route, "method" | "path" | "run">;
@@ -88,30 +88,30 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
 
 export class HttpApi extends HttpRouter {
   constructor(options: HttpApiOptions) {
-    const { queue, observation, admission: { access } } = options;
+    const { client, observation, admission: { access } } = options;
     // The router handles the session routes itself.
     const handlers: Handlers<Omit<typeof ROUTES, "POST /session" | "DELETE /session">> = {
-      ...topicHandlers(queue),
-      ...messageHandlers(queue),
-      ...workHandlers(queue),
-      ...jobLogHandlers(queue),
-      ...groupHandlers(queue),
-      ...resultHandlers(queue),
-      ...searchHandlers(queue),
-      ...rerunHandlers(queue),
-      ...jobHistoryHandlers(queue),
-      ...stepHandlers(queue),
-      ...scheduleHandlers(queue),
-      ...storeHandlers({ kv: queue.kv, clock: queue.clock, access }),
-      ...options.registrationHandlers(queue),
-      ...clusterHandlers(queue),
-      ...observationHandlers(queue, observation, () => this.counts.families()),
+      ...topicHandlers(client),
+      ...messageHandlers(client),
+      ...workHandlers(client),
+      ...jobLogHandlers(client),
+      ...groupHandlers(client),
+      ...resultHandlers(client),
+      ...searchHandlers(client),
+      ...rerunHandlers(client),
+      ...jobHistoryHandlers(client),
+      ...stepHandlers(client),
+      ...scheduleHandlers(client),
+      ...storeHandlers({ kv: client.kv, clock: client.clock, access }),
+      ...options.registrationHandlers(client),
+      ...clusterHandlers(client),
+      ...observationHandlers(client, observation, () => this.counts.families()),
       ...descriptionHandlers(SUBJECTS),
     };
     const routes = Object.entries(handlers)
-      .map(([name, run]) => withQueueRefusals(queue, routeOf(name as RouteName, run)));
-    const newIdentity = () => queue.newRequestId();
-    super({ ...options, clock: queue.clock, newIdentity, routes });
+      .map(([name, run]) => withQueueRefusals(client, routeOf(name as RouteName, run)));
+    const newIdentity = () => client.newRequestId();
+    super({ ...options, clock: client.clock, newIdentity, routes });
   }
 }
 

@@ -5,29 +5,29 @@
  */
 
 import { delegatedPartitions } from "../access/delegation.ts";
-import type { Exchange, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange } from "./exchange.ts";
 import { requestError } from "./message.ts";
 
 /**
- * Returns a cluster client (a `Queue`) that has the caller's permissions and observes the deadline
+ * Returns a client that has the caller's permissions and observes the deadline
  * of the HTTP request. Once the caller has disconnected or lost its login, it sends no more
  * requests, which ends a long bulk action.
  */
-export function callerClient(queue: Queue, exchange: Exchange): Queue {
+export function callerClient(client: ApiClient, exchange: Exchange): ApiClient {
   const { signal } = exchange;
-  const partitions = delegatedPartitions(queue, exchange.principal, exchange.from);
+  const partitions = delegatedPartitions(client, exchange.principal, exchange.from);
   const boundedMs = (deadlineMs: number) => {
     if (signal.aborted) throw requestError("cancelled", "the client has disconnected");
     exchange.reauthorize();
     return Math.min(deadlineMs, exchange.remainingMs());
   };
   return {
-    clock: queue.clock,
-    newRequestId: () => queue.newRequestId(),
-    topic: (name) => queue.topic(name),
-    recentTopic: (name) => queue.recentTopic(name),
-    refresh: (deadlineMs) => queue.refresh(deadlineMs),
-    latestMetadata: () => queue.latestMetadata(),
+    clock: client.clock,
+    newRequestId: () => client.newRequestId(),
+    topic: (name) => client.topic(name),
+    recentTopic: (name) => client.recentTopic(name),
+    refresh: (deadlineMs) => client.refresh(deadlineMs),
+    latestMetadata: () => client.latestMetadata(),
     managers: {
       request: async (method, request, deadlineMs) =>
         await exchange.managers.request(method, request, boundedMs(deadlineMs)),

@@ -9,16 +9,16 @@ import {
   type ManagerStatus,
   removeBrokerMethod,
 } from "../protocol/mod.ts";
-import { consistencyOf, type Exchange, type Queue } from "./exchange.ts";
+import { type ApiClient, consistencyOf, type Exchange } from "./exchange.ts";
 import { type JsonFields, success } from "./message.ts";
 
 /** A manager counts as alive if it has responded to the leader within this time. */
 const MANAGER_ALIVE_MS = 5_000;
 
-export function clusterHandlers(queue: Queue) {
+export function clusterHandlers(client: ApiClient) {
   const statusOf = (exchange: Exchange) => {
     const request = { consistency: consistencyOf(exchange) };
-    return queue.managers.request(clusterStatusMethod, request, exchange.remainingMs());
+    return client.managers.request(clusterStatusMethod, request, exchange.remainingMs());
   };
   return {
     async "GET /brokers"(exchange: Exchange) {
@@ -36,7 +36,7 @@ export function clusterHandlers(queue: Queue) {
     async "POST /brokers/drain"({ parameters, managers, remainingMs }: Exchange) {
       const broker = parameters.text("broker");
       const draining = !parameters.flag("cancel");
-      const request = { requestId: queue.newRequestId(), broker, draining };
+      const request = { requestId: client.newRequestId(), broker, draining };
       await managers.request(drainBrokerMethod, request, remainingMs());
       const reason = draining
         ? "is being drained; GET /brokers shows the progress"
@@ -45,7 +45,7 @@ export function clusterHandlers(queue: Queue) {
     },
     async "POST /brokers/remove"({ parameters, managers, remainingMs }: Exchange) {
       const broker = parameters.text("broker");
-      const request = { requestId: queue.newRequestId(), broker };
+      const request = { requestId: client.newRequestId(), broker };
       await managers.request(removeBrokerMethod, request, remainingMs());
       return success({ message: `Broker ${broker} removed` });
     },

@@ -13,7 +13,7 @@ import type { HttpRequest, HttpResponse } from "./message.ts";
 import type { Parameters } from "./parameters.ts";
 
 /** The part of a `Client` that the API uses. Tests wrap it to inject faults. */
-export interface Queue extends Pick<PartitionRequests, "clock" | "partitionRequest"> {
+export interface ApiClient extends Pick<PartitionRequests, "clock" | "partitionRequest"> {
   readonly managers: Pick<Managers, "request">;
   /** Returns the metadata of a topic, and fetches it from the managers if it is not cached. */
   topic(name: string): Promise<TopicMetadata>;

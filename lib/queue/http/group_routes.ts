@@ -20,7 +20,7 @@ import { byTopicPartition, noSuchWorkGroup } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { InputOf } from "./declaration.ts";
 import type { GROUP_ROUTES } from "./declarations/groups.ts";
-import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange, Handlers } from "./exchange.ts";
 import { countFields, groupFields, jobFields } from "./job_fields.ts";
 import { type HttpResponse, type JsonFields, success } from "./message.ts";
 import { millisecondsOf, optionalMs } from "./schema.ts";
@@ -35,15 +35,15 @@ type WarningFields = (warnings: readonly string[]) => Promise<JsonFields>;
  */
 const PAGE_CHARACTERS = 4 * 1024 * 1024;
 
-function jobGroupOf(queue: Queue, exchange: Exchange, group: string): JobGroup {
-  return new JobGroup(callerClient(queue, exchange), group, optionalJsonText);
+function jobGroupOf(client: ApiClient, exchange: Exchange, group: string): JobGroup {
+  return new JobGroup(callerClient(client, exchange), group, optionalJsonText);
 }
 
-export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
-  const jobsOf = (exchange: Exchange, group: string) => jobGroupOf(queue, exchange, group);
+export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> {
+  const jobsOf = (exchange: Exchange, group: string) => jobGroupOf(client, exchange, group);
   return {
     async "GET /groups"(exchange) {
-      const summaries = await listJobGroups(callerClient(queue, exchange));
+      const summaries = await listJobGroups(callerClient(client, exchange));
       const groups = summaries.map(({ group, topics, isPaused, workers, counts }) => {
         return { group, topics, paused: isPaused, workers, counts: countFields(counts) };
       });
@@ -64,7 +64,7 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
         created,
         ...description,
         ...omitted.length > 0 && { omitted_settings: omitted },
-        ...await warningsFor(queue, exchange)(warnings),
+        ...await warningsFor(client, exchange)(warnings),
       });
     },
     async "DELETE /groups/{group}"(exchange, { group }) {
@@ -89,7 +89,7 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
       if (id === undefined) {
         const warnings: string[] = [];
         const page = await jobs.list({ ...options, onWarning: (text) => warnings.push(text) });
-        return pageResponse(page, await warningsFor(queue, exchange)(warnings));
+        return pageResponse(page, await warningsFor(client, exchange)(warnings));
       }
       const job = await jobs.get({ id });
       return pageResponse({ jobs: job !== null && matches(job, options) ? [job] : [], next: null });
@@ -102,20 +102,20 @@ export function groupHandlers(queue: Queue): Handlers<typeof GROUP_ROUTES> {
       throw new TrilogError("no_such_job", `Cannot find job ${address}: ${reason}`);
     },
     "POST /groups/{group}/jobs/retry": (exchange, input) =>
-      changeJobs(queue, exchange, "retry", input, timesOf(queue, exchange, input)),
+      changeJobs(client, exchange, "retry", input, timesOf(client, exchange, input)),
     "POST /groups/{group}/jobs/cancel": (exchange, input) =>
-      changeJobs(queue, exchange, "cancel", input),
+      changeJobs(client, exchange, "cancel", input),
   };
 }
 
 async function changeJobs(
-  queue: Queue,
+  client: ApiClient,
   exchange: Exchange,
   action: JobAction,
   input: Input<"POST /groups/{group}/jobs/cancel"> & { readonly skip_reported?: boolean },
   times: JobRetryFilter = {},
 ): Promise<HttpResponse> {
-  const jobs = jobGroupOf(queue, exchange, input.group);
+  const jobs = jobGroupOf(client, exchange, input.group);
   const warnings: string[] = [];
   const { count, freedIds, reported } = await jobs.change(action, selectionOf(input, times), {
     includeMissingErrors: input.include_missing_errors,
@@ -134,15 +134,15 @@ async function changeJobs(
     count,
     ...freedIds > 0 && { freed_ids: freedIds },
     ...reported > 0 && { reported },
-    ...await warningsFor(queue, exchange)(warnings),
+    ...await warningsFor(client, exchange)(warnings),
   });
 }
 
 /** Returns the function that words the warnings about the group of a request. */
-function warningsFor(queue: Queue, exchange: Exchange): WarningFields {
+function warningsFor(client: ApiClient, exchange: Exchange): WarningFields {
   return async (given) => {
     const group = exchange.parameters.text("group");
-    const warnings = await warningsInQueueTerms(queue, group, given, exchange.remainingMs());
+    const warnings = await warningsInQueueTerms(client, group, given, exchange.remainingMs());
     return warnings.length === 0 ? {} : { warnings };
   };
 }

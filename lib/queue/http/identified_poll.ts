@@ -10,7 +10,7 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/async/periodic.ts";
 import type { Delivery, WorkJob, WorkResponse } from "../protocol/mod.ts";
-import type { Exchange, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange } from "./exchange.ts";
 import { abandonPoll, MIN_WAIT_MS, requireReceiver } from "./long_poll.ts";
 import { identifiedWorkerId, parseJobName, sendWorkRequest } from "./work_requests.ts";
 
@@ -34,7 +34,7 @@ export class IdentifiedPoll {
 
   /** `immediate` is the number of jobs that start at once, or null if all do. */
   constructor(
-    private readonly queue: Queue,
+    private readonly client: ApiClient,
     private readonly exchange: Exchange,
     { worker, sequence, held }: WorkerIdentity,
     private readonly immediate: number | null,
@@ -64,8 +64,8 @@ export class IdentifiedPoll {
   }
 
   private async poll(maxJobs: number, waitMs: number): Promise<WorkResponse> {
-    const { queue, exchange, worker, sequence, leased, immediate } = this;
-    const { clock } = queue;
+    const { client, exchange, worker, sequence, leased, immediate } = this;
+    const { clock } = client;
     requireReceiver(exchange);
     const maxWaitMs = Math.max(MIN_WAIT_MS, waitMs);
     const overdueMs = clock.monotonicMs() + maxWaitMs + OVERDUE_MS;
@@ -78,7 +78,7 @@ export class IdentifiedPoll {
     let jobs: readonly WorkJob[] = [];
     try {
       const work = { worker, sequence, maxJobs, immediate, leased, maxWaitMs };
-      const response = await sendWorkRequest(queue, exchange, work);
+      const response = await sendWorkRequest(client, exchange, work);
       jobs = response.jobs;
       requireReceiver(exchange);
       return response;
@@ -99,6 +99,6 @@ export class IdentifiedPoll {
 
   private abandon(jobs: readonly WorkJob[]): Promise<void> {
     const work = { worker: this.worker, sequence: this.sequence + 1 };
-    return abandonPoll(this.queue, this.exchange, work, jobs);
+    return abandonPoll(this.client, this.exchange, work, jobs);
   }
 }

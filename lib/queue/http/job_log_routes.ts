@@ -21,7 +21,7 @@ import {
 import { describeWorkMethod } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { JOB_LOG_ROUTES } from "./declarations/job_logs.ts";
-import type { Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Handlers } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { success } from "./message.ts";
 
@@ -36,15 +36,15 @@ const STEP_BYTES = 64 * 1024;
 const TURN_BYTES = 256 * 1024;
 const APPEND_BYTES = 512 * 1024;
 
-export function jobLogHandlers(queue: Queue): Handlers<typeof JOB_LOG_ROUTES> {
-  const budget = new TurnBudget(queue.clock, TURN_BYTES);
+export function jobLogHandlers(client: ApiClient): Handlers<typeof JOB_LOG_ROUTES> {
+  const budget = new TurnBudget(client.clock, TURN_BYTES);
   return {
     async "POST /topics/{topic}/groups/{group}/log"(exchange, input) {
       const { topic, group, address, attempt, lines, request_id } = input;
       const items = input.jobs ?? [{ address: address!, attempt: attempt!, lines: lines! }];
-      const client = callerClient(queue, exchange);
+      const asCaller = callerClient(client, exchange);
       const { settings } = await callCoordinatorOf(
-        client,
+        asCaller,
         group,
         describeWorkMethod,
         { group },
@@ -52,12 +52,12 @@ export function jobLogHandlers(queue: Queue): Handlers<typeof JOB_LOG_ROUTES> {
       );
       const logTopic = settings.history?.logTopic ?? null;
       if (logTopic === null) return success({ stored: false });
-      const { partitions } = await queue.recentTopic(topic);
+      const { partitions } = await client.recentTopic(topic);
       // Programs that share a token may use the same request ids, so the content is hashed too.
       const id = request_id === undefined
-        ? queue.newRequestId()
+        ? client.newRequestId()
         : new RequestHash(principalName(exchange.principal), request_id, JSON.stringify(items)).id;
-      const nowMs = Math.floor(queue.clock.wallMs());
+      const nowMs = Math.floor(client.clock.wallMs());
       const keys = items.map((item) => {
         const job = parseJobAddress(item.address);
         const raftGroupId = job.topic === topic && partitions[job.partition]?.raftGroupId;
@@ -76,7 +76,7 @@ export function jobLogHandlers(queue: Queue): Handlers<typeof JOB_LOG_ROUTES> {
         );
         for (const line of kept) bytes += sizeOfLine(line);
         if (bytes < APPEND_BYTES && index < items.length - 1) continue;
-        await appendLogMessages(client, logTopic, messages.splice(0), exchange.remainingMs());
+        await appendLogMessages(asCaller, logTopic, messages.splice(0), exchange.remainingMs());
         bytes = 0;
       }
       return success({ stored: true });

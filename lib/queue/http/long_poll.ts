@@ -8,7 +8,7 @@ import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { WorkJob, WorkRequest, WorkResponse } from "../protocol/mod.ts";
-import type { Exchange, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange } from "./exchange.ts";
 import { requestError } from "./message.ts";
 import { newWorkerId, sendWorkRequest } from "./work_requests.ts";
 
@@ -27,18 +27,18 @@ export class LongPoll {
 
   /** `immediate` is the number of jobs that start at once, or null if all do. */
   constructor(
-    private readonly queue: Queue,
+    private readonly client: ApiClient,
     private readonly exchange: Exchange,
     private readonly immediate: number | null = null,
     name?: string,
   ) {
-    this.worker = newWorkerId(queue, name);
+    this.worker = newWorkerId(client, name);
   }
 
   /** Waits for up to `maxJobs` jobs. Rejects with `cancelled` if the client disconnects. */
   async take(maxJobs: number, waitMs: number): Promise<WorkResponse> {
     const { signal } = this.exchange;
-    const endMs = this.queue.clock.monotonicMs() + Math.max(MIN_WAIT_MS, waitMs);
+    const endMs = this.client.clock.monotonicMs() + Math.max(MIN_WAIT_MS, waitMs);
     requireReceiver(this.exchange);
     // If the client disconnects, the worker leaves its group. The request to the coordinator is not
     // cancelled, because its response may hold jobs that must be released.
@@ -47,11 +47,11 @@ export class LongPoll {
     let jobs: readonly WorkJob[] = [];
     try {
       for (;;) {
-        const response = await this.request(maxJobs, endMs - this.queue.clock.monotonicMs());
+        const response = await this.request(maxJobs, endMs - this.client.clock.monotonicMs());
         jobs = response.jobs;
         requireReceiver(this.exchange);
         if (jobs.length > 0) return response;
-        const isOver = this.queue.clock.monotonicMs() >= endMs || this.exchange.isServerStopping();
+        const isOver = this.client.clock.monotonicMs() >= endMs || this.exchange.isServerStopping();
         const mayGetJobs = maxJobs > 0 && (this.immediate !== 0 || response.mayPrefetch);
         if (!isOver && mayGetJobs) continue;
         // Leave the group, which would otherwise list this poll as a worker until its lease
@@ -71,11 +71,11 @@ export class LongPoll {
   }
 
   private request(maxJobs: number, waitMs: number): Promise<WorkResponse> {
-    const { queue, exchange, worker, immediate } = this;
+    const { client, exchange, worker, immediate } = this;
     const maxWaitMs = Math.max(0, Math.min(ROUND_MS, Math.ceil(waitMs)));
     const remainingMs = () => Math.min(limits.responseMs, exchange.remainingMs());
     const work = { worker, sequence: ++this.sequence, maxJobs, immediate, leased: null, maxWaitMs };
-    return sendWorkRequest(queue, { ...exchange, remainingMs }, work);
+    return sendWorkRequest(client, { ...exchange, remainingMs }, work);
   }
 
   /**
@@ -84,7 +84,7 @@ export class LongPoll {
    */
   private leave(jobs: readonly WorkJob[], deadlineMs?: number): Promise<void> {
     const work = { worker: this.worker, sequence: ++this.sequence };
-    return abandonPoll(this.queue, this.exchange, work, jobs, deadlineMs);
+    return abandonPoll(this.client, this.exchange, work, jobs, deadlineMs);
   }
 }
 
@@ -99,7 +99,7 @@ export function requireReceiver(exchange: Exchange): void {
  * not receive. It never rejects. If the request fails, the jobs return when their lease expires.
  */
 export async function abandonPoll(
-  queue: Queue,
+  client: ApiClient,
   pollExchange: Exchange,
   work: Pick<WorkRequest, "worker" | "sequence">,
   jobs: readonly WorkJob[],
@@ -118,7 +118,7 @@ export async function abandonPoll(
     signal: new AbortController().signal,
     remainingMs: () => Math.min(deadlineMs, limits.responseMs),
   };
-  await sendWorkRequest(queue, exchange, { ...work, results }).catch(
+  await sendWorkRequest(client, exchange, { ...work, results }).catch(
     ignoreBecause("the jobs return when their lease expires"),
   );
 }

@@ -13,32 +13,32 @@ import { TopicAdmin } from "../client/topic_admin.ts";
 import { batchResponse, singleResponse } from "./batches.ts";
 import { callerClient } from "./caller_client.ts";
 import type { MESSAGE_ROUTES, newMessage } from "./declarations/messages.ts";
-import type { Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Handlers } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { comparableJson, optionalMs, type ValueOf } from "./schema.ts";
 import { stream } from "./streaming.ts";
 
 type NewMessage = ValueOf<typeof newMessage>;
 
-export function messageHandlers(queue: Queue): Handlers<typeof MESSAGE_ROUTES> {
+export function messageHandlers(client: ApiClient): Handlers<typeof MESSAGE_ROUTES> {
   return {
     async "POST /topics/{topic}/messages"(exchange, { topic, messages, request_id, ...single }) {
       const given: readonly NewMessage[] = messages ?? [single];
-      const nowMs = queue.clock.wallMs();
+      const nowMs = client.clock.wallMs();
       // One invalid message refuses the whole batch before anything is stored.
       const jobs = given.map((message, index) =>
         messages === undefined
           ? jobOf(message, nowMs)
           : namingIndex(index, () => jobOf(message, nowMs))
       );
-      const client = callerClient(queue, exchange);
-      if (messages !== undefined) await checkSizes(client, topic, jobs);
+      const asCaller = callerClient(client, exchange);
+      if (messages !== undefined) await checkSizes(asCaller, topic, jobs);
       // Programs that share a token may use the same request ids, so the content is hashed too.
       const caller = principalName(exchange.principal);
       const seed = request_id === undefined
-        ? queue.newRequestId()
+        ? client.newRequestId()
         : new RequestHash(caller, request_id, contentOf(given)).id;
-      const results = await enqueueBatch(client, topic, jobs, {
+      const results = await enqueueBatch(asCaller, topic, jobs, {
         identityOf: (index) =>
           ownIdentityOf(given[index]) ?? new RequestHash("send", seed, index).number52,
         deadlineMs: exchange.remainingMs(),
@@ -50,7 +50,7 @@ export function messageHandlers(queue: Queue): Handlers<typeof MESSAGE_ROUTES> {
       );
       return messages === undefined ? singleResponse(items[0]) : batchResponse(items);
     },
-    "GET /topics/{topic}/stream": (exchange, { from }) => stream(queue, exchange, from),
+    "GET /topics/{topic}/stream": (exchange, { from }) => stream(client, exchange, from),
   };
 }
 
@@ -91,10 +91,14 @@ function jobOf(message: NewMessage, nowMs: number): EncodedJob {
 }
 
 /** Throws `message_too_large` if a job of a batch exceeds the topic's limit. */
-async function checkSizes(queue: Queue, topic: string, jobs: readonly EncodedJob[]): Promise<void> {
+async function checkSizes(
+  client: ApiClient,
+  topic: string,
+  jobs: readonly EncodedJob[],
+): Promise<void> {
   // Every topic accepts a job that is not large, so most batches need no request to the managers.
   if (!jobs.some(isLargeJob)) return;
-  const [details] = await new TopicAdmin(queue).list([topic]);
+  const [details] = await new TopicAdmin(client).list([topic]);
   if (details === undefined) return;
   for (const [index, job] of jobs.entries()) {
     namingIndex(index, () => checkJobSize(job, details.maxMessageBytes));

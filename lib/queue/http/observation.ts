@@ -15,7 +15,7 @@ import { metric } from "../../base/metric_catalog.ts";
 import { type MetricFamily, prometheusText } from "../../base/metrics.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { metadataMethod } from "../protocol/mod.ts";
-import type { Exchange, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange } from "./exchange.ts";
 import { failure, type HttpResponse, success, text } from "./message.ts";
 
 /** The queries about individual servers that the queue client does not provide. */
@@ -39,16 +39,16 @@ const CHARACTERS_PER_TURN = 256 * 1024;
 const PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8";
 
 export function observationHandlers(
-  queue: Queue,
+  client: ApiClient,
   observation: Observation,
   httpFamilies: () => MetricFamily[],
 ) {
   const { name: server, startupObstacle } = observation;
   const scrape = async (exchange: Exchange) => {
-    const metrics = await scrapeCluster(queue, observation, exchange);
+    const metrics = await scrapeCluster(client, observation, exchange);
     const role = metrics.find((item) => item.server === server)?.role ?? "manager";
     metrics.push({ role, server, families: httpFamilies() });
-    const body = await formatMetrics(metrics, queue.clock);
+    const body = await formatMetrics(metrics, client.clock);
     return { ...text(body, PROMETHEUS), sharedBytes: utf8(body) };
   };
   let running: Promise<HttpResponse> | null = null;
@@ -118,12 +118,12 @@ async function formatMetrics(metrics: readonly ServerMetrics[], clock: Clock): P
 
 /** Scrapes all servers. A server that does not respond is reported as down. */
 async function scrapeCluster(
-  queue: Queue,
+  client: ApiClient,
   observation: Observation,
   { remainingMs }: Exchange,
 ): Promise<ServerMetrics[]> {
   const request = { topics: [], consistency: "stale" } as const;
-  const { managers, brokers } = await queue.managers.request(
+  const { managers, brokers } = await client.managers.request(
     metadataMethod,
     request,
     remainingMs(),

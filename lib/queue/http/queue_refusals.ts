@@ -2,10 +2,10 @@
 
 import { toTrilogError } from "../../base/errors.ts";
 import { refusalInQueueTerms } from "../client/queues/queue_lookup.ts";
-import type { Exchange, Queue, Route } from "./exchange.ts";
+import type { ApiClient, Exchange, Route } from "./exchange.ts";
 
 /** Returns a route about a group or about schedules with reworded refusals, and any other as it is. */
-export function withQueueRefusals(queue: Queue, route: Route): Route {
+export function withQueueRefusals(client: ApiClient, route: Route): Route {
   const subject = route.path.includes("{group}") ? "group" : "topic";
   if (subject === "topic" && !route.path.includes("/schedules")) return route;
   const run = async (exchange: Exchange) => {
@@ -15,7 +15,7 @@ export function withQueueRefusals(queue: Queue, route: Route): Route {
       // The lookup has the server's permissions, so it must tell a refused caller nothing.
       if (["unauthorized", "not_authorized"].includes(toTrilogError(thrown).code)) throw thrown;
       const name = exchange.parameters.text(subject);
-      throw await refusalInQueueTerms(queue, name, thrown, exchange.remainingMs());
+      throw await refusalInQueueTerms(client, name, thrown, exchange.remainingMs());
     }
   };
   return { ...route, run };

@@ -5,20 +5,20 @@ import { rerunJobs } from "../client/rerun/bulk_rerun.ts";
 import { rerunJob } from "../client/rerun/rerun_job.ts";
 import { callerClient } from "./caller_client.ts";
 import type { RERUN_ROUTES } from "./declarations/rerun.ts";
-import type { Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Handlers } from "./exchange.ts";
 import { success } from "./message.ts";
 import { omissionFields, searchFilterOf } from "./search_routes.ts";
 import { reportedWarning } from "../client/jobs/reported_children.ts";
 
-export function rerunHandlers(queue: Queue): Handlers<typeof RERUN_ROUTES> {
+export function rerunHandlers(client: ApiClient): Handlers<typeof RERUN_ROUTES> {
   return {
     async "POST /groups/{group}/rerun"(exchange, { group, address, id, tag, ...given }) {
-      const client = callerClient(queue, exchange);
-      const filter = searchFilterOf(queue, exchange, given);
+      const asCaller = callerClient(client, exchange);
+      const filter = searchFilterOf(client, exchange, given);
       const { cancel_originals: cancelOriginals, skip_reported: skipReported = false } = given;
       const options = { tag, cancelOriginals, skipReported };
       if ((address ?? id) !== undefined) {
-        const rerun = await rerunJob(client, group, address ?? { id: id! }, options, filter);
+        const rerun = await rerunJob(asCaller, group, address ?? { id: id! }, options, filter);
         return success({
           tag: rerun.tag,
           added: rerun.duplicate ? 0 : 1,
@@ -32,7 +32,7 @@ export function rerunHandlers(queue: Queue): Handlers<typeof RERUN_ROUTES> {
         });
       }
       const { leftOut, stillDead, omissions, ...counts } = await rerunJobs(
-        client,
+        asCaller,
         group,
         filter,
         options,

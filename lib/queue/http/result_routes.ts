@@ -16,7 +16,7 @@ import { hasEnded, type Percentiles, type WireJobStatus } from "../protocol/mod.
 import { callerClient } from "./caller_client.ts";
 import type { RESULT_ROUTES } from "./declarations/results.ts";
 import { EVENT_STREAM_HEADERS as HEADERS } from "./event_stream.ts";
-import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange, Handlers } from "./exchange.ts";
 import { resultFields, statusFields } from "./job_fields.ts";
 import { failureEvent, type HttpResponse, success } from "./message.ts";
 import { longPollMs } from "./work_routes.ts";
@@ -35,20 +35,20 @@ const RETRY_FIELD = "retry: 1000\n\n";
 /** The id of the last event. A browser reconnects after any end of a stream, until it gets 204. */
 const LAST_EVENT_ID = "ended";
 
-export function resultHandlers(queue: Queue): Handlers<typeof RESULT_ROUTES> {
+export function resultHandlers(client: ApiClient): Handlers<typeof RESULT_ROUTES> {
   const jobsOf = (exchange: Exchange, group: string) =>
-    new JobGroup(callerClient(queue, exchange), group);
+    new JobGroup(callerClient(client, exchange), group);
   return {
     async "GET /groups/{group}/job"(exchange, input) {
       const { job, keepsResults } = await awaitEnd(
-        queue,
+        client,
         exchange,
         input,
         longPollMs(input.wait_seconds),
       );
       return success({ job: statusFields(job), keeps_results: keepsResults, version: job.version });
     },
-    "GET /groups/{group}/job/stream": (exchange, input) => openStream(queue, exchange, input),
+    "GET /groups/{group}/job/stream": (exchange, input) => openStream(client, exchange, input),
     async "GET /groups/{group}/results"(exchange, { group, ...options }) {
       const { results, next } = await jobsOf(exchange, group).listedResults(options);
       return success({ results: results.map(resultFields), next });
@@ -75,25 +75,25 @@ function percentileFields(percentiles: Percentiles | null) {
   return { samples, p50: p50 / 1_000, p95: p95 / 1_000, p99: p99 / 1_000 };
 }
 
-function readerOf(queue: Queue, exchange: Exchange, { group, address, id }: OneJob) {
+function readerOf(client: ApiClient, exchange: Exchange, { group, address, id }: OneJob) {
   return new JobStatusReader(
-    callerClient(queue, exchange),
+    callerClient(client, exchange),
     group,
     targetOf(address ?? { id: id! }),
   );
 }
 
 async function awaitEnd(
-  queue: Queue,
+  client: ApiClient,
   exchange: Exchange,
   input: OneJob & { readonly known_version?: number },
   timeoutMs: number,
 ): Promise<StatusResponse> {
-  const reader = readerOf(queue, exchange, input);
+  const reader = readerOf(client, exchange, input);
   if (timeoutMs === 0) return await reader.read();
   // A server that is stopping gives its requests only two seconds.
   const stopping = new AbortController();
-  const timer = every(queue.clock, CHECK_MS, () => {
+  const timer = every(client.clock, CHECK_MS, () => {
     if (exchange.isServerStopping()) stopping.abort();
   });
   try {
@@ -124,14 +124,18 @@ async function awaitChange(
 }
 
 /** Reads the first status before the response begins, so that a refusal gets its own status code. */
-async function openStream(queue: Queue, exchange: Exchange, input: OneJob): Promise<HttpResponse> {
+async function openStream(
+  client: ApiClient,
+  exchange: Exchange,
+  input: OneJob,
+): Promise<HttpResponse> {
   const lastEventId = String(exchange.headers["last-event-id"] ?? "");
   if (lastEventId === LAST_EVENT_ID) return { status: 204, headers: {}, body: "" };
   try {
-    const { job } = await readerOf(queue, exchange, input).read();
+    const { job } = await readerOf(client, exchange, input).read();
     const body = RETRY_FIELD + eventOf(job);
     if (hasEnded(job.state)) return { status: 200, headers: HEADERS, body };
-    return { status: 200, headers: HEADERS, body, parts: events(queue, exchange, input, job) };
+    return { status: 200, headers: HEADERS, body, parts: events(client, exchange, input, job) };
   } catch (thrown) {
     const error = toTrilogError(thrown);
     if (lastEventId === "" || !isTemporary(error)) throw error;
@@ -141,17 +145,17 @@ async function openStream(queue: Queue, exchange: Exchange, input: OneJob): Prom
 }
 
 async function* events(
-  queue: Queue,
+  client: ApiClient,
   exchange: Exchange,
   input: OneJob,
   first: WireJobStatus,
 ): AsyncGenerator<string, void, void> {
   const ended = new AbortController();
   const signal = AbortSignal.any([exchange.signal, ended.signal]);
-  const reader = readerOf(queue, { ...exchange, remainingMs: () => Infinity }, input);
+  const reader = readerOf(client, { ...exchange, remainingMs: () => Infinity }, input);
   const changes = reader.changesAfter(first, { timeoutMs: Infinity, signal });
   try {
-    for await (const job of withPauses(queue.clock, changes, 2 * CHECK_MS)) {
+    for await (const job of withPauses(client.clock, changes, 2 * CHECK_MS)) {
       if (signal.aborted) return;
       yield job === null ? "" : eventOf(job);
     }

@@ -5,15 +5,15 @@ import { TopicSchedules } from "../client/jobs/schedules.ts";
 import { noSuchSchedule } from "../protocol/jobs/schedules.ts";
 import { callerClient } from "./caller_client.ts";
 import type { SCHEDULE_ROUTES } from "./declarations/schedules.ts";
-import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange, Handlers } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { scheduleFields } from "./job_fields.ts";
 import { success } from "./message.ts";
 import { bodyOf } from "./message_routes.ts";
 
-export function scheduleHandlers(queue: Queue): Handlers<typeof SCHEDULE_ROUTES> {
+export function scheduleHandlers(client: ApiClient): Handlers<typeof SCHEDULE_ROUTES> {
   const schedulesOf = (exchange: Exchange, topic: string) =>
-    new TopicSchedules(callerClient(queue, exchange), topic);
+    new TopicSchedules(callerClient(client, exchange), topic);
   return {
     async "GET /topics/{topic}/schedules"(exchange, { topic }) {
       const schedules = await schedulesOf(exchange, topic).list();
@@ -31,7 +31,7 @@ export function scheduleHandlers(queue: Queue): Handlers<typeof SCHEDULE_ROUTES>
       return success({ schedule: scheduleFields(schedule) });
     },
     async "POST /topics/{topic}/schedules/{name}/run"(exchange, { topic, name, request_id }) {
-      const requestId = request_id ?? queue.newRequestId();
+      const requestId = request_id ?? client.newRequestId();
       const hash = new RequestHash(
         "run",
         principalName(exchange.principal),

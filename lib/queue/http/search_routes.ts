@@ -18,7 +18,7 @@ import type {
   searchConditions,
   searchOmission,
 } from "./declarations/search.ts";
-import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange, Handlers } from "./exchange.ts";
 import { attemptFields, optionalTime, timeOf } from "./job_fields.ts";
 import { success } from "./message.ts";
 import { contentFields } from "./message_fields.ts";
@@ -27,11 +27,11 @@ import type { ValueOf } from "./schema.ts";
 
 type SearchInput = InputOf<typeof SEARCH_ROUTES["GET /jobs/search"]>;
 
-export function searchHandlers(queue: Queue): Handlers<typeof SEARCH_ROUTES> {
+export function searchHandlers(client: ApiClient): Handlers<typeof SEARCH_ROUTES> {
   const search = async (exchange: Exchange, input: SearchInput) => {
     const { group = null, after, limit } = input;
-    const options = { ...searchFilterOf(queue, exchange, input), after, limit };
-    const page = await searchJobs(callerClient(queue, exchange), group, options);
+    const options = { ...searchFilterOf(client, exchange, input), after, limit };
+    const page = await searchJobs(callerClient(client, exchange), group, options);
     return success({
       jobs: page.jobs.map(foundJobFields),
       omissions: page.omissions.map(omissionFields),
@@ -43,13 +43,13 @@ export function searchHandlers(queue: Queue): Handlers<typeof SEARCH_ROUTES> {
 }
 
 export function searchFilterOf(
-  queue: Queue,
+  client: ApiClient,
   exchange: Exchange,
   conditions: ValuesOf<typeof searchConditions>,
 ): JobSearchFilter {
   const { address, id_prefix: idPrefix, key, state, text, ignore_spacing: ignoreSpacing } =
     conditions;
-  const times = timesOf(queue, exchange, conditions);
+  const times = timesOf(client, exchange, conditions);
   return { address, idPrefix, key, state, text, ignoreSpacing, ...times };
 }
 
@@ -62,7 +62,7 @@ const TIME_NAMES = [
 
 /** Returns the times that a request has among its conditions, under the library's names. */
 export function timesOf(
-  { clock }: Queue,
+  { clock }: ApiClient,
   { parameters }: Exchange,
   conditions: Pick<ValuesOf<typeof searchConditions>, typeof TIME_NAMES[number][0]>,
 ): { [Name in typeof TIME_NAMES[number][1]]?: number } {

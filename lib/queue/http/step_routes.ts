@@ -18,7 +18,7 @@ import {
 } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { STEP_ROUTES } from "./declarations/steps.ts";
-import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange, Handlers } from "./exchange.ts";
 import { embedded } from "./job_fields.ts";
 import { success } from "./message.ts";
 import { optionalMs } from "./schema.ts";
@@ -47,13 +47,14 @@ const NO_FIELDS = {
   reportsPermanent: false,
 };
 
-export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
+export function stepHandlers(client: ApiClient): Handlers<typeof STEP_ROUTES> {
   return {
     async "POST /topics/{topic}/groups/{group}/step"(exchange, input) {
-      const messages = input.messages?.map((one) => sentMessageOf(one, queue.clock.wallMs())) ?? [];
+      const messages = input.messages?.map((one) => sentMessageOf(one, client.clock.wallMs())) ??
+        [];
       const runMs = optionalMs(input.run_seconds) ?? 0;
       const { error } = input;
-      const { value, attempt, failure } = await store(queue, exchange, input, {
+      const { value, attempt, failure } = await store(client, exchange, input, {
         kind: "step",
         runMs,
         messages,
@@ -67,22 +68,23 @@ export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
       });
     },
     async "POST /topics/{topic}/groups/{group}/save"(exchange, input) {
-      const messages = input.messages?.map((one) => sentMessageOf(one, queue.clock.wallMs())) ?? [];
+      const messages = input.messages?.map((one) => sentMessageOf(one, client.clock.wallMs())) ??
+        [];
       const sent = { messages, sendsWithSave: messages.length > 0 };
       const { sequence = 0, restart_timeout: restartsTimeout = false } = input;
       const fields = { kind: "cursor", sequence, restartsTimeout, ...sent } as const;
-      return success({ attempt: (await store(queue, exchange, input, fields)).attempt });
+      return success({ attempt: (await store(client, exchange, input, fields)).attempt });
     },
     async "POST /topics/{topic}/groups/{group}/wait"(exchange, input) {
       const { children, signals } = input;
-      const { status, value } = await store(queue, exchange, input, {
+      const { status, value } = await store(client, exchange, input, {
         kind: children ? "children" : signals ? "signal" : "sleep",
         forMs: optionalMs(input.seconds) ?? null,
         untilMs: input.until_ms ?? null,
         signals: signals ?? [],
         repairable: input.repairable ?? false,
         reportsPermanent: input.report_permanent ?? false,
-        messages: children?.map((one) => sentMessageOf(one, queue.clock.wallMs(), true)) ?? [],
+        messages: children?.map((one) => sentMessageOf(one, client.clock.wallMs(), true)) ?? [],
       });
       return success({ suspended: status === "suspended", value: embedded(value) });
     },
@@ -92,18 +94,18 @@ export function stepHandlers(queue: Queue): Handlers<typeof STEP_ROUTES> {
       if (reason) throw new TrilogError("value_too_large", `Cannot send the signal: ${reason}`);
       // The coordinator stores only printable ASCII as an id.
       const requestId = request_id === undefined
-        ? queue.newRequestId()
+        ? client.newRequestId()
         : createHash("sha256").update(`${name}\n${request_id}`).digest("hex").slice(0, 32);
-      const [client, target] = [callerClient(queue, exchange), targetOf(address ?? { id: id! })];
+      const [asCaller, target] = [callerClient(client, exchange), targetOf(address ?? { id: id! })];
       return success({
-        stored: await sendSignal(client, group, target, { name, value, requestId }),
+        stored: await sendSignal(asCaller, group, target, { name, value, requestId }),
       });
     },
     async "GET /groups/{group}/job/timeline"(exchange, { group, address, id }) {
-      const client = callerClient(queue, exchange);
-      const { job } = await new JobStatusReader(client, group, targetOf(address ?? { id: id! }))
+      const asCaller = callerClient(client, exchange);
+      const { job } = await new JobStatusReader(asCaller, group, targetOf(address ?? { id: id! }))
         .read();
-      return success(timelineFields(await readTimeline(client, group, job)));
+      return success(timelineFields(await readTimeline(asCaller, group, job)));
     },
   };
 }
@@ -116,7 +118,7 @@ function stepErrorOf(given: ReturnType<typeof stepErrorJson>): StepRequest["erro
 
 /** Returns a response whose status is `stored` or `suspended`, and throws for the others. */
 async function store(
-  queue: Queue,
+  client: ApiClient,
   exchange: Exchange,
   { group, job, name, value }: StepInput,
   fields: Partial<StepRequest> & Pick<StepRequest, "kind">,
@@ -134,10 +136,10 @@ async function store(
     // A value beyond the limit only has to be recognised as such.
     value: value?.slice(0, MAX_RESULT_BYTES + 1).toWellFormed() ?? null,
   };
-  const client = callerClient(queue, exchange);
+  const asCaller = callerClient(client, exchange);
   const request = { group, steps: [step] };
   const { steps: [response] } = await callCoordinatorOf(
-    client,
+    asCaller,
     group,
     storeStepsMethod,
     request,

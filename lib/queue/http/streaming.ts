@@ -15,7 +15,7 @@ import { type Fetched, PartitionReader } from "../client/consumer/partition_read
 import { PartitionReads } from "../client/consumer/partition_reads.ts";
 import type { TopicMetadata } from "../protocol/mod.ts";
 import { EVENT_STREAM_HEADERS } from "./event_stream.ts";
-import { type Exchange, type Queue, topicOf } from "./exchange.ts";
+import { type ApiClient, type Exchange, topicOf } from "./exchange.ts";
 import { failureEvent, type HttpResponse } from "./message.ts";
 import { recordFields } from "./message_fields.ts";
 
@@ -42,7 +42,7 @@ interface Cursor {
 }
 
 export async function stream(
-  queue: Queue,
+  client: ApiClient,
   exchange: Exchange,
   from: "earliest" | "latest",
 ): Promise<HttpResponse> {
@@ -51,8 +51,8 @@ export async function stream(
   const isOfOtherTopic = (metadata: TopicMetadata) =>
     resumeFrom.topicId !== undefined && resumeFrom.topicId !== topicIdOf(metadata);
   // The cached metadata may belong to the deleted topic.
-  if (isOfOtherTopic(await queue.topic(topic))) await queue.refresh(exchange.remainingMs());
-  const metadata = await queue.topic(topic);
+  if (isOfOtherTopic(await client.topic(topic))) await client.refresh(exchange.remainingMs());
+  const metadata = await client.topic(topic);
   // A partition or a topic that is new since the last event is read from its first message.
   const at = resumeFrom.offsets.size > 0 ? "earliest" : from;
   const offsets = new Map(isOfOtherTopic(metadata) ? [] : resumeFrom.offsets);
@@ -60,7 +60,7 @@ export async function stream(
   const missing = metadata.partitions.filter(({ partition }) => !offsets.has(partition));
   const startOffsets = await Promise.all(
     missing.map(({ partition }) =>
-      new PartitionReads(queue, { topic, partition }, bounds).offset(at)
+      new PartitionReads(client, { topic, partition }, bounds).offset(at)
     ),
   );
   for (const [index, { partition }] of missing.entries()) {
@@ -68,11 +68,11 @@ export async function stream(
   }
   // The offset lookups above have refreshed the cached metadata if it was outdated.
   const current = missing.length === metadata.partitions.length
-    ? await queue.topic(topic)
+    ? await client.topic(topic)
     : metadata;
   const cursor = { offsets, topicId: topicIdOf(current) };
   const headers = EVENT_STREAM_HEADERS;
-  const parts = new TopicEvents(queue, current, cursor, exchange.signal).parts();
+  const parts = new TopicEvents(client, current, cursor, exchange.signal).parts();
   return { status: 200, headers, body: `retry: 1000\n${idField(cursor)}`, parts };
 }
 
@@ -86,7 +86,7 @@ class TopicEvents {
   private readonly signal: AbortSignal;
 
   constructor(
-    private readonly queue: Queue,
+    private readonly client: ApiClient,
     private readonly topic: TopicMetadata,
     private readonly cursor: Cursor,
     disconnected: AbortSignal,
@@ -112,9 +112,9 @@ class TopicEvents {
   }
 
   private async nextCheck(): Promise<FetchResult> {
-    await sleep(this.queue.clock, CHECK_MS);
+    await sleep(this.client.clock, CHECK_MS);
     if (this.signal.aborted) return null;
-    const metadata = await this.queue.topic(this.topic.name).catch(
+    const metadata = await this.client.topic(this.topic.name).catch(
       ignoreBecause("the fetches report a deleted or replaced topic", this.topic),
     );
     if (topicIdOf(metadata) === this.cursor.topicId) this.readNewPartitions(metadata);
@@ -122,7 +122,7 @@ class TopicEvents {
   }
 
   private readNewPartitions({ name, partitions }: TopicMetadata): void {
-    const { queue, signal, cursor: { offsets } } = this;
+    const { client, signal, cursor: { offsets } } = this;
     for (const { partition, raftGroupId } of partitions) {
       if (this.fetches.has(partition)) continue;
       const from = offsets.get(partition) ?? 0;
@@ -133,7 +133,9 @@ class TopicEvents {
         maxWaitMs: LONG_POLL_MS,
         maxBytes: MAX_FETCH_BYTES,
       };
-      this.fetch(new PartitionReader(queue, name, partition, { ...options, onBehind: "earliest" }));
+      this.fetch(
+        new PartitionReader(client, name, partition, { ...options, onBehind: "earliest" }),
+      );
     }
   }
 

@@ -6,15 +6,15 @@ import { deleteTopicMethod, metadataMethod, originMethod } from "../protocol/mod
 import { callerClient } from "./caller_client.ts";
 import type { InputOf } from "./declaration.ts";
 import type { TOPIC_ROUTES, topicDetails } from "./declarations/topics.ts";
-import { consistencyOf, type Exchange, type Handlers, type Queue } from "./exchange.ts";
+import { type ApiClient, consistencyOf, type Exchange, type Handlers } from "./exchange.ts";
 import { success } from "./message.ts";
 import type { ValuesOf } from "./object_schema.ts";
 import { millisecondsOf } from "./schema.ts";
 
 type Settings = Omit<InputOf<typeof TOPIC_ROUTES["PATCH /topics/{topic}"]>, "topic">;
 
-export function topicHandlers(queue: Queue): Handlers<typeof TOPIC_ROUTES> {
-  const adminOf = (exchange: Exchange) => new TopicAdmin(callerClient(queue, exchange));
+export function topicHandlers(client: ApiClient): Handlers<typeof TOPIC_ROUTES> {
+  const adminOf = (exchange: Exchange) => new TopicAdmin(callerClient(client, exchange));
   return {
     async "POST /topics"(exchange, input) {
       const { name, number_of_partitions: partitions } = input;
@@ -23,7 +23,7 @@ export function topicHandlers(queue: Queue): Handlers<typeof TOPIC_ROUTES> {
     },
     async "GET /topics"(exchange) {
       const request = { topics: null, consistency: consistencyOf(exchange) };
-      const { topics } = await queue.managers.request(
+      const { topics } = await client.managers.request(
         metadataMethod,
         request,
         exchange.remainingMs(),
@@ -31,7 +31,7 @@ export function topicHandlers(queue: Queue): Handlers<typeof TOPIC_ROUTES> {
       return success({ topics: topics.map(({ name }) => name) });
     },
     async "DELETE /topics"({ managers, remainingMs }, { name }) {
-      const request = { requestId: queue.newRequestId(), name };
+      const request = { requestId: client.newRequestId(), name };
       await managers.request(deleteTopicMethod, request, remainingMs());
       return success({ message: `Topic ${name} deleted with all its messages` });
     },

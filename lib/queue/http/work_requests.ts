@@ -20,7 +20,7 @@ import {
   type WorkResponse,
 } from "../protocol/mod.ts";
 import { JOB_NAME } from "./declarations/workers.ts";
-import { type Exchange, type Queue, topicOf } from "./exchange.ts";
+import { type ApiClient, type Exchange, topicOf } from "./exchange.ts";
 
 const MAX_RESPONSE_BYTES = 1024 * 1024;
 
@@ -39,7 +39,7 @@ type WorkFields =
  * the group once it holds no jobs. An identified worker stays, because it may be waiting for jobs.
  */
 export function sendWorkRequest(
-  queue: Queue,
+  client: ApiClient,
   exchange: Exchange,
   work: WorkFields,
 ): Promise<WorkResponse> {
@@ -68,8 +68,8 @@ export function sendWorkRequest(
     maxBytes: MAX_RESPONSE_BYTES,
   };
   const bounds = { deadlineMs: exchange.remainingMs(), signal: exchange.signal };
-  const partitions = delegatedPartitions(queue, exchange.principal, exchange.from);
-  const access = { ...partitions, managers: queue.managers };
+  const partitions = delegatedPartitions(client, exchange.principal, exchange.from);
+  const access = { ...partitions, managers: client.managers };
   const coordinator = coordinatorPartitionOf(group);
   const needsLevel = isIdentified || request.results.some(({ isAbandoned }) => isAbandoned);
   const method = needsLevel ? identifiedWorkMethod : workMethod;
@@ -77,8 +77,8 @@ export function sendWorkRequest(
 }
 
 /** Returns the id of a worker that exists for only one poll. */
-export function newWorkerId(queue: Queue, name: string | undefined): string {
-  return withName(queue.newRequestId(), name);
+export function newWorkerId(client: ApiClient, name: string | undefined): string {
+  return withName(client.newRequestId(), name);
 }
 
 export function identifiedWorkerId(identity: string, name: string | undefined): string {

@@ -27,7 +27,7 @@ import { batchResponse, type ItemResult, singleResponse } from "./batches.ts";
 import { callCoordinatorOf } from "../client/connection/coordinators.ts";
 import { MAX_BATCH } from "./declaration.ts";
 import { MAX_WAIT_SECONDS, type WORKER_ROUTES } from "./declarations/workers.ts";
-import type { Exchange, Handlers, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange, Handlers } from "./exchange.ts";
 import { IdentifiedPoll } from "./identified_poll.ts";
 import { embedded } from "./job_fields.ts";
 import { LongPoll } from "./long_poll.ts";
@@ -62,19 +62,19 @@ interface Item extends OutcomeDetails {
   readonly delivery: Delivery;
 }
 
-export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
+export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> {
   const outcomeHandler = (outcome: Outcome) => (exchange: Exchange, input: JobsInput) =>
-    reportOutcomes(queue, exchange, input, outcome);
+    reportOutcomes(client, exchange, input, outcome);
   return {
     async "POST /topics/{topic}/groups/{group}/take"(exchange, input) {
       const { group, max, wait_seconds, immediate = null, worker_name } = input;
       const { worker, sequence, held } = input;
       const identity = worker === undefined ? null : { worker, sequence: sequence!, held };
       const poll = identity === null
-        ? new LongPoll(queue, exchange, immediate, worker_name)
-        : new IdentifiedPoll(queue, exchange, identity, immediate, worker_name);
+        ? new LongPoll(client, exchange, immediate, worker_name)
+        : new IdentifiedPoll(client, exchange, identity, immediate, worker_name);
       const response = await poll.take(Math.min(MAX_BATCH, max), longPollMs(wait_seconds));
-      const retries = response.retries ?? await retriesOf(queue, group, response.jobs);
+      const retries = response.retries ?? await retriesOf(client, group, response.jobs);
       return success({
         jobs: response.jobs.map((job) => fieldsOf(job, poll.worker, group, retries)),
         lease_seconds: response.leaseMs / 1_000,
@@ -88,7 +88,8 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
         ...response.jobs.some(({ steps }) => steps !== null) && { retries },
       });
     },
-    "POST /topics/{topic}/groups/{group}/renew": (exchange, input) => renew(queue, exchange, input),
+    "POST /topics/{topic}/groups/{group}/renew": (exchange, input) =>
+      renew(client, exchange, input),
     "POST /topics/{topic}/groups/{group}/done": outcomeHandler("done"),
     "POST /topics/{topic}/groups/{group}/retry": outcomeHandler("retry"),
     "POST /topics/{topic}/groups/{group}/release": outcomeHandler("release"),
@@ -100,9 +101,13 @@ export function workHandlers(queue: Queue): Handlers<typeof WORKER_ROUTES> {
  * A coordinator of an earlier release does not send the group's retries with its jobs. The jobs are
  * leased already, so a failure must not fail the request.
  */
-async function retriesOf(queue: Queue, group: string, jobs: readonly WorkJob[]): Promise<number> {
+async function retriesOf(
+  client: ApiClient,
+  group: string,
+  jobs: readonly WorkJob[],
+): Promise<number> {
   if (jobs.length === 0) return Infinity;
-  return await callCoordinatorOf(queue, group, describeWorkMethod, { group }, 1_000)
+  return await callCoordinatorOf(client, group, describeWorkMethod, { group }, 1_000)
     .then(
       ({ settings }) => settings.retries,
       ignoreBecause("the jobs are leased already", Infinity),
@@ -115,7 +120,7 @@ export function longPollMs(waitSeconds: number): number {
 }
 
 async function reportOutcomes(
-  queue: Queue,
+  client: ApiClient,
   exchange: Exchange,
   input: JobsInput,
   outcome: Outcome,
@@ -125,7 +130,7 @@ async function reportOutcomes(
   const results = await perWorker(items, async (worker, own) => {
     let keepsResults = false;
     const refusals = new Map<string, TrilogError>();
-    for (const items of withinFrames(own.map((item) => withSentMessages(queue, item)))) {
+    for (const items of withinFrames(own.map((item) => withSentMessages(client, item)))) {
       const results = items.map((item) => {
         const { delivery, pause_seconds, error, result, sent: messages } = item;
         const runMs = optionalMs(item.run_seconds) ?? null;
@@ -146,7 +151,7 @@ async function reportOutcomes(
           awaitsRepair: item.awaits_repair ?? false,
         };
       });
-      const response = await sendWorkRequest(queue, exchange, { worker, results });
+      const response = await sendWorkRequest(client, exchange, { worker, results });
       ({ keepsResults } = response);
       for (const { sharePartition, offset, attempt } of response.dead ?? []) {
         const dead = items.filter(({ delivery }) =>
@@ -176,7 +181,7 @@ async function reportOutcomes(
 type EncodedItem = Item & { readonly sent: readonly SentMessage[] | null };
 
 /** Throws if the messages of an item are invalid or exceed their limit. */
-function withSentMessages({ clock }: Queue, item: Item): EncodedItem {
+function withSentMessages({ clock }: ApiClient, item: Item): EncodedItem {
   if (!item.messages?.length) return { ...item, sent: null };
   const sent = item.messages.map((message) => sentMessageOf(message, clock.wallMs()));
   const exceeded = exceededSendLimit(sent.length, bytesOfAllSent(sent));
@@ -194,7 +199,11 @@ function withinFrames(items: readonly EncodedItem[]): Iterable<EncodedItem[]> {
   );
 }
 
-async function renew(queue: Queue, exchange: Exchange, input: JobsInput): Promise<HttpResponse> {
+async function renew(
+  client: ApiClient,
+  exchange: Exchange,
+  input: JobsInput,
+): Promise<HttpResponse> {
   const items = itemsOf(input);
   for (const { progress = "" } of items) {
     const reason = exceededLimitOf(progress, MAX_PROGRESS_BYTES);
@@ -209,7 +218,7 @@ async function renew(queue: Queue, exchange: Exchange, input: JobsInput): Promis
       value === undefined ? [] : [{ ...delivery, value }]
     );
     const progress = reported.length === 0 ? null : reported;
-    const { lost, leaseMs } = await sendWorkRequest(queue, exchange, { worker, leased, progress });
+    const { lost, leaseMs } = await sendWorkRequest(client, exchange, { worker, leased, progress });
     leasesMs.push(leaseMs);
     const lostNames = new Set(lost.map((delivery) => formatJobName(worker, delivery)));
     return ({ delivery }) => lostNames.has(formatJobName(worker, delivery)) ? lostError() : {};

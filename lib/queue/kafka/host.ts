@@ -67,7 +67,7 @@ export interface KafkaHost {
   /**
    * Sends requests to the leader of any partition, including the partitions that this broker leads.
    */
-  readonly queue: Pick<Client, "partitionRequest" | "topic">;
+  readonly client: Pick<Client, "partitionRequest" | "topic">;
   /**
    * Returns a new request id. The managers use request ids to recognise a change that is retried.
    */

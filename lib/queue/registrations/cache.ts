@@ -16,7 +16,7 @@ import {
   registrationMethod,
   type RegistrationResponse,
 } from "../protocol/registrations/manager_methods.ts";
-import { type Exchange, type Queue, topicOf } from "../http/exchange.ts";
+import { type ApiClient, type Exchange, topicOf } from "../http/exchange.ts";
 import { RecentMap } from "../../base/collections/lru.ts";
 import { RequestHash } from "../http/identities.ts";
 import { type HttpResponse, success } from "../http/message.ts";
@@ -56,7 +56,7 @@ export class Registrations {
     limits.registeredProducers + limits.registeredConsumers,
   );
 
-  constructor(private readonly queue: Queue) {}
+  constructor(private readonly client: ApiClient) {}
 
   /** Registers a producer or a consumer. Only a consumer may name a partition. */
   async register(exchange: Exchange, kind: RegistrationKind): Promise<HttpResponse> {
@@ -64,7 +64,7 @@ export class Registrations {
     const topic = topicOf(exchange);
     const partitionParameter = kind === "consumer" ? [parameters.optionalWhole("partition")] : [];
     const clientRequestId = parameters.requestId();
-    const requestId = clientRequestId === null ? this.queue.newRequestId() : new RequestHash(
+    const requestId = clientRequestId === null ? this.client.newRequestId() : new RequestHash(
       `register ${kind}`,
       topic,
       ...partitionParameter,
@@ -110,10 +110,10 @@ export class Registrations {
       }
     }
     this.confirmed.delete(key);
-    const untilMs = this.queue.clock.monotonicMs() + CACHED_MS;
+    const untilMs = this.client.clock.monotonicMs() + CACHED_MS;
     const request = { kind, id, topic };
     const leftMs = exchange.remainingMs();
-    const response = await this.queue.managers.request(registrationMethod, request, leftMs);
+    const response = await this.client.managers.request(registrationMethod, request, leftMs);
     this.confirmed.set(key, { response, untilMs });
     const isSame = response.partitions === cached?.partitions &&
       response.firstGroupId === cached.firstGroupId;
@@ -123,7 +123,9 @@ export class Registrations {
 
   private cached(key: string): RegistrationResponse | null {
     const confirmed = this.confirmed.get(key);
-    if (confirmed === undefined || this.queue.clock.monotonicMs() >= confirmed.untilMs) return null;
+    if (confirmed === undefined || this.client.clock.monotonicMs() >= confirmed.untilMs) {
+      return null;
+    }
     return confirmed.response;
   }
 
@@ -132,7 +134,7 @@ export class Registrations {
    * servers.
    */
   async waitForCacheExpiry(): Promise<void> {
-    await sleep(this.queue.clock, CACHED_MS + MARGIN_MS);
+    await sleep(this.client.clock, CACHED_MS + MARGIN_MS);
   }
 
   private async registered(
@@ -142,11 +144,11 @@ export class Registrations {
     topic: string,
   ): Promise<Registered> {
     // The cached topic may be a deleted one with the same name, or have fewer partitions.
-    let metadata = await this.queue.topic(topic);
+    let metadata = await this.client.topic(topic);
     const isOtherTopic = metadata.partitions[0].raftGroupId !== response.firstGroupId;
     if (isOtherTopic || metadata.partitions.length < response.partitions) {
-      await this.queue.refresh(exchange.remainingMs());
-      metadata = await this.queue.topic(topic);
+      await this.client.refresh(exchange.remainingMs());
+      metadata = await this.client.topic(topic);
     }
     const pinOf = (index: number) => ({
       raftGroupId: metadata.partitions[index]?.raftGroupId ?? null,

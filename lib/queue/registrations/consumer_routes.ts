@@ -28,7 +28,7 @@ import {
   unregisterMethod,
 } from "../protocol/registrations/manager_methods.ts";
 import type { PartitionRequest } from "../client/connection/access.ts";
-import type { Exchange, Queue } from "../http/exchange.ts";
+import type { ApiClient, Exchange } from "../http/exchange.ts";
 import { RequestHash } from "../http/identities.ts";
 import { type HttpResponse, success } from "../http/message.ts";
 import { type Registered, type Registrations } from "./cache.ts";
@@ -64,7 +64,7 @@ export class ConsumerRoutes {
     "DELETE /consumer": (exchange: Exchange) => this.delete(exchange),
   };
 
-  constructor(private readonly queue: Queue, private readonly registrations: Registrations) {}
+  constructor(private readonly client: ApiClient, private readonly registrations: Registrations) {}
 
   private consume(exchange: Exchange): Promise<HttpResponse> {
     const id = exchange.parameters.whole("consumer_id");
@@ -72,7 +72,7 @@ export class ConsumerRoutes {
     return this.consumerLock.run(id, async () => {
       throwIfDisconnected(exchange);
       // Without a request id from the client, only this server's own retries are deduplicated.
-      const uniqueId = supplied ?? this.queue.newRequestId();
+      const uniqueId = supplied ?? this.client.newRequestId();
       const hash = new RequestHash(supplied === null ? "own" : "consume", id, uniqueId);
       const context = { requestId: hash.id, isRetryable: supplied !== null, exchange };
       const consumeNext = (consumer: Registered) => {
@@ -172,7 +172,7 @@ export class ConsumerRoutes {
     const pin = consumer.pinOf(partition);
     const { topic } = consumer;
     const bounds = { deadlineMs: remainingMs(), signal, pin };
-    return this.queue.partitionRequest(topic, partition, method, request, bounds);
+    return this.client.partitionRequest(topic, partition, method, request, bounds);
   }
 
   private size(exchange: Exchange): Promise<HttpResponse> {
@@ -206,12 +206,12 @@ export class ConsumerRoutes {
       await this.registrations.waitForCacheExpiry();
       await ignoreIfDeleted(async () => {
         // The topic may have more partitions than the cached metadata shows.
-        await this.queue.refresh(remainingMs());
-        const { partitions } = await this.queue.topic(topic);
+        await this.client.refresh(remainingMs());
+        const { partitions } = await this.client.topic(topic);
         await Promise.all(partitions.map(({ partition }) => {
           const request = { consumer: id };
           const bounds = { deadlineMs: remainingMs(), signal };
-          return this.queue.partitionRequest(
+          return this.client.partitionRequest(
             topic,
             partition,
             deleteConsumerMethod,
@@ -219,7 +219,7 @@ export class ConsumerRoutes {
             bounds,
           );
         }));
-        const request = { requestId: this.queue.newRequestId(), kind: "consumer", id } as const;
+        const request = { requestId: this.client.newRequestId(), kind: "consumer", id } as const;
         await managers.request(unregisterMethod, request, remainingMs());
       });
       return success({ message: `Consumer ${id} deleted` });

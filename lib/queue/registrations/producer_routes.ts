@@ -5,12 +5,12 @@ import { limits } from "../../base/limits.ts";
 import { RecentMap } from "../../base/collections/lru.ts";
 import { sendOneMessage } from "../client/producer/one_message.ts";
 import { unregisterMethod } from "../protocol/registrations/manager_methods.ts";
-import type { Exchange, Queue } from "../http/exchange.ts";
+import type { ApiClient, Exchange } from "../http/exchange.ts";
 import { RequestHash } from "../http/identities.ts";
 import { success } from "../http/message.ts";
 import { type Registered, type Registrations } from "./cache.ts";
 
-export function producerHandlers(queue: Queue, registrations: Registrations) {
+export function producerHandlers(client: ApiClient, registrations: Registrations) {
   /** The partition of each producer's last message without a request id. */
   const lastPartitions = new RecentMap<number, number>(limits.registeredProducers);
   /**
@@ -37,14 +37,14 @@ export function producerHandlers(queue: Queue, registrations: Registrations) {
       return await registrations.use(exchange, "producer", async (producer) => {
         // This server's own retries are always deduplicated. The client's retries are deduplicated
         // only if they have a request id.
-        const uniqueId = requestId ?? `own ${queue.newRequestId()}`;
+        const uniqueId = requestId ?? `own ${client.newRequestId()}`;
         const hash = new RequestHash("produce", producer.id, requestId === null ? 0 : 1, uniqueId);
         const partition = requestedPartition ??
           choosePartition(producer, requestId === null ? null : hash);
         const { topic } = producer;
         const pin = producer.pinOf(partition);
         const result = sendOneMessage(
-          queue,
+          client,
           topic,
           partition,
           { value },
@@ -57,7 +57,7 @@ export function producerHandlers(queue: Queue, registrations: Registrations) {
     },
     async "DELETE /producer"({ parameters, managers, remainingMs }: Exchange) {
       const id = parameters.whole("producer_id", "id");
-      const request = { requestId: queue.newRequestId(), kind: "producer", id } as const;
+      const request = { requestId: client.newRequestId(), kind: "producer", id } as const;
       await managers.request(unregisterMethod, request, remainingMs());
       await registrations.waitForCacheExpiry();
       return success({ message: `Producer ${id} deleted` });

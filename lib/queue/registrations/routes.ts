@@ -5,10 +5,10 @@ import { Registrations } from "./cache.ts";
 import { ConsumerRoutes } from "./consumer_routes.ts";
 import { producerHandlers } from "./producer_routes.ts";
 
-export const registrationHandlers: HttpApiOptions["registrationHandlers"] = (queue) => {
-  const registrations = new Registrations(queue);
+export const registrationHandlers: HttpApiOptions["registrationHandlers"] = (client) => {
+  const registrations = new Registrations(client);
   return {
-    ...producerHandlers(queue, registrations),
-    ...new ConsumerRoutes(queue, registrations).handlers,
+    ...producerHandlers(client, registrations),
+    ...new ConsumerRoutes(client, registrations).handlers,
   };
 };

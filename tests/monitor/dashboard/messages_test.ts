@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
-import type { Exchange, Queue, Route } from "../../../lib/queue/http/exchange.ts";
+import type { ApiClient, Exchange, Route } from "../../../lib/queue/http/exchange.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
 import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
 import { messagesRoute, searchRoute } from "../../../lib/monitor/dashboard/messages.ts";
@@ -11,22 +11,22 @@ import { batchOf } from "../../queue/partition/support.ts";
 
 /** Calls a route for a topic with three partitions. `fetch` returns the batches at an offset. */
 async function ask(
-  route: (queue: Queue) => Route,
+  route: (client: ApiClient) => Route,
   query: string,
   endOffset: number,
   fetch: (offset: number) => readonly Uint8Array[],
 ) {
-  const queue = {
+  const client = {
     clock: { monotonicMs: () => 0, nextTurn: (run: () => void) => run() },
     topic: () => Promise.resolve({ partitions: [0, 1, 2] }),
     partitionRequest: (_: string, __: number, { name }: { name: string }, { offset = 0 }) => {
       if (name !== fetchMethod.name) return Promise.resolve({ offset: 0 });
       return Promise.resolve({ batches: fetch(offset), startOffset: 0, endOffset });
     },
-  } as unknown as Queue;
+  } as unknown as ApiClient;
   const parameters = Parameters.of({ query, body: new Uint8Array() });
   const exchange = { parameters, remainingMs: () => 1_000 } as unknown as Exchange;
-  const answer = JSON.parse((await route(queue).run(exchange)).body);
+  const answer = JSON.parse((await route(client).run(exchange)).body);
   return { ...answer, offsets: answer.messages.map(({ offset }: { offset: number }) => offset) };
 }
 

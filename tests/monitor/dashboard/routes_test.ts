@@ -18,7 +18,7 @@ function newApi(operations: boolean): HttpApi & Disposable {
   const manager = { client, clock, logger: silentLogger, name: "m1" };
   const api = new HttpApi({
     registrationHandlers,
-    queue: client,
+    client,
     managers: client.managers,
     logger: silentLogger,
     admission: new Admission({

@@ -32,7 +32,7 @@ Deno.test("the managers refuse an old password that a gateway still accepts", as
   const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
   const { deployment, program: { clock } } = cluster;
   const [{ address, broker }] = deployment.brokers;
-  const { access, process, queue: { managers } } = broker!;
+  const { access, process, client: { managers } } = broker!;
   const options = { ...process.options, token: clientToken(""), openToClients: true };
   const api = new ClusterApi({
     process: Object.create(process, { options: { value: options } }),
@@ -70,7 +70,7 @@ Deno.test("a broker that is cut off from the managers gets a new password from a
   const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 2 });
   const { deployment, program: { clock } } = cluster;
   const [cutOff, other] = deployment.brokers;
-  const { managers } = other.broker!.queue;
+  const { managers } = other.broker!.client;
   const passwordOf = (password: string) => {
     const verifiers = verifiersOf(password, () => new Uint8Array(16), MIN_ITERATIONS);
     return { requestId: password, user: "root", verifiers };
@@ -96,7 +96,7 @@ Deno.test("a broker that is cut off from the managers gets a new password from a
 Deno.test("a manager that restarts while it is cut off gets a new password again", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 3, brokers: 1 });
   const { deployment } = cluster;
-  const { queue: { managers }, access } = deployment.brokers[0].broker!;
+  const { client: { managers }, access } = deployment.brokers[0].broker!;
   const change = (method: protocol.Method<unknown, unknown>, password: string) => {
     const verifiers = verifiersOf(password, () => new Uint8Array(16), MIN_ITERATIONS);
     const grants = [{ right: "admin", topics: "*" }];
@@ -152,7 +152,7 @@ Deno.test("a Kafka administrator changes its own password and those of others in
 
 Deno.test("a manager that does not support fingerprints gets a delegated request without one", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 }, THIRD_LEVEL);
-  const { managers } = cluster.deployment.brokers[0].broker!.queue;
+  const { managers } = cluster.deployment.brokers[0].broker!.client;
   const login = { principal: { kind: "user", name: "ann" }, fingerprint: "0123" } as const;
   const request = { consistency: "linearizable" } as const;
   const response = delegated(managers, login, "").request(protocol.whoamiMethod, request, 5_000);

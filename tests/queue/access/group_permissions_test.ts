@@ -140,9 +140,9 @@ Deno.test("a gateway asks a broker of an earlier release directly, and only such
       sent.push(name);
       return Promise.reject(new TrilogError(code, "Cannot answer: this is a test"));
     }) as PartitionRequests["partitionRequest"];
-    const queue = delegatedPartitions({ partitionRequest }, { kind: "user", name: "eve" }, "");
+    const client = delegatedPartitions({ partitionRequest }, { kind: "user", name: "eve" }, "");
     const bounds = { deadlineMs: 1 };
-    await assertRejects(() => queue.partitionRequest("t", 0, protocol.listWorkMethod, {}, bounds));
+    await assertRejects(() => client.partitionRequest("t", 0, protocol.listWorkMethod, {}, bounds));
     return sent;
   };
   assertEquals(await sentWith("unknown_method"), ["broker.delegated", "groups.list_work"]);

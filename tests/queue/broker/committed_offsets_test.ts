@@ -64,9 +64,9 @@ async function deleteGroup(cluster: TestBrokers, group: string): Promise<void> {
   const { name: method, request: codec } = deleteGroupMethod;
   const request = codec.encode({ requestId: "d", group });
   const ask = { method, request, asker: null, maxWaitMs: 0 };
-  const { queue } = cluster.get("b1").broker;
+  const { client } = cluster.get("b1").broker;
   const bounds = { deadlineMs: 15_000 };
-  await queue.partitionRequest(
+  await client.partitionRequest(
     COORDINATOR_TOPIC,
     coordinatorPartitionOf(group),
     groupRequestMethod,

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
-import { join } from "@std/path";
+import { basename, join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { writeReplicaManifest } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
@@ -168,13 +168,15 @@ Deno.test("an interrupted creation or removal is completed by the next start", a
 
 Deno.test("a new replica does not wait for the deletion of others", async () => {
   await using cluster = await TestBrokers.hosting(1);
-  const messages: string[] = [];
-  cluster.onLog = (message) => void messages.push(message);
+  const disk = new DenoDisk(cluster.directory("b1"));
+  const directoriesAtRemoval: string[][] = [];
+  cluster.onLog = (message) => {
+    if (message === "removed a replica") directoriesAtRemoval.push(disk.list("groups"));
+  };
   const replicas = cluster.ids("b1");
   cluster.managers.addTombstone("g", cluster.id("b1"));
   cluster.managers.assign("h", { topic: "other", replicas, initialMembers: replicas });
   await cluster.waitForLeader("b1", "h");
   await cluster.until("the old replica is deleted", () => cluster.hosted("b1") === undefined);
-  const order = ["hosting a new replica", "removed a replica"];
-  assertEquals(messages.filter((message) => order.includes(message)), order);
+  assertEquals(directoriesAtRemoval, [[basename(cluster.hosted("b1", "h")!.directory)]]);
 });

@@ -5,7 +5,7 @@ import {
   consumeLast,
   type ConsumeOptions,
   consumePartitions,
-  type Queue,
+  type ReadingClient,
 } from "../../../lib/cli/consume/consume_partitions.ts";
 import { MessagePrinter } from "../../../lib/cli/consume/message_printer.ts";
 import { Progress } from "../../../lib/terminal/progress.ts";
@@ -14,7 +14,7 @@ import { PartitionReads } from "../../../lib/queue/client/consumer/partition_rea
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 import { FakeProcess, second, type World, worldWith } from "./consumer_world.ts";
 
-function queueOf(world: World): Queue {
+function queueOf(world: World): ReadingClient {
   const access = world.access(new FakeProcess(world.clock));
   const bounds = () => ({ deadlineMs: 5 * second });
   return {
@@ -47,10 +47,10 @@ class Run {
   }
 
   /** Starts the command. If `last` is set, it prints only that many of the latest messages. */
-  start(last?: number, queue = queueOf(this.world)): this {
+  start(last?: number, client = queueOf(this.world)): this {
     this.running = last === undefined
-      ? consumePartitions(queue, this.options)
-      : consumeLast(queue, last, this.options);
+      ? consumePartitions(client, this.options)
+      : consumeLast(client, last, this.options);
     return this;
   }
 
@@ -198,11 +198,11 @@ Deno.test("the last messages are those of all partitions together, by time", asy
 Deno.test("messages that arrive during the lookup of a relative position do not displace earlier ones", async () => {
   await using world = await worldWith(1);
   world.partition("t", 0).produce("1", "2", "3");
-  const queue = queueOf(world);
-  const busy: Queue = {
-    ...queue,
+  const client = queueOf(world);
+  const busy: ReadingClient = {
+    ...client,
     offset: async (...where) => {
-      const offset = await queue.offset(...where);
+      const offset = await client.offset(...where);
       world.partition("t", 0).produce("later", "later", "later");
       return offset;
     },

@@ -31,7 +31,7 @@ async function startWithUsers(
   const api = await Api.start({ access: accessOf(users), token });
   for (const [user, grants] of Object.entries(users)) {
     const request = { requestId: user, user, grants, verifiers: userOf(user, grants).verifiers };
-    await api.settle(api.queue.managers.request(addUserMethod, request, 10_000));
+    await api.settle(api.client.managers.request(addUserMethod, request, 10_000));
   }
   return api;
 }

@@ -15,7 +15,7 @@ import type { Observation } from "../../../lib/queue/http/observation.ts";
 import { alterTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/options.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
-import { FaultyQueue } from "./faulty_queue.ts";
+import { FaultyClient } from "./faulty_client.ts";
 import { registrationHandlers } from "../../../lib/queue/registrations/routes.ts";
 
 export interface ApiResponse {
@@ -69,25 +69,25 @@ export class Api {
       random,
       newRequestId: newIdentity,
     });
-    return new Api(options, cluster, new FaultyQueue(client));
+    return new Api(options, cluster, new FaultyClient(client));
   }
 
   private constructor(
     options: ApiOptions,
     readonly cluster: VirtualCluster,
-    readonly queue: FaultyQueue,
+    readonly client: FaultyClient,
   ) {
     const { access = new Access(true) } = options;
     this.api = new HttpApi({
       registrationHandlers,
-      queue,
-      managers: queue.managers,
+      client,
+      managers: client.managers,
       observation: { ...observation, ...options.observation },
       logger: silentLogger,
       admission: new Admission({
         token: options.token ?? "",
         access,
-        attempts: new LoginAttempts(queue.clock),
+        attempts: new LoginAttempts(client.clock),
       }),
       hostNames: new Set(["queue.example"]),
       ...options.clusterId && { clusterId: options.clusterId },
@@ -96,7 +96,7 @@ export class Api {
 
   /** Returns the API of another manager of the same cluster. */
   another(): Api {
-    return new Api({}, this.cluster, this.queue);
+    return new Api({}, this.cluster, this.client);
   }
 
   get metadata() {
@@ -124,7 +124,7 @@ export class Api {
   }
 
   sleep(delayMs: number): Promise<void> {
-    return this.settle(sleep(this.queue.clock, delayMs));
+    return this.settle(sleep(this.client.clock, delayMs));
   }
 
   /** Sends a request such as `GET /path?query` and returns the raw response. */
@@ -193,8 +193,8 @@ export class Api {
 
   async addPartitions(name: string, partitions: number): Promise<void> {
     const unchanged = { retentionBytes: null, retentionMs: null };
-    const request = { requestId: this.queue.newRequestId(), name, partitions, ...unchanged };
-    await this.settle(this.queue.managers.request(alterTopicMethod, request, 10_000));
+    const request = { requestId: this.client.newRequestId(), name, partitions, ...unchanged };
+    await this.settle(this.client.managers.request(alterTopicMethod, request, 10_000));
   }
 
   async producer(topic: string): Promise<number> {

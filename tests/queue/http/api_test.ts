@@ -122,20 +122,20 @@ Deno.test("each error has its HTTP status, and a temporary one has a Retry-After
   ];
   const api = await Api.start();
   for (const [code, http] of expected) {
-    api.queue.failure = new TrilogError(code, "Cannot test: it fails");
+    api.client.failure = new TrilogError(code, "Cannot test: it fails");
     const response = await api.ask("GET /topics");
     assertEquals([response.http, response.code, response.status], [http, code, "failure"]);
     assertEquals(response.message, "Cannot test: it fails");
     assertEquals(response.headers["retry-after"], http === 503 ? "1" : undefined);
   }
   // A stopping server has closed its own client, but another server can answer.
-  api.queue.failure = new ClientClosedError("s1:9001");
+  api.client.failure = new ClientClosedError("s1:9001");
   assertEquals((await api.ask("GET /topics")).http, 503);
 });
 
 Deno.test("an internal error is answered too", async () => {
   const api = await Api.start();
-  api.queue.failure = new TypeError("oh") as TrilogError;
+  api.client.failure = new TypeError("oh") as TrilogError;
   await api.assertFails(500, "internal", "GET /topics");
 });
 
@@ -143,7 +143,7 @@ Deno.test("a request that takes too long is answered, and its work is cancelled"
   const api = await Api.start();
   await api.topic("t");
   const consumer = await api.consumer("t");
-  const { release } = api.queue.holdNextDequeue();
+  const { release } = api.client.holdNextDequeue();
   const parameters = { topic: "t", consumer_id: consumer, request_id: "r" };
   const startMs = api.cluster.nowMs;
   await api.assertFails(503, "outcome_unknown", "GET /consumer/consume", parameters);

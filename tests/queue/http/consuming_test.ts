@@ -69,7 +69,7 @@ Deno.test("partitions are read round robin, empty ones are skipped, and the end 
 
 Deno.test("polling an empty topic writes nothing, unless the request has an id", async () => {
   const { api, consumer } = await filled(3, 0);
-  const dequeues = () => api.queue.asked.filter((one) => one.startsWith("broker.dequeue")).length;
+  const dequeues = () => api.client.asked.filter((one) => one.startsWith("broker.dequeue")).length;
   for (let at = 0; at < 5; at += 1) assertEquals(await api.consume("t", consumer), null);
   assertEquals(dequeues(), 0);
   assertEquals(await api.consume("t", consumer, { request_id: "r" }), null);
@@ -126,7 +126,7 @@ Deno.test("a response that is lost inside the cluster loses no message", async (
   const { api, consumer } = await filled(2, 5);
   const seen: string[] = [];
   for (let at = 0; at < 10; at += 1) {
-    api.queue.repeated = 2;
+    api.client.repeated = 2;
     seen.push((await api.consume("t", consumer))!.split(" ")[0]);
   }
   assertEquals(seen.filter((one) => one.startsWith("0")), ["0.0", "0.1", "0.2", "0.3", "0.4"]);
@@ -167,9 +167,9 @@ Deno.test("the partition order of a request with an id depends only on that id",
   const asked = async (warmUp: number) => {
     const { api, consumer } = await filled(5, 0);
     for (let at = 0; at < warmUp; at += 1) await api.consume("t", consumer);
-    api.queue.asked.length = 0;
+    api.client.asked.length = 0;
     await api.consume("t", consumer, { request_id: "r" });
-    return api.queue.asked.filter((one) => one.startsWith("broker.dequeue"));
+    return api.client.asked.filter((one) => one.startsWith("broker.dequeue"));
   };
   const first = await asked(0);
   assertEquals(new Set(first).size, 5);
@@ -185,13 +185,13 @@ Deno.test("whichever responses are lost, a client that retries sees each message
       const parameters = { topic: "t", consumer_id: consumer, request_id: `r${request}` };
       let response = null;
       while (response === null) {
-        api.queue.lostResponses = random.chance(0.4) ? 1 : 0;
-        api.queue.repeated = random.below(2);
+        api.client.lostResponses = random.chance(0.4) ? 1 : 0;
+        api.client.repeated = random.below(2);
         const got = await api.ask("GET /consumer/consume", parameters);
         if (got.status === "success") response = got;
         else assertEquals(got.code, "outcome_unknown");
       }
-      api.queue.lostResponses = 0;
+      api.client.lostResponses = 0;
       if (response.message === null) break;
       seen.push(response.message);
     }
@@ -221,7 +221,7 @@ Deno.test("requests of one consumer run sequentially, and those of different con
 Deno.test("an attempt that is delayed while the client continues at another manager consumes nothing", async () => {
   const { api, consumer } = await filled(1, 3);
   const other = api.another();
-  const { isHeld, release } = api.queue.holdNextDequeue();
+  const { isHeld, release } = api.client.holdNextDequeue();
   const parameters = { topic: "t", consumer_id: consumer, request_id: "a" };
   const late = api.refused("GET /consumer/consume", parameters);
   await isHeld;
@@ -235,7 +235,7 @@ Deno.test("an attempt that is delayed while the client continues at another mana
 Deno.test("a retry at another manager while the first attempt is in flight gets the same message", async () => {
   const { api, consumer } = await filled(1, 3);
   const other = api.another();
-  const { isHeld, release } = api.queue.holdNextDequeue();
+  const { isHeld, release } = api.client.holdNextDequeue();
   const first = api.consume("t", consumer, { request_id: "a" });
   await isHeld;
   assertEquals(await other.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
@@ -261,7 +261,7 @@ Deno.test("a request whose client has disconnected consumes no message", async (
   const parameters = { topic: "t", consumer_id: consumer };
   const [, code] = await api.refused("GET /consumer/consume", parameters, { signal: gone });
   assertEquals(code, "cancelled");
-  assertEquals(api.queue.asked.filter((one) => !one.startsWith("broker.produce")), []);
+  assertEquals(api.client.asked.filter((one) => !one.startsWith("broker.produce")), []);
   assertEquals(await api.consume("t", consumer), "0.0 0@0");
 });
 
@@ -282,7 +282,7 @@ Deno.test("a retry whose message was deleted gets the next one, and so does a fu
   assertEquals(await api.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
   await api.settle(deleteBefore(leaderOf(api), 2));
   for (let repeat = 0; repeat < 2; repeat += 1) {
-    api.queue.repeated = 1;
+    api.client.repeated = 1;
     const response = await api.next("t", consumer, { request_id: "a" });
     assertEquals([response.message, response.offset, response.skipped], ["0.2", 2, 2]);
   }
@@ -340,7 +340,7 @@ Deno.test("a deleted consumer leaves nothing behind", async () => {
 Deno.test("after an interrupted deletion the consumer is refused, and the deletion can be finished", async () => {
   const { api, consumer } = await filled(1, 1);
   await api.consume("t", consumer);
-  api.queue.lostResponses = 1;
+  api.client.lostResponses = 1;
   const id = { consumer_id: consumer };
   await api.assertFails(503, "outcome_unknown", "DELETE /consumer", id);
   const parameters = { topic: "t", consumer_id: consumer };
@@ -353,9 +353,9 @@ Deno.test("the next message costs one partition request, and is correct if anoth
   const { api, consumer } = await filled(1, 4);
   const other = api.another();
   const consume = async (manager: Api) => {
-    const from = api.queue.asked.length;
+    const from = api.client.asked.length;
     const { message } = await manager.next("t", consumer);
-    return [message, ...api.queue.asked.slice(from).map((asked) => asked.split(" ")[0])];
+    return [message, ...api.client.asked.slice(from).map((asked) => asked.split(" ")[0])];
   };
   const position = "broker.consumer_position";
   const dequeue = "broker.dequeue";

@@ -27,9 +27,9 @@ function samplesOf(text: string): Map<string, number> {
 
 /** Makes the metadata list one manager and these brokers. */
 function showServers(api: Api, names: readonly string[], port = 2): void {
-  const { request } = api.queue.managers;
+  const { request } = api.client.managers;
   const server = (id: string, port = 1) => ({ id, replicaId: `r-${id}`, address: `${id}:${port}` });
-  Object.assign(api.queue.managers, {
+  Object.assign(api.client.managers, {
     request: (...given: Parameters<typeof request>) => {
       if (given[0].name !== metadataMethod.name) return request(...given);
       const managers = [{ ...server("m1"), leader: true }];
@@ -92,9 +92,9 @@ Deno.test("other work goes on while the metrics of thousands of partitions are w
   let turns = 0;
   const count = () => {
     turns += 1;
-    if (turns < 50) api.queue.clock.nextTurn(count);
+    if (turns < 50) api.client.clock.nextTurn(count);
   };
-  api.queue.clock.nextTurn(count);
+  api.client.clock.nextTurn(count);
   const { body } = await api.raw("GET /metrics");
   assert(body.includes("trilog_49"));
   assertEquals(turns, 50);

@@ -9,7 +9,7 @@ import {
   FIRST_SINGLE_BATCH_PRODUCER_ID,
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
-import type { Exchange, Queue } from "../../../lib/queue/http/exchange.ts";
+import type { ApiClient, Exchange } from "../../../lib/queue/http/exchange.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
 import { Registrations } from "../../../lib/queue/registrations/cache.ts";
 import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
@@ -54,7 +54,7 @@ Deno.test("if a partition can remember no more requests, new ones get 503 and ar
   const producer_id = await api.producer("t");
   await api.sleep(1_000);
   const [{ machine }] = api.replicasOf("t", 0);
-  fillRequests(machine, api.queue.clock.wallMs());
+  fillRequests(machine, api.client.clock.wallMs());
   const parameters = { topic: "t", producer_id, message: "m", request_id: "r" };
   const response = await api.ask("POST /producer/produce", parameters);
   assertEquals([response.http, response.code, response.headers["retry-after"]], [
@@ -108,31 +108,31 @@ Deno.test("an empty message is accepted, and one that is too large, missing or n
 
 Deno.test("the metadata of a topic that was recreated or has grown is refreshed first", async () => {
   const api = await Api.start();
-  const { queue } = api;
+  const { client } = api;
   await api.topic("t");
-  const picture = async () => new Map([["t", await api.settle(queue.topic("t"))]]);
+  const picture = async () => new Map([["t", await api.settle(client.topic("t"))]]);
   const old = await picture();
   await api.done("DELETE /topics", { name: "t" });
   await api.topic("t");
   const id = await api.producer("t");
-  queue.cachedTopics = old;
-  queue.refreshes = 0;
+  client.cachedTopics = old;
+  client.refreshes = 0;
   assertEquals(await api.produce("t", id, "m"), "0@0");
-  assertEquals(queue.refreshes, 1);
-  queue.cachedTopics = await picture();
+  assertEquals(client.refreshes, 1);
+  client.cachedTopics = await picture();
   await api.addPartitions("t", 2);
   // The producer's registration is cached for half a second.
   await api.sleep(510);
   assertEquals(await api.produce("t", id, "n"), "1@0");
-  assertEquals(queue.refreshes, 2);
+  assertEquals(client.refreshes, 2);
   assertEquals(await api.produce("t", id, "o"), "0@1");
-  assertEquals(queue.refreshes, 2, "what is right is not asked for again");
+  assertEquals(client.refreshes, 2, "what is right is not asked for again");
 });
 
 Deno.test("a response that is lost inside the cluster does not duplicate the message", async () => {
   const api = await Api.start();
   const id = await api.producer("t");
-  api.queue.repeated = 1;
+  api.client.repeated = 1;
   assertEquals(await api.produce("t", id, "a"), "0@0");
   assertEquals(await api.produce("t", id, "a"), "0@1");
 });
@@ -163,7 +163,7 @@ Deno.test("after a lost response the client's retry does not duplicate the messa
   const api = await Api.start();
   const id = await api.producer("t");
   const parameters = { topic: "t", producer_id: id, message: "m", request_id: "1" };
-  api.queue.lostResponses = 1;
+  api.client.lostResponses = 1;
   await api.assertFails(503, "outcome_unknown", "POST /producer/produce", parameters);
   assertEquals((await api.done("POST /producer/produce", parameters)).offset, 0);
   assertEquals(await api.produce("t", id, "n", { request_id: "2" }), "0@1");
@@ -192,7 +192,7 @@ Deno.test("a topic's producers are deleted with it, and do not return when it is
 Deno.test("attack: a name of a mebibyte is not remembered", async () => {
   const asked: string[] = [];
   const managers = { request: ({ name }: { name: string }) => Promise.reject(asked.push(name)) };
-  const registrations = new Registrations({ managers } as unknown as Queue);
+  const registrations = new Registrations({ managers } as unknown as ApiClient);
   const body = utf8(JSON.stringify({ topic: "x".repeat(2 ** 20), producer_id: 1 }));
   const exchange = { parameters: Parameters.of({ query: "", body }) } as Exchange;
   const use = () => registrations.use(exchange, "producer", () => Promise.resolve());

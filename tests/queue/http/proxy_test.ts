@@ -72,7 +72,7 @@ Deno.test("signing out deletes the cookie, and an open stream ends with its sess
   const { parts } = await api.raw("GET /topics/t/stream", { headers: { cookie } });
   const chunks = parts![Symbol.asyncIterator]();
   const expiresAtMs = Number(/=(\d+)/.exec(cookie)![1]);
-  api.queue.clock.wallMs = () => expiresAtMs;
+  api.client.clock.wallMs = () => expiresAtMs;
   assertStringIncludes((await api.settle(chunks.next())).value, "the session has expired");
   await api.settle(chunks.return!());
 });

@@ -1,7 +1,7 @@
 /** This test checks the stream of server-sent events for a topic. */
 
 import { assertEquals } from "@std/assert";
-import type { Exchange, Queue } from "../../../lib/queue/http/exchange.ts";
+import type { ApiClient, Exchange } from "../../../lib/queue/http/exchange.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
 import { stream } from "../../../lib/queue/http/streaming.ts";
 import { FakeProcess, World } from "../client/consumer_world.ts";
@@ -12,10 +12,10 @@ Deno.test("a stream returns a topic's messages, and resumes after the last event
   const partition = world.partition("t", 0);
   partition.produce("a", "b");
   const raftGroupId = "p/1/0";
-  const queue = {
+  const client = {
     ...world.access(new FakeProcess(world.clock)),
     topic: () => Promise.resolve({ name: "t", partitions: [{ partition: 0, raftGroupId }] }),
-  } as unknown as Queue;
+  } as unknown as ApiClient;
   const open = async (from: "earliest" | "latest", lastId?: string) => {
     const exchange = {
       headers: { "last-event-id": lastId },
@@ -23,7 +23,7 @@ Deno.test("a stream returns a topic's messages, and resumes after the last event
       signal: new AbortController().signal,
       remainingMs: () => 1_000,
     } as unknown as Exchange;
-    const { parts } = await world.settle(stream(queue, exchange, from));
+    const { parts } = await world.settle(stream(client, exchange, from));
     const events = parts![Symbol.asyncIterator]();
     return async () => (await world.settle(events.next())).value as string;
   };

@@ -221,7 +221,7 @@ Deno.test("attack: Kafka clients that ask for transactions fill the log of a bro
   const logger = { ...silentLogger, warn: () => void (lines += 1) };
   const partitionRequest = () =>
     Promise.reject(new TrilogError("unsupported_version", "Cannot use transactions: test"));
-  const handler = initProducerIdHandler({ ...HOST, logger, queue: { partitionRequest } } as never);
+  const handler = initProducerIdHandler({ ...HOST, logger, client: { partitionRequest } } as never);
   const noProducer = { producerId: -1, producerEpoch: -1 };
   const request = { transactionalId: "t", transactionTimeoutMs: 1, ...noProducer };
   for (let at = 0; at < 100; at += 1) {

@@ -71,7 +71,7 @@ export const HOST: KafkaHost = {
   newRequestId: randomIdentity,
   managers: PEER.managers,
   groups: { ...PEER.groups, onBehalfOf: () => fail("no group is asked for") },
-  queue: { topic: unexpected, partitionRequest: unexpected },
+  client: { topic: unexpected, partitionRequest: unexpected },
   clusterId: () => null,
   topicOf: () => undefined,
   served: () => undefined,

@@ -42,7 +42,7 @@ async function shareWorld(level: number = THIRD_LEVEL) {
   const host = {
     clock: world.clock,
     newRequestId: () => `worker-${made++}`,
-    queue: { partitionRequest },
+    client: { partitionRequest },
     topicIds: {
       namesOf: (ids: string[]) =>
         Promise.resolve(new Map([...topics].filter(([id]) => ids.includes(id)))),

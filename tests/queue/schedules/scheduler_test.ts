@@ -67,7 +67,7 @@ class ScheduleWorld extends VirtualClock {
       ...{ term: 1, isOver: () => false, logTimeMs: () => this.wallMs() },
       time: new ClusterTime(this),
       clusterLevel: () => this.partition.level,
-      queue: { partitionRequest },
+      client: { partitionRequest },
       propose: async (command) => {
         await sleep(this, 1);
         if (this.losesProposals) throw new TrilogError("not_leader", "Cannot propose: test");

@@ -104,7 +104,7 @@ for (const fault of ["a failover", "a lost response"]) {
     const other = await TestQueue.create(world, "other");
     // Messages that have been received before are delivered in the order of their due times.
     await dead.receive({ visibilityMs: 0 });
-    const { queue: client } = dead.coordinator().broker.broker.coordinators.options;
+    const { client } = dead.coordinator().broker.broker.coordinators.options;
     const send = client.partitionRequest;
     let isStored = false;
     client.partitionRequest = async (topic, ...rest) => {

@@ -148,7 +148,7 @@ for (const down of [2, 3]) {
       const worker = queue.process((job) => job.send("table", "value", job.data), QUIET);
       await worker.ready;
       if (down === 3) await (await queue.add({ key: "k" })).result();
-      else await coordinatorOf("q").broker.coordinators.options.queue.topic("table");
+      else await coordinatorOf("q").broker.coordinators.options.client.topic("table");
       const keyless = await queue.add({}, { delayMs: 6_000 });
       await wait(500);
       for (const one of deployment.managers.slice(0, down)) deployment.crash(one, "kill", 60_000);

@@ -93,7 +93,7 @@ Deno.test("a late cancellation for a deleted topic does not affect the jobs of i
       child: { group: "parts", topic: "parts", partition: 0, offset },
       ending: null,
     }));
-    const { queue: server } = coordinatorOf("parts").broker.coordinators.options;
+    const { client: server } = coordinatorOf("parts").broker.coordinators.options;
     await callCoordinatorOf(server, "parts", deliverNoticesMethod, { notices }, 5_000);
     const workers = [
       parents.process(async (job) => (await job.children("all", [parts.child(0)]))[0].state),

@@ -60,7 +60,7 @@ for (const id of ["a", "é".repeat(256)]) {
 
 Deno.test("a dead job stays, and holds its id, while the coordinator cannot read its rerun", () =>
   smallScenario(async ({ world, client, wait }) => {
-    const { queue, localFetches } = world.cluster.deployment.brokers[0].broker;
+    const { client: queue, localFetches } = world.cluster.deployment.brokers[0].broker;
     localFetches.fetch = () => null;
     let isStalled = false;
     const send = queue.partitionRequest.bind(queue);

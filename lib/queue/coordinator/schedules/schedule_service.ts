@@ -31,7 +31,7 @@ import { isRerunMessage } from "../../protocol/jobs/reruns.ts";
 
 export interface ScheduleServiceOptions {
   readonly access: Access;
-  readonly queue: Pick<Client, "topic" | "latestMetadata">;
+  readonly client: Pick<Client, "topic" | "latestMetadata">;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
   readonly handle: <Request extends PartitionRequest, Reply>(
@@ -77,7 +77,7 @@ export function serveSchedules(options: ScheduleServiceOptions): void {
 }
 
 async function contextOf(
-  { queue, clusterLevel, schedulerOf }: ScheduleServiceOptions,
+  { client, clusterLevel, schedulerOf }: ScheduleServiceOptions,
   partition: CoordinatorPartition,
   topic: string,
 ): Promise<TopicContext> {
@@ -88,9 +88,9 @@ async function contextOf(
   }
   const scheduler = await schedulerOf(partition);
   // The cached topic may have been deleted, or deleted and created again.
-  await queue.topic(topic);
-  await queue.latestMetadata();
-  const metadata = await queue.topic(topic);
+  await client.topic(topic);
+  await client.latestMetadata();
+  const metadata = await client.topic(topic);
   await partition.replica.readBarrier();
   return { scheduler, table: () => partition.machine.schedules, topic: metadata };
 }

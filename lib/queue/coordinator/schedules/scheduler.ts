@@ -33,7 +33,7 @@ const REQUEST_MS = 5_000;
 const RETRY_DELAY_MS = { first: 500, longest: 8_000 };
 
 export interface SchedulerOptions extends CoordinatorLeadership {
-  readonly queue: Pick<PartitionRequests, "partitionRequest">;
+  readonly client: Pick<PartitionRequests, "partitionRequest">;
   readonly clusterLevel: () => number;
 }
 
@@ -233,13 +233,13 @@ export class Scheduler {
     tickMs: number,
     followsGap: boolean,
   ) {
-    const { clock, queue } = this.options;
+    const { clock, client } = this.options;
     const builder = new BatchBuilder();
     const headers = scheduledHeaders(name, definition, tickMs);
     builder.add(definition.key, definition.value, clock.wallMs(), headers);
     const request = { batch: builder.finish({}), idHash: idHashOf(name), tickMs, followsGap };
     const bounds = { deadlineMs: REQUEST_MS, pin: { raftGroupId: target.raftGroupId } };
-    return await queue.partitionRequest(
+    return await client.partitionRequest(
       target.topic,
       target.partition,
       appendTickMethod,

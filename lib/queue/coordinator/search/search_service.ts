@@ -53,7 +53,7 @@ export function serveSearch(options: JobServiceOptions): void {
           .every((topic) => options.access.allows(call.principal, "inspect", topic))
       );
     const { registration } = coordinator;
-    await addNewPartitions({ queue: options.queue, machine, registration }, visible());
+    await addNewPartitions({ client: options.client, machine, registration }, visible());
     // A deposed leader could take a finished job for an unfinished one, which would then be listed twice.
     await coordinator.confirmLeadership();
     const callOf = (name: string) => new GroupCall(options, partition, coordinator, name, call);
@@ -85,7 +85,7 @@ async function addNewPartitions(
   groups: readonly WorkGroup[],
 ): Promise<void> {
   if (groups.length === 0) return;
-  await follower.queue.latestMetadata(METADATA_TIMEOUT_MS).catch(
+  await follower.client.latestMetadata(METADATA_TIMEOUT_MS).catch(
     ignoreBecause("a search works without the managers"),
   );
   for (const { name, sharePartitions } of groups) {
@@ -153,7 +153,7 @@ function appliedTimeMs(call: GroupCall): number {
 }
 
 function groupSearchOf(
-  { queue }: JobServiceOptions,
+  { client }: JobServiceOptions,
   turns: SearchTurns,
   group: GroupCall,
   { filter, limit }: { readonly filter: SearchFilter; readonly limit: number },
@@ -177,7 +177,7 @@ function groupSearchOf(
       const { signal } = group.call;
       const bounds = { deadlineMs: MESSAGES_TIMEOUT_MS, pin: { raftGroupId }, signal };
       const fields = { ...request, history: null };
-      return await queue.partitionRequest(topic, partition, searchMethod, fields, bounds)
+      return await client.partitionRequest(topic, partition, searchMethod, fields, bounds)
         .catch((thrown) => {
           if (!isTopicDeletedError(toTrilogError(thrown))) throw thrown;
           return { ...NOTHING, absent: request.ranges.toReversed() };

@@ -12,18 +12,18 @@ import type { GroupMachine } from "../machine.ts";
 import type { GroupRegistration } from "../work_groups/group_registration.ts";
 
 export interface TopicFollower {
-  readonly queue: Client;
+  readonly client: Client;
   readonly machine: GroupMachine;
   readonly registration: GroupRegistration;
 }
 
 /** Adds the partitions that the cached metadata shows and a group lacks. It needs feature level 3. */
 export async function followTopic(
-  { queue, machine, registration }: TopicFollower,
+  { client, machine, registration }: TopicFollower,
   group: string,
   topic: string,
 ): Promise<void> {
-  const { partitions } = await queue.topic(topic);
+  const { partitions } = await client.topic(topic);
   const hasOnlySome = () => {
     const known = partitions.filter(({ raftGroupId }) =>
       machine.group(group)?.sharePartitions.has(raftGroupId)
@@ -33,7 +33,7 @@ export async function followTopic(
   if (!hasOnlySome()) return;
   // A restore from a backup adds the partitions itself. While the restore is running, a read of
   // those partitions would block until the read timed out.
-  const { topics } = await queue.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
+  const { topics } = await client.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
   const isBeingRestored = topics.some((restored) => restored.topic === topic && !restored.isOpen);
   if (!isBeingRestored && hasOnlySome()) await registration.addPartitions(group, topic);
 }

@@ -87,7 +87,7 @@ export function serveCoordinatorBackups(options: BackupServiceOptions): void {
       permissions.requireToAdd(request.page === null ? [] : [request.page.topic]);
     });
     requireRestorable(group.name, request.settings, request.page?.topic);
-    await restoreJobs(group, authorize, options.queue, request);
+    await restoreJobs(group, authorize, options.client, request);
     group.coordinator.wake();
     return {};
   });
@@ -166,7 +166,7 @@ export function omissionsOf(
 async function restoreJobs(
   { partition, coordinator }: GroupCall,
   authorize: Authorize,
-  queue: Client,
+  client: Client,
   { group, settings, page }: RequestOf<typeof restoreJobsMethod>,
 ): Promise<void> {
   const { machine } = partition;
@@ -182,9 +182,9 @@ async function restoreJobs(
   if (page === null) return void await commit([]);
   const end = endOfSavedSharePartition(page);
   if (!Number.isSafeInteger(end)) throw refusal("there are too many jobs");
-  const raftGroupId = await currentPartitionId(queue, page.topic, page.partition);
+  const raftGroupId = await currentPartitionId(client, page.topic, page.partition);
   // The jobs must accept no signal before their records have arrived.
-  const topic = settings.steps ? await closedTopicNamed(queue, page.topic) : null;
+  const topic = settings.steps ? await closedTopicNamed(client, page.topic) : null;
   await commit([
     ...topic ? [{ kind: "restore_steps", topic, page: null } as const] : [],
     { kind: "restore_jobs", group, raftGroupId, page: withLogTimes(page, partition) },
@@ -198,7 +198,7 @@ async function restoreJobs(
  * Looks up a partition's Raft group id in the latest metadata. The cached metadata may still
  * contain an earlier topic of the same name, which was deleted when a restore was abandoned.
  */
-async function currentPartitionId(queue: Client, topic: string, partition: number) {
-  await queue.latestMetadata();
-  return (await queue.route(topic, partition)).raftGroupId;
+async function currentPartitionId(client: Client, topic: string, partition: number) {
+  await client.latestMetadata();
+  return (await client.route(topic, partition)).raftGroupId;
 }

@@ -49,14 +49,14 @@ function stateOf(machine: StepState, { link, child }: Child): ChildState {
 
 /** The result lacks the children whose groups have not responded. */
 export async function readChildStates(
-  queue: Client,
+  client: Client,
   asked: readonly Child[],
 ): Promise<Map<Child, ChildState>> {
   const found = new Map<Child, ChildState>();
   const read = async ([group, own]: [string, Child[]]) => {
     for (const children of batched(own, () => 1, CHILDREN_PER_REQUEST)) {
       const { states } = await callCoordinatorOf(
-        queue,
+        client,
         group,
         childStatesMethod,
         { children },
@@ -71,7 +71,7 @@ export async function readChildStates(
 
 /** Adds the deaths of repairable children to a page of their parent's timeline. */
 export async function withDeadChildren(
-  queue: Client,
+  client: Client,
   parent: GroupJob,
   record: JobRecord | undefined,
   page: WireTimeline,
@@ -82,7 +82,7 @@ export async function withDeadChildren(
     const stored = step.children && stepNamed(record, step.name);
     if (!stored || !isRepairable(stored)) return step;
     const children = [...step.children!];
-    const states = await readChildStates(queue, noticesForChildren("check", parent, [stored]));
+    const states = await readChildStates(client, noticesForChildren("check", parent, [stored]));
     for (const [{ link: { index } }, { state, error }] of states) {
       if (state !== "dead") continue;
       const isOmitted = (errorBytes += utf8Length(error ?? "")) > SHOWN_ERROR_BYTES;

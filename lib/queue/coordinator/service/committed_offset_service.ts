@@ -32,7 +32,7 @@ import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { Leadership, Leaderships } from "./leaderships.ts";
 
 export interface CommittedOffsetServiceOptions
-  extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
+  extends Pick<TransactionOptions, "access" | "client" | "handle"> {
   readonly leaderships: Leaderships;
 }
 
@@ -155,7 +155,7 @@ export class CommittedOffsetService {
       );
       if (exists.every((isPresent) => isPresent)) continue;
       // The cached metadata may be out of date, so it is refreshed before anything is deleted.
-      const { topics } = await this.options.queue.refresh();
+      const { topics } = await this.options.client.refresh();
       const current = new Set(
         topics.flatMap(({ partitions }) => partitions.map(({ raftGroupId }) => raftGroupId)),
       );
@@ -168,7 +168,7 @@ export class CommittedOffsetService {
 
   private async mayExist({ topic, partition, raftGroupId }: PartitionRef): Promise<boolean> {
     try {
-      const { partitions } = await this.options.queue.topic(topic);
+      const { partitions } = await this.options.client.topic(topic);
       return partitions[partition]?.raftGroupId === raftGroupId;
     } catch (thrown) {
       return toTrilogError(thrown).code !== "no_such_topic";

@@ -67,7 +67,7 @@ export class CoordinatorService {
   }
 
   serve(): void {
-    const { access, queue } = this.options;
+    const { access, client } = this.options;
     this.sqs.serve();
     this.handle(groupRequestMethod, (coordinatorPartition, { method, request, asker }, call) => {
       if (call.principal.kind !== "peer" && AUDITED_METHODS.has(method)) {
@@ -100,7 +100,7 @@ export class CoordinatorService {
     serveStepBackups(jobOptions);
     serveTransactions({
       access,
-      queue,
+      client,
       handle: this.handle.bind(this),
       transactionCoordinatorOf: async (coordinatorPartition) =>
         (await this.leaderships.leadership(coordinatorPartition)).transactions,
@@ -190,11 +190,11 @@ export class CoordinatorService {
   }
 
   private async followTopics(): Promise<void> {
-    const { clock, queue, logger } = this.options;
+    const { clock, client, logger } = this.options;
     this.nextTopicCheckMs = Infinity;
     for (const [{ machine, replica }, { work }] of [...this.leaderships.all]) {
       if (work === null || replica.level < ADDED_PARTITIONS_LEVEL) continue;
-      await followAllTopics({ queue, machine, registration: work.registration }, logger);
+      await followAllTopics({ client, machine, registration: work.registration }, logger);
     }
     this.nextTopicCheckMs = clock.monotonicMs() + TOPIC_CHECK_INTERVAL_MS;
   }

@@ -28,7 +28,8 @@ import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { PollSignal } from "../../access/poll_signal.ts";
 import type { Authorize } from "../work_groups/group_changes.ts";
 
-export interface JobServiceOptions extends Pick<TransactionOptions, "access" | "queue" | "handle"> {
+export interface JobServiceOptions
+  extends Pick<TransactionOptions, "access" | "client" | "handle"> {
   readonly clock: Clock;
   readonly limits: ServerLimits;
   /** Returns the cluster's feature level, or null if it is not known yet. */

@@ -49,7 +49,7 @@ function idHashesOfStem(stem: string): Uint8Array[] {
  * coordinator does this, because the application's user may lack the permission to alter a topic.
  */
 export async function followWorkflowSetting(
-  { topics, queue }: JobServiceOptions,
+  { topics, client }: JobServiceOptions,
   { name, partition: { machine } }: GroupCall,
   { limits, ifMissing }: ConfigureRequest,
   wasWorkflow: boolean,
@@ -65,8 +65,8 @@ export async function followWorkflowSetting(
   if (isSet() === isWorkflow) return;
   await topics.tryLatest();
   if (isSet() !== !isWorkflow) return;
-  await queue.managers.request(configureTopicMethod, {
-    requestId: queue.newRequestId(),
+  await client.managers.request(configureTopicMethod, {
+    requestId: client.newRequestId(),
     name,
     retentionBytes: null,
     retentionMs: null,

@@ -6,18 +6,18 @@ import { produceMethod } from "../../protocol/mod.ts";
 import type { HistoryTransport } from "../work_groups/history/history_writer.ts";
 import { endOf, type MessageSource } from "../work_groups/message_source.ts";
 
-export function historyTransport(queue: Client, messages: MessageSource): HistoryTransport {
+export function historyTransport(client: Client, messages: MessageSource): HistoryTransport {
   return {
     partitions: (topic) => messages.partitions(topic),
     async isDeleted(topic) {
-      await queue.latestMetadata();
+      await client.latestMetadata();
       return await messages.partitions(topic)
         .then(() => false, (thrown) => toTrilogError(thrown).code === "no_such_topic");
     },
     async append({ topic, partition, raftGroupId }, batch) {
       const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId } };
       const request = { batch, acks: "quorum" } as const;
-      await queue.partitionRequest(topic, partition, produceMethod, request, bounds);
+      await client.partitionRequest(topic, partition, produceMethod, request, bounds);
     },
     async *tail(target, count) {
       const end = await messages.offset(target, "latest");

@@ -195,11 +195,11 @@ export function serveJobs(options: JobServiceOptions): void {
  * Refreshes the cached topics, unless the managers are slow or unreachable. A group would otherwise
  * be given the partitions of a deleted topic in place of those of its successor.
  */
-async function tryToRefreshTopics({ clock, queue }: JobServiceOptions): Promise<void> {
+async function tryToRefreshTopics({ clock, client }: JobServiceOptions): Promise<void> {
   await resolvesWithin(
     clock,
     REFRESH_MS,
-    queue.latestMetadata(REFRESH_MS).catch(ignoreBecause("the cached topics are used")),
+    client.latestMetadata(REFRESH_MS).catch(ignoreBecause("the cached topics are used")),
   );
 }
 
@@ -260,20 +260,20 @@ function atClusterLevel(
  * Returns a job, or null if it does not exist. The coordinator finds new jobs by scanning their
  * partition. If the scan has not reached the job after a wait, this function throws `unavailable`.
  */
-async function getJob({ queue }: JobServiceOptions, group: GroupCall, position: JobPosition) {
+async function getJob({ client }: JobServiceOptions, group: GroupCall, position: JobPosition) {
   const { topic, partition, offset } = position;
   const { sharePartitions } = group.current().group;
   if (!sharePartitions.values().some((one) => one.topic === topic)) return null;
   if (group.sharePartition(position) === undefined) {
-    await queue.latestMetadata();
+    await client.latestMetadata();
     const { partition: { machine }, coordinator: { registration } } = group;
-    await followTopic({ queue, machine, registration }, group.name, topic);
+    await followTopic({ client, machine, registration }, group.name, topic);
   }
   const sharePartition = group.sharePartition(position);
   if (sharePartition === undefined) return null;
   const isScanned = () => offset < sharePartition.table.next;
   if (!isScanned()) {
-    if (offset >= await queue.offset(topic, partition, "latest")) return null;
+    if (offset >= await client.offset(topic, partition, "latest")) return null;
     await group.coordinator.catchUp(group.name, { sharePartition, offset });
   }
   if (isScanned()) return describeJob(group.current(), sharePartition, offset);

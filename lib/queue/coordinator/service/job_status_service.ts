@@ -29,7 +29,7 @@ import { rerunInPlaceOf } from "./rerun_lookup.ts";
 
 export interface StatusLookup {
   readonly clock: Clock;
-  readonly queue: Client;
+  readonly client: Client;
   readonly coordinator: WorkGroupCoordinator;
   /** Aborts when the caller stops waiting. */
   readonly signal: AbortSignal;
@@ -141,9 +141,9 @@ async function addressOfId(lookup: StatusLookup, id: string): Promise<PinnedAddr
  * group's tables know it from the scan until the job's result is deleted.
  */
 async function holderOfId(lookup: StatusLookup, id: string): Promise<PinnedAddress | null> {
-  const { queue, coordinator, current } = lookup;
+  const { client, coordinator, current } = lookup;
   const found = await Promise.all(
-    topicsOf(lookup).map((topic) => findJobIdHolders(queue, topic, id).catch(nullIfDeleted)),
+    topicsOf(lookup).map((topic) => findJobIdHolders(client, topic, id).catch(nullIfDeleted)),
   );
   const remembered = found.flatMap((holders) => holders ?? []);
   if (current().results === undefined) return remembered[0] ?? null;
@@ -176,7 +176,7 @@ async function existingAddress(
   lookup: StatusLookup,
   named: PinnedAddress,
 ): Promise<Address | null> {
-  const { queue, current } = lookup;
+  const { client, current } = lookup;
   const { topic, partition, offset } = named;
   if (!topicsOf(lookup).includes(topic)) return null;
   const isScanned = (raftGroupId: string | null) => {
@@ -186,11 +186,11 @@ async function existingAddress(
   };
   try {
     const raftGroupId = named.raftGroupId ??
-      (await queue.recentTopic(topic)).partitions[partition]?.raftGroupId ?? null;
+      (await client.recentTopic(topic)).partitions[partition]?.raftGroupId ?? null;
     if (isScanned(raftGroupId)) return { topic, partition, offset, raftGroupId: raftGroupId! };
     const pin = { raftGroupId: named.raftGroupId };
     const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin };
-    const end = await queue.partitionRequest(topic, partition, highWatermarkMethod, {}, bounds);
+    const end = await client.partitionRequest(topic, partition, highWatermarkMethod, {}, bounds);
     return offset < end.offset ? { topic, partition, offset, raftGroupId: pin.raftGroupId! } : null;
   } catch (thrown) {
     return nullIfDeleted(thrown);

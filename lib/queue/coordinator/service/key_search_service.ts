@@ -11,10 +11,10 @@ import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_ca
 
 export function serveKeySearch(options: JobServiceOptions): void {
   const handle = groupHandler(options);
-  const { clock, queue, limits: { listedJobs, selectedJobs } } = options;
+  const { clock, client, limits: { listedJobs, selectedJobs } } = options;
   const searchOf = (group: GroupCall, { key }: KeyQuery): KeySearchOptions => ({
     clock,
-    messages: new QueueMessages(queue),
+    messages: new QueueMessages(client),
     current() {
       // A key is part of a message, which the inspect permission does not reveal.
       if (key !== null) group.requireToConsume();

@@ -39,7 +39,7 @@ export interface CoordinatorServiceOptions {
   readonly logger: Logger;
   readonly marks?: Marks | undefined;
   readonly access: Access;
-  readonly queue: Client;
+  readonly client: Client;
   readonly fetchLocally?: LocalFetch;
   readonly topics: TopicDirectory;
   readonly rpc: Handlers<Call>;
@@ -145,7 +145,7 @@ export class Leaderships {
   }
 
   private startCoordinators(coordinatorPartition: CoordinatorPartition, term: number): Leadership {
-    const { access, queue } = this.options;
+    const { access, client } = this.options;
     const context = this.contextOf(coordinatorPartition, term);
     const callPartition = <Request extends PartitionRequest, Reply>(
       { topic, partition, raftGroupId }: PartitionRef,
@@ -153,7 +153,7 @@ export class Leaderships {
       request: Omit<Request, keyof PartitionRequest>,
       deadlineMs: number,
     ) =>
-      queue.partitionRequest(topic, partition, method, request, {
+      client.partitionRequest(topic, partition, method, request, {
         deadlineMs,
         pin: { raftGroupId },
       });
@@ -166,7 +166,7 @@ export class Leaderships {
       leaderLimits: this.tableLimits.budgetOf(coordinatorPartition).limits,
       clusterLevel,
       barrier: () => coordinatorPartition.replica.readBarrier(),
-      managers: queue.managers,
+      managers: client.managers,
       requireConsume: (call, topic) => access.authorize(call.principal, "consume", topic),
       mayConsume: (call, topic) => access.allows(call.principal, "consume", topic),
     });
@@ -182,19 +182,19 @@ export class Leaderships {
     });
     const transactions = new TransactionCoordinator({
       ...context,
-      random: queue.random,
+      random: client.random,
       ensureImported: (topicPartition) => offsetManager.ensureImported(topicPartition),
       close: (topicPartition, ended) =>
         callPartition(topicPartition, closeTransactionsMethod, { ended }, CLOSE_MS),
       outcomeOf: async (producer) =>
-        (await verifyPartition(queue, { ...producer, partitionRef: coordinatorPartition })).ended,
+        (await verifyPartition(client, { ...producer, partitionRef: coordinatorPartition })).ended,
     });
     // The work group coordinator starts even if no worker connects, because it copies dead jobs to
     // the dead-letter topic and reports metrics.
     const work = coordinatorPartition.machine.hasWork
       ? this.newWorkCoordinator(coordinatorPartition, term)
       : null;
-    const scheduler = new Scheduler({ ...context, queue, clusterLevel });
+    const scheduler = new Scheduler({ ...context, client, clusterLevel });
     return { term, offsetManager, groupCoordinator, transactions, scheduler, work };
   }
 
@@ -204,14 +204,14 @@ export class Leaderships {
   ): WorkGroupCoordinator {
     const { replica } = coordinatorPartition;
     const { limits, refresh } = this.tableLimits.budgetOf(coordinatorPartition);
-    const messages = new QueueMessages(this.options.queue, limits, this.options.fetchLocally);
+    const messages = new QueueMessages(this.options.client, limits, this.options.fetchLocally);
     const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
       leaderLimits: limits,
       refreshLimits: refresh,
       messages,
-      historyTransport: historyTransport(this.options.queue, messages),
-      transport: outboxTransport(this.options.queue, coordinatorPartition),
+      historyTransport: historyTransport(this.options.client, messages),
+      transport: outboxTransport(this.options.client, coordinatorPartition),
       scanBudget: this.scanBudget,
       afterRound: this.options.afterRound,
       observeRounds: this.options.observeRounds,

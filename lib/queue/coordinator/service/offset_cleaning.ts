@@ -65,7 +65,7 @@ export class OffsetCleaner {
   private busy = false;
 
   constructor(
-    private readonly queue: Pick<Client, "managers" | "groups">,
+    private readonly client: Pick<Client, "managers" | "groups">,
     private readonly coordinatorOffsets: CoordinatorOffsets,
     private readonly logger: Logger,
   ) {}
@@ -125,7 +125,11 @@ export class OffsetCleaner {
     const below = new Map<string, number>();
     const invented = new Set<string>();
     for (const groups of chunks(queries)) {
-      const response = await this.queue.groups.request(deletedGroupsMethod, { groups }, REQUEST_MS);
+      const response = await this.client.groups.request(
+        deletedGroupsMethod,
+        { groups },
+        REQUEST_MS,
+      );
       for (const threshold of response.groups) below.set(threshold.group, threshold.below);
       for (const { group, generation } of response.neverIssued) {
         invented.add(`${group} ${generation}`);
@@ -140,7 +144,7 @@ export class OffsetCleaner {
     const stored = new Set(storedOffsets.flatMap(({ consumers }) => [...consumers]));
     const unregisteredIds = new Set<number>();
     for (const consumers of chunks([...stored])) {
-      const { managers } = this.queue;
+      const { managers } = this.client;
       const response = await managers.request(unknownConsumersMethod, { consumers }, REQUEST_MS);
       for (const id of response.consumers) unregisteredIds.add(id);
     }

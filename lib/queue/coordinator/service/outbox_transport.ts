@@ -11,24 +11,28 @@ import type { OutboxTransport } from "../work_groups/outbox/outbox_sender.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 
 export function outboxTransport(
-  queue: Client,
+  client: Client,
   { partition: coordinator, epoch: coordinatorEpoch }: CoordinatorPartition,
 ): OutboxTransport {
   return {
     partitionIds: async (topic) =>
-      (await queue.topic(topic)).partitions.map(({ raftGroupId }) => raftGroupId),
-    refresh: () => queue.latestMetadata(),
+      (await client.topic(topic)).partitions.map(({ raftGroupId }) => raftGroupId),
+    refresh: () => client.latestMetadata(),
     async append({ topic, partition, raftGroupId }, batch, number) {
       const request = { batch, coordinator, coordinatorEpoch, number };
       const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId } };
-      return (await queue.partitionRequest(topic, partition, appendOutboxMethod, request, bounds))
+      return (await client.partitionRequest(topic, partition, appendOutboxMethod, request, bounds))
         .baseOffset;
     },
     async deliver(group, notices) {
-      await callCoordinatorOf(queue, group, deliverNoticesMethod, { notices }, REQUEST_TIMEOUT_MS);
+      await callCoordinatorOf(client, group, deliverNoticesMethod, { notices }, REQUEST_TIMEOUT_MS);
     },
     async closedTopics() {
-      const { topics } = await queue.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
+      const { topics } = await client.managers.request(
+        restoredTopicsMethod,
+        {},
+        REQUEST_TIMEOUT_MS,
+      );
       const closed = topics.filter(({ isOpen }) => !isOpen);
       return new Map(closed.map(({ topic, restoreId }) => [topic, restoreId]));
     },

@@ -48,7 +48,7 @@ export type LocalFetch = (
 export class QueueMessages implements MessageSource {
   /** `scanBytes` is the number of bytes to read from a partition in one request. */
   constructor(
-    private readonly queue: Client,
+    private readonly client: Client,
     private readonly limits: Pick<ServerLimits, "scanBytes"> = DEFAULT_LIMITS,
     private readonly fetchLocally?: LocalFetch,
   ) {}
@@ -58,23 +58,23 @@ export class QueueMessages implements MessageSource {
       const message = `Cannot use a topic in a work group: topic ${topic} is internal`;
       throw new TrilogError("invalid_argument", message);
     }
-    const { partitions } = await this.queue.topic(topic);
+    const { partitions } = await this.client.topic(topic);
     return partitions.map(({ partition, raftGroupId }) => ({ topic, partition, raftGroupId }));
   }
 
   async refreshPartitions(topics: readonly string[]): Promise<void> {
     // Only the topics that are already cached are refreshed.
     await Promise.all(topics.map((topic) => this.partitions(topic)));
-    await this.queue.latestMetadata();
+    await this.client.latestMetadata();
   }
 
   offset({ topic, partition }: PartitionRef, at: "earliest" | "latest"): Promise<number> {
-    return this.queue.offset(topic, partition, at);
+    return this.client.offset(topic, partition, at);
   }
 
   async lostRanges({ topic, partition, raftGroupId }: PartitionRef): Promise<readonly LostRange[]> {
     const options = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
-    return (await this.queue.partitionRequest(topic, partition, lostOffsetsMethod, {}, options))
+    return (await this.client.partitionRequest(topic, partition, lostOffsetsMethod, {}, options))
       .ranges;
   }
 
@@ -126,7 +126,7 @@ export class QueueMessages implements MessageSource {
     const request = { ranges, maxBytes: maxBytes - selection.bytes };
     const options = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
     try {
-      const { batches, readTo, startOffset } = await this.queue
+      const { batches, readTo, startOffset } = await this.client
         .partitionRequest(topic, partition, fetchRangesMethod, request, options);
       // The broker knows nothing of the ranges that did not fit into the request.
       selection.addSelected(batches, Math.min(readTo, ranges.at(-1)!.to));
@@ -169,7 +169,7 @@ export class QueueMessages implements MessageSource {
     waitMs: number,
     maxBytes: number = this.limits.scanBytes,
   ) {
-    const { clock } = this.queue;
+    const { clock } = this.client;
     const endMs = clock.monotonicMs() + waitMs;
     const request = {
       offset,
@@ -183,7 +183,7 @@ export class QueueMessages implements MessageSource {
     } as const;
     const send = () => {
       const options = { deadlineMs: request.maxWaitMs + REQUEST_MS, pin: { raftGroupId } };
-      return this.queue.partitionRequest(topic, partition, fetchMethod, request, options);
+      return this.client.partitionRequest(topic, partition, fetchMethod, request, options);
     };
     // After a failure, the call finds the new leader or quarantines a corrupt replica.
     return this.fetchLocally?.({ topic, partition, raftGroupId }, request)?.catch(send) ?? send();
@@ -198,9 +198,14 @@ export class QueueMessages implements MessageSource {
     record: BatchRecord,
     death: Death,
   ): Promise<void> {
-    const { message, identity } = deadLetterOf(sharePartition, record, death, this.queue.clusterId);
+    const { message, identity } = deadLetterOf(
+      sharePartition,
+      record,
+      death,
+      this.client.clusterId,
+    );
     await sendOneMessage(
-      this.queue,
+      this.client,
       topicPartition.topic,
       topicPartition.partition,
       message,
@@ -213,7 +218,7 @@ export class QueueMessages implements MessageSource {
     const { topic, partition } = topicPartition;
     const identities = new Set<number>();
     const endOffset = await this.offset(topicPartition, "latest");
-    let offset = await this.queue.offset(topic, partition, "time", sinceMs);
+    let offset = await this.client.offset(topic, partition, "time", sinceMs);
     while (offset < endOffset) {
       const { batches } = await this.fetch(topicPartition, offset, 0);
       for (const batch of batches) {

@@ -19,12 +19,12 @@ export async function relevantNotices(
   notices: readonly Notice[],
   level: number,
 ): Promise<Notice[]> {
-  const { queue, machine } = follower;
+  const { client, machine } = follower;
   const endOffsets = new Map<string, Promise<number>>();
   const endOffsetOf = (topic: string, partition: number) =>
     endOffsets.getOrInsertComputed(
       `${topic}/${partition}`,
-      () => readEndOffset(queue, topic, partition),
+      () => readEndOffset(client, topic, partition),
     );
   const isYetToBeScanned = async (child: Notice["child"]) =>
     machine.sharePartitionsOf(child.group).some(({ topic }) => topic === child.topic) &&
@@ -49,14 +49,14 @@ export async function relevantNotices(
 }
 
 /** Returns 0 for a partition that does not exist, and infinity for one that is unavailable. */
-async function readEndOffset(queue: Client, topic: string, partition: number): Promise<number> {
+async function readEndOffset(client: Client, topic: string, partition: number): Promise<number> {
   const bounds = { deadlineMs: REQUEST_TIMEOUT_MS / 2 };
-  const read = () => queue.partitionRequest(topic, partition, highWatermarkMethod, {}, bounds);
+  const read = () => client.partitionRequest(topic, partition, highWatermarkMethod, {}, bounds);
   try {
     const { offset } = await read().catch(async (thrown) => {
       if (!isTopicDeletedError(thrown)) throw thrown;
       // The refusal may stem from cached metadata that is older than the partition.
-      await queue.latestMetadata();
+      await client.latestMetadata();
       return await read();
     });
     return offset;

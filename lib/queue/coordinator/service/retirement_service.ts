@@ -41,7 +41,7 @@ export function serveRetirements(options: JobServiceOptions): void {
     const children = jobs.map((job) =>
       cancelsAll ? [] : affectedChildren(machine, ownerOf(job), job.offset)
     );
-    const states = await readChildStates(options.queue, children.flat());
+    const states = await readChildStates(options.client, children.flat());
     let outcomes: Retirement[] = [];
     await coordinator.changeInRound((changes) => {
       outcomes = jobs.map((job, at) => {

@@ -23,7 +23,7 @@ const READ_TIMEOUT_MS = 1_000;
  * `given` has the same messages as the worker has sent them, with its requests for stable keys.
  */
 export async function withOriginsOfSender(
-  queue: Client,
+  client: Client,
   group: GroupCall,
   sender: Delivery,
   stepName: string,
@@ -36,7 +36,7 @@ export async function withOriginsOfSender(
   const owner = group.partition.machine.sharePartition(sender.sharePartition);
   if (owner?.group !== group.name || !isUnfinished(owner, sender.offset)) return messages;
   const key = group.coordinator.steps.idempotencyKeyOf(sender) ??
-    await readKey(queue, owner, sender.offset);
+    await readKey(client, owner, sender.offset);
   if (key === null) return messages;
   return withOrigins(messages, stepKeyOf(key, stepName), requestsIn(group, given));
 }
@@ -46,7 +46,7 @@ export async function withOriginsOfSender(
  * value, so the number of its earlier saves is part of the identity.
  */
 export async function withOriginsOfSave(
-  queue: Client,
+  client: Client,
   group: GroupCall,
   save: StepRequest,
   messages: readonly SentMessage[],
@@ -55,7 +55,7 @@ export async function withOriginsOfSave(
   if (!isRequested.includes(true)) return messages;
   const record = group.partition.machine.records.get(save.sharePartition, save.offset);
   const identity = `${save.name}\n${stepNamed(record, save.name)?.token ?? 0}\n${save.value}`;
-  const marked = await withOriginsOfSender(queue, group, save, identity, messages, save.messages);
+  const marked = await withOriginsOfSender(client, group, save, identity, messages, save.messages);
   return messages.map((message, at) => isRequested[at] ? marked[at] : message);
 }
 
@@ -64,12 +64,12 @@ function requestsIn(group: GroupCall, given: readonly SentMessage[]): boolean[] 
   return given.map(({ headers }) => headers.some(isStableKeyRequest));
 }
 
-async function readKey(queue: Client, owner: SharePartition, offset: number) {
+async function readKey(client: Client, owner: SharePartition, offset: number) {
   const record = await Promise.race([
-    readJob(queue, owner, offset).catch(
+    readJob(client, owner, offset).catch(
       ignoreBecause("the caller allows for an unreadable job", undefined),
     ),
-    sleep(queue.clock, READ_TIMEOUT_MS),
+    sleep(client.clock, READ_TIMEOUT_MS),
   ]);
   return record ? keyOfStoredJob(owner, record) : null;
 }
@@ -84,11 +84,11 @@ export function keyOfStoredJob(
 
 /** Returns the message of a job, or undefined if retention has deleted it. */
 export async function readJob(
-  queue: Client,
+  client: Client,
   owner: SharePartition,
   offset: number,
 ): Promise<BatchRecord | undefined> {
-  const { records } = await new QueueMessages(queue)
+  const { records } = await new QueueMessages(client)
     .readRanges(owner, [{ from: offset, to: offset + 1 }], 1);
   return records.find((one) => one.offset === offset);
 }

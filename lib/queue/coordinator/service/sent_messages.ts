@@ -39,7 +39,7 @@ export interface SentMessagesOptions {
   readonly clock: Clock;
   readonly limits: ServerLimits;
   readonly access: Access;
-  readonly queue: Client;
+  readonly client: Client;
   readonly topics: TopicDirectory;
 }
 
@@ -136,7 +136,7 @@ export class SentMessages {
         const plain = completion.messages.map((message) => ({ ...message, childGroup: null }));
         const accepted = await this.accepted(group.call.principal, plain, action);
         const messages = await withOriginsOfSender(
-          this.options.queue,
+          this.options.client,
           group,
           result,
           "",
@@ -169,9 +169,9 @@ export class SentMessages {
     topic: string,
     messages: readonly SentMessage[],
   ): Promise<string | null> {
-    const { clock, queue } = this.options;
+    const { clock, client } = this.options;
     if (topic === COORDINATOR_TOPIC) return `topic ${topic} is internal`;
-    const metadata = await queue.topic(topic);
+    const metadata = await client.topic(topic);
     if (messages.some(({ key }) => key === null) && await this.isCompacted(metadata)) {
       return `a message has no key, and topic ${topic} is compacted by key. Give the message a key`;
     }
@@ -185,13 +185,13 @@ export class SentMessages {
   }
 
   private describe(group: string): Promise<WorkDescription> {
-    const { clock, queue } = this.options;
+    const { clock, client } = this.options;
     if (clock.monotonicMs() - this.cachedMs >= GROUP_CACHE_MS) {
       [this.groups, this.cachedMs] = [new Map(), clock.monotonicMs()];
     }
     return this.groups.getOrInsertComputed(
       group,
-      () => callCoordinatorOf(queue, group, describeWorkMethod, { group }, REQUEST_TIMEOUT_MS),
+      () => callCoordinatorOf(client, group, describeWorkMethod, { group }, REQUEST_TIMEOUT_MS),
     );
   }
 }

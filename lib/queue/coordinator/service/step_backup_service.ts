@@ -62,7 +62,7 @@ export function serveStepBackups(options: JobServiceOptions): void {
   handle(restoreStepsMethod, async (partition, { page }, call) => {
     // A page sends messages and notices with the authority of a server, to the jobs of any group.
     const coordinator = await coordinatorFor(partition, call);
-    await restorePage(partition, options.queue, page);
+    await restorePage(partition, options.client, page);
     coordinator.wake();
     return {};
   });
@@ -80,14 +80,14 @@ function requireNoStoredFailure({ records }: ViewPage): void {
   throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
 }
 
-async function restorePage(partition: CoordinatorPartition, queue: Client, page: StepsPage) {
+async function restorePage(partition: CoordinatorPartition, client: Client, page: StepsPage) {
   const { machine, replica } = partition;
   const { group, topic: name } = page;
   const refusal = (reason: string) =>
     new TrilogError("invalid_argument", `Cannot restore the steps of ${group}: ${reason}`);
   const problem = problemOfPage(page) ?? problemOfGroup(machine, page);
   if (problem !== null) throw refusal(problem);
-  const topic = await closedTopicNamed(queue, name);
+  const topic = await closedTopicNamed(client, name);
   if (topic === null) throw refusal(`topic ${name} does not belong to an unfinished restore`);
   const nowMs = replica.logTimeMs();
   const records = page.records.map((record) =>
@@ -107,11 +107,11 @@ function problemOfGroup(machine: GroupMachine, { group, topic, records }: StepsP
 }
 
 /** Returns null unless the topic belongs to an unfinished restore. */
-export async function closedTopicNamed(queue: Client, topic: string): Promise<ClosedTopic | null> {
+export async function closedTopicNamed(client: Client, topic: string): Promise<ClosedTopic | null> {
   // The id is read first, so that it cannot be that of a later topic which is open.
-  await queue.latestMetadata();
-  const { raftGroupId } = await queue.route(topic, 0);
-  const { topics } = await queue.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
+  await client.latestMetadata();
+  const { raftGroupId } = await client.route(topic, 0);
+  const { topics } = await client.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
   const closed = topics.find((one) => one.topic === topic && !one.isOpen);
   return closed === undefined ? null : { topic, raftGroupId, restoreId: closed.restoreId };
 }

@@ -82,12 +82,12 @@ export function serveSteps(options: StepServiceOptions): void {
       : context.group.sharePartitions.get(address.raftGroupId);
     const record = owner && machine.records.get(owner.number, address.offset);
     const page = timelinePage(record, from, context);
-    return await withDeadChildren(options.queue, { ...address, group: group.name }, record, page);
+    return await withDeadChildren(options.client, { ...address, group: group.name }, record, page);
   });
   serveChildStates(options);
   options.handle(deliverNoticesMethod, async (partition, { notices }) => {
     const { steps, registration } = await options.coordinatorOf(partition);
-    const follower = { queue: options.queue, machine: partition.machine, registration };
+    const follower = { client: options.client, machine: partition.machine, registration };
     const relevant = await relevantNotices(follower, notices, partition.replica.level);
     const bytes = relevant.reduce((sum, { ending }) => sum + bytesOfEnding(ending), 0);
     if (relevant.length > 0) await withSpace(partition, bytes, () => steps.applyNotices(relevant));
@@ -152,8 +152,15 @@ async function checkedStep(
     const messages = await options.sentMessages.accepted(principal, request.messages, action);
     if (kind === "step" || kind === "cursor") {
       const marked = kind === "step"
-        ? await withOriginsOfSender(options.queue, group, request, name, messages, request.messages)
-        : await withOriginsOfSave(options.queue, group, request, messages);
+        ? await withOriginsOfSender(
+          options.client,
+          group,
+          request,
+          name,
+          messages,
+          request.messages,
+        )
+        : await withOriginsOfSave(options.client, group, request, messages);
       return { request: { ...request, messages: marked }, origin: null };
     }
     if (kind !== "children") return { request: { ...request, messages }, origin: null };
@@ -252,7 +259,7 @@ function laterOptionOf(request: StepRequest) {
 
 /** Throws if a wait is too long, or if retention could delete the job's message during it. */
 async function requireRetention(
-  { queue }: StepServiceOptions,
+  { client }: StepServiceOptions,
   { coordinator, partition: { replica } }: GroupCall,
   { topic }: SharePartition,
   request: StepRequest,
@@ -264,27 +271,27 @@ async function requireRetention(
   const ageMs = Math.max(0, nowMs - (coordinator.steps.timestampOf(request) || nowMs));
   const conflict = waitMs > MAX_DELAY_MS
     ? "a wait lasts at most 100 years"
-    : retentionConflict(await queue.topic(topic), Math.ceil(ageMs + waitMs));
+    : retentionConflict(await client.topic(topic), Math.ceil(ageMs + waitMs));
   if (conflict !== null) throw new TrilogError("invalid_argument", `${action}: ${conflict}`);
 }
 
 /** Reads the parent's message, from which the keys of its children derive. */
 async function originOf(
-  { queue }: StepServiceOptions,
+  { client }: StepServiceOptions,
   machine: GroupMachine,
   owner: SharePartition,
   request: StepRequest,
 ): Promise<ChildOrigin> {
   const { offset, name } = request;
   const { group } = owner;
-  const record = await readJob(queue, owner, offset);
+  const record = await readJob(client, owner, offset);
   if (record === undefined) {
     const message = "Cannot read the parent: retention has deleted its message";
     throw new TrilogError("offset_out_of_range", message);
   }
   const holdsKey = record.key !== null && (machine.group(group)?.settings.ordered ?? false);
   return {
-    token: childTokenOf(queue.newRequestId(), request),
+    token: childTokenOf(client.newRequestId(), request),
     idempotencyKey: stepKeyOf(keyOfStoredJob(owner, record), name),
     isUnderKey: holdsKey || (childHeaderIn(record.headers, group)?.isUnderKey ?? false),
   };

@@ -27,7 +27,7 @@ export class TransactionOwners {
   /** The last known owners by producer id. They stay valid, because only a removal ends ownership. */
   private readonly producerOwners = new RecentMap<number, string>(MAX_CACHED_OWNERS);
 
-  constructor(private readonly access: Access, private readonly queue: Client) {}
+  constructor(private readonly access: Access, private readonly client: Client) {}
 
   /** Returns whether a caller may use an id. Cluster administrators may use all ids. */
   mayUse(coordinatorPartition: CoordinatorPartition, id: string, principal: Principal): boolean {
@@ -62,7 +62,7 @@ export class TransactionOwners {
     principal: Principal,
   ): Promise<void> {
     const query = { producerId, producerEpoch, partitionRef: participant };
-    const { owner } = await verifyPartition(this.queue, query);
+    const { owner } = await verifyPartition(this.client, query);
     if (owner === null) return;
     this.producerOwners.set(producerId, owner);
     if (mayActAs(this.access, principal, owner)) return;
@@ -118,7 +118,7 @@ export class TransactionOwners {
     const cached = this.access.userOf({ kind: "user", name: owner.split(":")[0] });
     if (cached !== null && isOwner(cached, owner)) return false;
     const request = { consistency: "linearizable" } as const;
-    const { users } = await this.queue.managers.request(listUsersMethod, request, LIST_USERS_MS);
+    const { users } = await this.client.managers.request(listUsersMethod, request, LIST_USERS_MS);
     return !users.some((user) => isOwner(user, owner));
   }
 }

@@ -37,7 +37,7 @@ import { TransactionOwners } from "./transaction_owners.ts";
 
 export interface TransactionOptions {
   readonly access: Access;
-  readonly queue: Client;
+  readonly client: Client;
   /** Registers the handler of a method that addresses a coordinator partition. */
   readonly handle: <Request extends PartitionRequest, Reply>(
     method: Method<Request, Reply>,
@@ -66,13 +66,13 @@ export interface TransactionOptions {
 export const MAX_ID_LENGTH = 1_000;
 
 export function serveTransactions(options: TransactionOptions): void {
-  const owners = new TransactionOwners(options.access, options.queue);
+  const owners = new TransactionOwners(options.access, options.client);
   serveChanges(options, owners);
   serveQueries(options, owners);
 }
 
 function serveChanges(
-  { access, queue, handle, transactionCoordinatorOf, recordTopic }: TransactionOptions,
+  { access, client, handle, transactionCoordinatorOf, recordTopic }: TransactionOptions,
   owners: TransactionOwners,
 ): void {
   handle(
@@ -96,7 +96,7 @@ function serveChanges(
     const coordinatorPartitions = [...new Set(groups.map(coordinatorPartitionOf))]
       .map((partition) => ({ topic: COORDINATOR_TOPIC, partition }));
     const topicPartitions = await Promise.all(
-      [...partitions, ...coordinatorPartitions].map((item) => resolvePartition(queue, item)),
+      [...partitions, ...coordinatorPartitions].map((item) => resolvePartition(client, item)),
     );
     requireNotCancelled(call);
     const joined = coordinator.join(id, request, topicPartitions).then(() => ({}));
@@ -206,10 +206,10 @@ function ticketOfId({ machine }: CoordinatorPartition, id: string): string | nul
 }
 
 async function resolvePartition(
-  queue: Client,
+  client: Client,
   { topic, partition }: Omit<PartitionRef, "raftGroupId">,
 ) {
-  const { raftGroupId } = await queue.route(topic, partition);
+  const { raftGroupId } = await client.route(topic, partition);
   return { topic, partition, raftGroupId };
 }
 

@@ -175,7 +175,7 @@ export class WorkGroupService {
         requireRestorable(name, settings, sharePartition?.topic);
         const commands = sharePartition === null
           ? []
-          : [await restoredSharePartition(partition, this.options.queue, name, sharePartition)];
+          : [await restoredSharePartition(partition, this.options.client, name, sharePartition)];
         await coordinator.changes.change(
           name,
           authorize,
@@ -202,7 +202,7 @@ export class WorkGroupService {
     // request could name the id of another partition, and so delete the state of all groups in
     // that partition.
     for (const restarted of restartedPartitions) {
-      await this.options.queue.pinnedRoute(restarted.topic, restarted.partition, restarted);
+      await this.options.client.pinnedRoute(restarted.topic, restarted.partition, restarted);
     }
     const ids = new Set(partitionRefs.map(({ raftGroupId }) => raftGroupId));
     const removed = machine.sharePartitionsOf(name).filter(({ raftGroupId }) =>
@@ -243,7 +243,7 @@ export class WorkGroupService {
   private describe(
     { partition, coordinator, name, permissions, call }: GroupCall,
   ): WorkDescription | Promise<WorkDescription> {
-    const { clock, queue } = this.options;
+    const { clock, client } = this.options;
     const description = describeWorkGroup(
       clock,
       partition,
@@ -254,7 +254,7 @@ export class WorkGroupService {
     if (!description.settings.history || levelOf(call.caller) >= TOPIC_RETENTION_LEVEL) {
       return description;
     }
-    return withTopicRetention(queue, description.settings, Math.ceil(call.deadlineMs / 2))
+    return withTopicRetention(client, description.settings, Math.ceil(call.deadlineMs / 2))
       .then((settings) => ({ ...description, settings }));
   }
 

@@ -208,7 +208,7 @@ export function withLogTimes<Saved extends SavedTable>(
 /** Returns the command that restores a share partition from the backup of an earlier release. */
 export async function restoredSharePartition(
   coordinatorPartition: CoordinatorPartition,
-  queue: Pick<Client, "topic">,
+  client: Pick<Client, "topic">,
   group: string,
   sharePartition: NonNullable<RequestOf<typeof restoreSharePartitionMethod>["sharePartition"]>,
 ): Promise<CoordinatorCommand> {
@@ -220,7 +220,7 @@ export async function restoredSharePartition(
   if (!Number.isSafeInteger(end)) {
     throw new TrilogError("invalid_argument", `Cannot ${action}: there are too many jobs`);
   }
-  const { partitions } = await queue.topic(sharePartition.topic);
+  const { partitions } = await client.topic(sharePartition.topic);
   const topicPartition = partitions.find(({ partition }) => partition === sharePartition.partition);
   if (topicPartition === undefined) throw noSuchPartition(action, sharePartition);
   return {

@@ -83,7 +83,7 @@ export class MessageMover {
     const unsent = await Promise.all(origins.map(async (origin) => {
       const group = sqsGroupOf(origin);
       const partition = coordinatorPartitionOf(group);
-      return (await flushDeadLetters(this.context.queue, partition, origin, REQUEST_MS))
+      return (await flushDeadLetters(this.context.client, partition, origin, REQUEST_MS))
         .filter((letters) => letters.group === group && letters.deadLetterTopic === name);
     }));
     return unsent.flat().filter(({ state }) => state === "sending" || state === "stalled")
@@ -192,11 +192,11 @@ export class MessageMover {
     { group, number }: SharePartition,
     { id, startedAtMs }: MoveTask,
   ): Promise<"gone" | "hidden" | "visible"> {
-    const { queue, partition: { machine, replica } } = this.context;
+    const { client, partition: { machine, replica } } = this.context;
     if (this.startEnds.get(number)?.id !== id) {
       const ends = new Map<number, number>();
       for (const one of machine.sharePartitionsOf(group)) {
-        ends.set(one.number, await queue.offset(one.topic, one.partition, "time", startedAtMs));
+        ends.set(one.number, await client.offset(one.topic, one.partition, "time", startedAtMs));
       }
       this.startEnds.set(number, { id, ends });
     }
@@ -236,7 +236,7 @@ export class MessageMover {
     { sharePartition, record: { key, value, offset, headers: original, compression } }:
       HiddenMessage,
   ): Promise<MoveTask["failure"]> {
-    const { queue } = this.context;
+    const { client } = this.context;
     const origin = deadLetterSourceOf(original);
     const topic = destination ?? origins.find((name) => name === origin);
     if (topic === undefined) return "unknown_origin";
@@ -245,10 +245,10 @@ export class MessageMover {
     );
     const identity = identityOf(`${id} ${sharePartition.raftGroupId} ${offset}`);
     try {
-      const { length } = (await queue.topic(topic)).partitions;
+      const { length } = (await client.topic(topic)).partitions;
       const partition = key === null ? offset % length : partitionOfKey(key.slice(), length);
       const message = { key, value, headers, compression };
-      await sendOneMessage(queue, topic, partition, message, identity, REQUEST_MS);
+      await sendOneMessage(client, topic, partition, message, identity, REQUEST_MS);
       return null;
     } catch (thrown) {
       if (isTopicDeletedError(thrown)) return "no_such_queue";

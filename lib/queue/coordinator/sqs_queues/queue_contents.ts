@@ -78,14 +78,14 @@ export async function purgeMessages(
 
 /** Expires the messages that are too old, without reading them. Hidden messages expire later. */
 async function expireOldMessages(
-  { queue, coordinator, partition: { replica } }: QueueContext,
+  { client, coordinator, partition: { replica } }: QueueContext,
   { topic, partition, number, table }: SharePartition,
   retentionMs: number,
 ): Promise<void> {
   const nowMs = replica.logTimeMs();
   const limitMs = replica.time.trustedMs() - retentionMs;
   if (limitMs <= 0 || table.earliestMs() > nowMs) return;
-  const end = await queue.offset(topic, partition, "time", limitMs + 1);
+  const end = await client.offset(topic, partition, "time", limitMs + 1);
   // A message without a timestamp may seem too old. A message that was never delivered therefore
   // expires only if its due time is also older than the retention time.
   const expired = (from: number) =>

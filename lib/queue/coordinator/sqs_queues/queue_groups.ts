@@ -22,7 +22,7 @@ import type { Marks } from "../../../base/marks.ts";
 export interface QueueContext {
   readonly marks?: Marks | undefined;
   readonly clock: Clock;
-  readonly queue: Client;
+  readonly client: Client;
   readonly partition: CoordinatorPartition;
   readonly coordinator: WorkGroupCoordinator;
 }
@@ -168,11 +168,11 @@ export class QueueGroups {
 
   /** Removes the partitions that no longer exist from a group, and returns the topic's current ones. */
   private async forgetDeleted(name: string): Promise<string[]> {
-    const { queue, partition } = this.context;
+    const { client, partition } = this.context;
     // The group is read first, so that it has no partition that is newer than the metadata.
     const known = partition.machine.sharePartitionsOf(sqsGroupOf(name))
       .filter(({ topic }) => topic === name).map(({ raftGroupId }) => raftGroupId);
-    await queue.latestMetadata();
+    await client.latestMetadata();
     const current = await this.partitionIdsOf(name);
     const raftGroupIds = known.filter((id) => !current.includes(id));
     if (raftGroupIds.length > 0) await partition.changeGroup({ kind: "forget", raftGroupIds });
@@ -182,7 +182,7 @@ export class QueueGroups {
   /** Returns the Raft group ids of a topic's partitions, or none if it does not exist. */
   private async partitionIdsOf(topic: string): Promise<string[]> {
     try {
-      return (await this.context.queue.topic(topic)).partitions.map((one) => one.raftGroupId);
+      return (await this.context.client.topic(topic)).partitions.map((one) => one.raftGroupId);
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
       return [];

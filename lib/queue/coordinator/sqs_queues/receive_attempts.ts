@@ -160,14 +160,14 @@ export class ReceiveAttempts {
 
   /** Returns the messages of an attempt, or null if any of them has changed. */
   private async read({ picked }: Attempt): Promise<HiddenMessage[] | null> {
-    const { queue } = this.context;
+    const { client } = this.context;
     const messages: HiddenMessage[] = [];
     let page: readonly BatchRecord[] = [];
     for (const [at, { sharePartition, offset, attempt }] of picked.entries()) {
       if (!picked.every((message) => this.isUnchanged(message))) return null;
       const find = () => page.find((record) => record.offset === offset);
       if (sharePartition !== picked[at - 1]?.sharePartition || find() === undefined) {
-        page = (await new QueueMessages(queue).read(sharePartition, offset)).records;
+        page = (await new QueueMessages(client).read(sharePartition, offset)).records;
       }
       const record = find();
       if (record === undefined) return null;

@@ -39,7 +39,7 @@ export interface SqsServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly marks?: Marks | undefined;
-  readonly queue: Client;
+  readonly client: Client;
   readonly topics: TopicDirectory;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
@@ -154,8 +154,8 @@ export class SqsService {
   private queuesOf(partition: CoordinatorPartition, coordinator: WorkGroupCoordinator): Queues {
     let queues = this.queues.get(coordinator);
     if (queues !== undefined) return queues;
-    const { clock, logger, marks, queue, topics } = this.options;
-    const context = { clock, marks, queue, partition, coordinator };
+    const { clock, logger, marks, client, topics } = this.options;
+    const context = { clock, marks, client, partition, coordinator };
     const attempts = new ReceiveAttempts(context);
     queues = {
       ...context,

@@ -48,7 +48,7 @@ export interface LiveNode extends CoordinatorNode {
 export interface GroupsHost extends
   Pick<
     KafkaHost,
-    "clock" | "managers" | "groups" | "queue" | "newRequestId" | "level" | "logger"
+    "clock" | "managers" | "groups" | "client" | "newRequestId" | "level" | "logger"
   > {
   readonly topicIds: TopicIds;
   /**
@@ -65,9 +65,9 @@ export interface GroupsHost extends
  * permissions.
  */
 export function coordinatorAccess(
-  { queue, managers }: Pick<GroupsHost, "queue" | "managers">,
+  { client, managers }: Pick<GroupsHost, "client" | "managers">,
 ): CoordinatorAccess {
-  return { partitionRequest: (...args) => queue.partitionRequest(...args), managers };
+  return { partitionRequest: (...args) => client.partitionRequest(...args), managers };
 }
 
 /**
@@ -75,10 +75,10 @@ export function coordinatorAccess(
  * coordinators check that client's permissions.
  */
 export function coordinatorAccessFor(
-  { queue, managers }: Pick<GroupsHost, "queue" | "managers">,
+  { client, managers }: Pick<GroupsHost, "client" | "managers">,
   { login, host }: KafkaPeer,
 ): CoordinatorAccess {
-  return { ...delegatedPartitions(queue, login.principal!, host), managers };
+  return { ...delegatedPartitions(client, login.principal!, host), managers };
 }
 
 /**
@@ -95,7 +95,7 @@ export function requestOnBehalfOf<
   Request extends PartitionRequest & { readonly asker: Requester | null },
   Reply,
 >(
-  host: Pick<GroupsHost, "queue" | "managers">,
+  host: Pick<GroupsHost, "client" | "managers">,
   peer: KafkaPeer,
   coordinatorPartition: number,
   method: Method<Request, Reply>,
@@ -171,8 +171,8 @@ export function isServerAssigned({ protocolType }: KafkaGroupView): boolean {
  * Returns whether a share group has this name. The answer only selects an error code, so it is
  * false if the coordinator does not respond.
  */
-export async function isShareGroup({ queue }: GroupsHost, group: string): Promise<boolean> {
-  return await settingsOfWork(queue, group).catch(
+export async function isShareGroup({ client }: GroupsHost, group: string): Promise<boolean> {
+  return await settingsOfWork(client, group).catch(
     ignoreBecause("the answer only selects an error code", null),
   ) !== null;
 }

@@ -131,7 +131,7 @@ async function offsetsOf(
   // a deleted group of the same name.
   const generation = isClassic(view) ? view.generation : null;
   const request = { group: groupId, born: view.born, generation };
-  const queue = withFailFastTimeout(host.queue);
+  const client = withFailFastTimeout(host.client);
   const namedTopics = topics.map(({ name, partitionIndexes: partitions }) => ({
     name,
     partitions,
@@ -146,7 +146,7 @@ async function offsetsOf(
   const found = await mapPartitions(host.clock, namedTopics, async (index, { name }) => {
     if (!mayConsume(context, [name])) return noOffset(index, kafkaError.topicAuthorizationFailed);
     const pin = { raftGroupId: raftGroups?.get(name)?.[index] ?? null };
-    return await readOffset(queue, name, index, pin, request, context);
+    return await readOffset(client, name, index, pin, request, context);
   }, context.peer.signal);
   // Clients retry if this error code is reported for the whole group, but treat the same code as
   // fatal if it is reported for a partition.
@@ -190,7 +190,7 @@ function withoutOffsets(
 }
 
 async function readOffset(
-  queue: Partitions,
+  client: Partitions,
   topic: string,
   partitionIndex: number,
   pin: PartitionPin,
@@ -199,7 +199,7 @@ async function readOffset(
 ): Promise<FetchedPartition> {
   try {
     const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, group: request.group, pin };
-    const { offset, metadata, undecided, leaderEpoch } = await queue
+    const { offset, metadata, undecided, leaderEpoch } = await client
       .partitionRequest(topic, partitionIndex, storedOffsetMethod, request, bounds);
     if (undecided && requireStable) {
       return noOffset(partitionIndex, kafkaError.unstableOffsetCommit);
@@ -225,7 +225,7 @@ async function readOffset(
 
 async function allPartitions(host: GroupsHost, topics: readonly string[]) {
   return await mapInSlices(host.clock, topics, async (name) => {
-    const { partitions } = await host.queue.topic(name).catch((thrown) => {
+    const { partitions } = await host.client.topic(name).catch((thrown) => {
       // The coordinator may not know yet that the topic was deleted.
       if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
       return { partitions: [] };

@@ -51,7 +51,7 @@ const SHORT_TIMEOUT_MS = 250;
 
 /** The first version of OffsetCommit and OffsetFetch that identifies topics by id. */
 export const TOPIC_IDS_MIN_VERSION = 10;
-export type Partitions = Pick<GroupsHost["queue"], "partitionRequest">;
+export type Partitions = Pick<GroupsHost["client"], "partitionRequest">;
 type Commit = KafkaRequest<"OffsetCommit">;
 /**
  * The first version of OffsetCommit that KIP-848 consumers may send, and that reports a missing
@@ -92,7 +92,7 @@ async function commitOffsets(host: CommitsHost, request: Commit, context: Reques
   const isAccepted = memberGenerations !== null && !("errorCode" in memberGenerations) &&
     !topics.some(({ partitions }) => partitions.some(isTooLarge));
   const exists = isAccepted ? () => true : await existingPartitions(host, topics);
-  const queue = withFailFastTimeout(host.queue);
+  const client = withFailFastTimeout(host.client);
   const timeSlice = new TimeSlice(host.clock);
   let fencedCode: Promise<KafkaErrorCode> | undefined;
   const commitPartition = async (
@@ -109,7 +109,7 @@ async function commitOffsets(host: CommitsHost, request: Commit, context: Reques
     if (isTooLarge(partition)) return kafkaError.offsetMetadataTooLarge;
     const offset = committedOffset >= 0 || committedOffset === EARLIEST ? committedOffset : null;
     const toStore = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
-    const code = await storeOffset(queue, groupId, generation, topic, index, toStore);
+    const code = await storeOffset(client, groupId, generation, topic, index, toStore);
     if (code !== kafkaError.illegalGeneration || memberGenerations === null) return code;
     const isOfEpoch = isOfConsumer && context.version >= MEMBER_EPOCH_MIN_VERSION;
     fencedCode ??= fencedCommitCode(host, request, context, isOfEpoch);
@@ -189,18 +189,18 @@ export function leaderEpochOf(
 }
 
 /**
- * Wraps `queue` for the duration of one client request. After the first temporary error, the
+ * Wraps `client` for the duration of one client request. After the first temporary error, the
  * remaining partitions get a short timeout. Otherwise, the request could take so long that the
  * member's session expires: each partition without a leader uses up its whole timeout, only a few
  * partitions are contacted at once, and the member's heartbeats are queued behind the request.
  */
-export function withFailFastTimeout(queue: Partitions): Partitions {
+export function withFailFastTimeout(client: Partitions): Partitions {
   let maxTimeoutMs = REQUEST_TIMEOUT_MS;
   return {
     async partitionRequest(topic, partition, method, request, bounds) {
       const shortenedBounds = { ...bounds, deadlineMs: Math.min(bounds.deadlineMs, maxTimeoutMs) };
       try {
-        return await queue.partitionRequest(topic, partition, method, request, shortenedBounds);
+        return await client.partitionRequest(topic, partition, method, request, shortenedBounds);
       } catch (thrown) {
         if (isTemporary(thrown)) maxTimeoutMs = SHORT_TIMEOUT_MS;
         throw thrown;
@@ -288,7 +288,7 @@ export async function reserveGeneration(
 }
 
 async function storeOffset(
-  queue: Partitions,
+  client: Partitions,
   group: string,
   commitGeneration: CommitGeneration,
   topic: string,
@@ -301,11 +301,11 @@ async function storeOffset(
     let { offset } = toStore;
     if (offset === EARLIEST) {
       const bounds = () => ({ deadlineMs: REQUEST_TIMEOUT_MS });
-      offset = await new PartitionReads(queue, { topic, partition }, bounds).offset("earliest");
+      offset = await new PartitionReads(client, { topic, partition }, bounds).offset("earliest");
     }
     const request = { group, generation, born, ...toStore, offset, member };
     const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, group };
-    await queue.partitionRequest(topic, partition, storeOffsetMethod, request, bounds);
+    await client.partitionRequest(topic, partition, storeOffsetMethod, request, bounds);
     return kafkaError.none;
   } catch (thrown) {
     return partitionError(thrown);
@@ -359,7 +359,7 @@ export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
       if (subscribed.has(topic)) return { errorCode: kafkaError.groupSubscribedToTopic };
       return { generation, born };
     };
-    const queue = withFailFastTimeout(host.queue);
+    const client = withFailFastTimeout(host.client);
     const timeSlice = new TimeSlice(host.clock);
     return {
       errorCode: kafkaError.none,
@@ -371,7 +371,7 @@ export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
           partitions: await mapInSlices(timeSlice, partitions, async ({ partitionIndex }) => ({
             partitionIndex,
             errorCode: await storeOffset(
-              queue,
+              client,
               groupId,
               exists(name, partitionIndex) || !mayConsume(context, [name])
                 ? commitGeneration

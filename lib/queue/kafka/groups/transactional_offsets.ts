@@ -72,7 +72,7 @@ async function prepareCommits(
     partitions.map(({ partitionIndex }) => ({ partitionIndex, offset: null, errorCode }));
   if (!mayConsume(context, [topic])) return refuse(kafkaError.topicAuthorizationFailed);
   try {
-    // The cache of `host.queue` may still describe a deleted topic of the same name.
+    // The cache of `host.client` may still describe a deleted topic of the same name.
     const raftGroupIds = (await host.topicIds.raftGroupsOf([topic])).get(topic);
     if (raftGroupIds === undefined) return refuse(kafkaError.unknownTopicOrPartition);
     const generations = memberGenerations ?? await generationWithoutMember(host, group, topic);

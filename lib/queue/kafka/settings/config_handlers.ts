@@ -95,7 +95,7 @@ function describeHandler(
     }
     if (name === "") throw invalidRequest("a resource", "its name is empty");
     if (resourceType === ResourceType.group) {
-      return await describeShareGroup({ queue: coordinatorAccessFor(host, context.peer) }, name);
+      return await describeShareGroup({ client: coordinatorAccessFor(host, context.peer) }, name);
     }
     // A broker has no loggers, but it must exist.
     if (resourceType === ResourceType.brokerLogger) await brokerSettings(context, name);

@@ -96,7 +96,7 @@ async function nameRefusal(
   if (view?.state === "dead") return null;
   // Earlier releases let a consumer group take the name of a share group.
   const settings = view &&
-    await settingsOfWork(host.queue, group).catch(
+    await settingsOfWork(host.client, group).catch(
       ignoreBecause("the client gets a retriable code", undefined),
     );
   if (view === null || settings === undefined) {
@@ -106,10 +106,10 @@ async function nameRefusal(
   return settings === null ? heartbeatError(kafkaError.groupIdNotFound, message) : null;
 }
 
-async function assignmentOf({ topicIds, queue }: GroupsHost, topics: readonly string[]) {
+async function assignmentOf({ topicIds, client }: GroupsHost, topics: readonly string[]) {
   const ids = await topicIds.idsOf(topics);
   return await Promise.all([...ids].map(async ([name, topicId]) => {
-    const { partitions } = await queue.topic(name).catch(
+    const { partitions } = await client.topic(name).catch(
       ignoreBecause("the next heartbeat corrects the assignment", { partitions: [] }),
     );
     return { topicId, partitions: partitions.map(({ partition }) => partition) };

@@ -23,7 +23,7 @@ import type { KafkaHost } from "../host.ts";
 import { SettingType } from "../settings/topic_settings.ts";
 
 interface CoordinatorAccess {
-  readonly queue: Pick<KafkaHost["queue"], "partitionRequest">;
+  readonly client: Pick<KafkaHost["client"], "partitionRequest">;
 }
 
 interface ShareSetting {
@@ -83,18 +83,18 @@ const shareSettings: Readonly<Record<string, ShareSetting>> = {
  * group gets Kafka's defaults, and an existing group keeps its settings.
  */
 export async function initialSettings(
-  { queue }: CoordinatorAccess,
+  { client }: CoordinatorAccess,
   group: string,
 ): Promise<SettingsUpdate> {
-  const isNew = await settingsOfWork(queue, group) === null;
+  const isNew = await settingsOfWork(client, group) === null;
   return { ...UNCHANGED_SETTINGS, retries: isNew ? DEFAULT_DELIVERY_LIMIT - 1 : null };
 }
 
 export async function describeShareGroup(
-  { queue }: CoordinatorAccess,
+  { client }: CoordinatorAccess,
   name: string,
 ): Promise<DescribedSetting[]> {
-  const settings = await settingsOfWork(queue, requireName(name));
+  const settings = await settingsOfWork(client, requireName(name));
   return Object.entries(shareSettings).map(
     ([name, { type, defaultValue, documentation, fromWorkSettings }]) => {
       const value = (settings && fromWorkSettings(settings)) ?? defaultValue;
@@ -104,7 +104,7 @@ export async function describeShareGroup(
 }
 
 export async function changeShareGroup(
-  host: Pick<KafkaHost, "queue" | "managers" | "newRequestId">,
+  host: Pick<KafkaHost, "client" | "managers" | "newRequestId">,
   name: string,
   changes: readonly Setting[],
 ): Promise<void> {

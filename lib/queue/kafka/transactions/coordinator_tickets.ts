@@ -75,7 +75,7 @@ export async function grantTicketInAdvance(
   const request = { asker: requesterOf(peer.login.principal!, peer.host), id };
   try {
     const response = await callCoordinatorOf(
-      host.queue,
+      host.client,
       id,
       transactionalIdsMethod,
       request,

@@ -13,7 +13,7 @@ import { type GroupsHost, requestOnBehalfOf } from "../groups/host.ts";
 
 /** Asks the producer's coordinator. Returns null if that is unavailable, so that the client must retry. */
 export async function whyNoTransaction(
-  host: Pick<GroupsHost, "queue" | "managers">,
+  host: Pick<GroupsHost, "client" | "managers">,
   peer: KafkaPeer,
   id: string | null,
   { producerId, producerEpoch }: ProducerIdentity,

@@ -171,7 +171,7 @@ export class GroupsWorld {
         const alive = [2, 1].map((other) => ({ ...node(other), isConnected: isConnected(other) }));
         return Promise.resolve({ self: node(nodeId), alive });
       },
-      queue: {
+      client: {
         topic: (name) => Promise.resolve(topicOf(name, PARTITIONS, 1, LEADERLESS)),
         partitionRequest: async (topic, index, method, request, { deadlineMs }) => {
           if (index >= this.leaderlessFrom) {

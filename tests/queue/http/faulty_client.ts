@@ -5,11 +5,11 @@
 
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";
-import type { Queue } from "../../../lib/queue/http/exchange.ts";
+import type { ApiClient } from "../../../lib/queue/http/exchange.ts";
 import type { TopicMetadata } from "../../../lib/queue/protocol/mod.ts";
 import { dequeueMethod } from "../../../lib/queue/protocol/registrations/broker_methods.ts";
 
-export class FaultyQueue implements Queue {
+export class FaultyClient implements ApiClient {
   /** While it is set, every request to the managers throws this error. */
   failure: TrilogError | null = null;
   /**
@@ -36,7 +36,7 @@ export class FaultyQueue implements Queue {
     return this.client.kv;
   }
 
-  readonly managers: Queue["managers"] = {
+  readonly managers: ApiClient["managers"] = {
     request: (...parameters) =>
       this.failure === null
         ? this.client.managers.request(...parameters)
@@ -76,7 +76,7 @@ export class FaultyQueue implements Queue {
     return { isHeld: held.promise, release: released.resolve };
   }
 
-  readonly partitionRequest: Queue["partitionRequest"] = async (
+  readonly partitionRequest: ApiClient["partitionRequest"] = async (
     topic,
     partition,
     method,
