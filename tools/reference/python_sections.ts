@@ -18,7 +18,8 @@ export const PYTHON_MODULES: readonly Library[] = [
       "Events": "Event Subscription SubscriptionOptions Published",
       "Limits, debouncing and history": "Rate PerKey KeyList KeyCounts Debounce History",
       "Searching for jobs": "SearchFilter SearchPage FoundJob SearchOmission JobHistory LogLine " +
-        "RerunReport LeftOutJobs StillDeadJobs",
+        "Timeline TimelineStep TimelineChild StepFailure PendingSignal RerunReport LeftOutJobs " +
+        "StillDeadJobs",
       "Producers and consumers": "Producer Consumer Message",
       "Errors": "TrilogError",
       "asyncio and ASGI": "AsyncClient AsyncQueue AsyncJob AsyncJobHandle AsyncAddedJob " +
