@@ -18,6 +18,7 @@ import { featuresAt } from "./cluster/features.ts";
 import {
   apiNameOf,
   isSupported,
+  readClientIdIfValid,
   readRequestBody,
   readRequestHeader,
   writeResponse,
@@ -133,6 +134,16 @@ export type Handler<Name extends ApiName> = (
 /** The handlers by API name. The dispatcher itself answers ApiVersions. */
 export type Handlers = { readonly [Name in Exclude<ApiName, "ApiVersions">]?: Handler<Name> };
 
+/** A request whose API or version is not supported. */
+export interface RefusedRequest {
+  /** It is undefined if the API is unknown. */
+  readonly name: ApiName | undefined;
+  readonly key: number;
+  readonly version: number;
+  readonly host: string;
+  readonly clientId: string | null;
+}
+
 export class Dispatcher {
   private readonly handlers: { readonly [Name in ApiName]?: Handler<Name> };
 
@@ -146,6 +157,7 @@ export class Dispatcher {
     handlers: Handlers,
     private readonly level = () => HIGHEST_LEVEL,
     isMisrouted: (request: KafkaRequest<"ApiVersions">) => boolean = () => false,
+    private readonly onRefused: (request: RefusedRequest) => void = () => {},
   ) {
     const { rebootstrapRequired, none } = kafkaError;
     this.handlers = {
@@ -178,6 +190,14 @@ export class Dispatcher {
     }
     const handler = name && this.handlers[name] as Handler<ApiName> | undefined;
     if (name === undefined || handler === undefined || !isSupported(name, header.version)) {
+      const { key, version } = header;
+      this.onRefused({
+        name,
+        key,
+        version,
+        host: peer.host,
+        clientId: readClientIdIfValid(reader),
+      });
       const reason = `version ${header.version} of ${name ?? `API ${header.key}`} is not supported`;
       throw new TrilogError("unsupported_version", `Cannot answer Kafka client: ${reason}`);
     }

@@ -31,6 +31,7 @@ import { ClusterView } from "./cluster/cluster_view.ts";
 import { configHandlers } from "./settings/config_handlers.ts";
 import { KafkaConnection } from "./connection.ts";
 import { Dispatcher, type Handlers, type KafkaPeer } from "./dispatcher.ts";
+import { RefusedVersionLog } from "./refused_versions.ts";
 import { fetchHandler, UnreadResponses } from "./fetch/fetching.ts";
 import { groupHandlers } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
@@ -101,6 +102,7 @@ export class KafkaGateway implements OtherProtocol {
     this.saltOf = (name) => hmac(secret, utf8(name));
     const groupsHost = { ...host, nodes: view.coordinators.bind(view), topicIds: view };
     const metadata = metadataHandler(host, view, configs);
+    const refusedVersions = new RefusedVersionLog(host.logger, host.clock);
     this.dispatcher = new Dispatcher(
       withUnknownPartitions(host, view, {
         Produce: withProduceHints(host, view, produceHandler(host, configs)),
@@ -122,6 +124,7 @@ export class KafkaGateway implements OtherProtocol {
       }),
       host.level,
       (request) => view.isMisrouted(request),
+      (request) => refusedVersions.write(request),
     );
   }
 

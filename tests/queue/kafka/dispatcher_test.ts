@@ -1,6 +1,10 @@
 /** These tests check how the dispatcher routes requests and negotiates API versions. */
 
 import { assertEquals, assertRejects } from "@std/assert";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { createLogger } from "../../../lib/base/logging/logger.ts";
+import { RefusedVersionLog } from "../../../lib/queue/kafka/refused_versions.ts";
+import { VirtualClock } from "../../support/virtual_time.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
@@ -80,4 +84,34 @@ Deno.test("a client that expects a different broker is asked to bootstrap again"
   const errorCode = async (clusterId: string | null) =>
     (await dispatch(strict, "ApiVersions", 5, { clusterId })).errorCode;
   assertEquals([await errorCode(null), await errorCode("other")], [0, 129]);
+});
+
+Deno.test("a refused version is logged once a minute for each request, whatever the client's id", async () => {
+  const [clock, lines] = [new VirtualClock(), []];
+  const write = (_line: string, fields: object) => lines.push(fields);
+  const log = new RefusedVersionLog(
+    createLogger({ level: "warn", format: "text", clock, write }),
+    clock,
+  );
+  const logging = new Dispatcher({}, undefined, undefined, (request) => log.write(request));
+  const refuse = (key: number, clientId: string, length = clientId.length) => {
+    const frame = Uint8Array.of(0, key, 0, 0, 0, 0, 0, 1, 0, length, ...utf8(clientId));
+    return assertRejects(() => logging.respond(frame, PEER), TrilogError, "is not supported");
+  };
+  await refuse(8, `a\n${"b".repeat(200)}`);
+  await refuse(8, "another");
+  await refuse(200, "cut off", 100);
+  await refuse(201, "unknown too");
+  await clock.run(60_000);
+  await refuse(8, "later");
+  assertEquals(
+    lines.map((
+      { request, version, supported, clientId },
+    ) => [request, version, supported, clientId]),
+    [
+      ["OffsetCommit", 0, "1 to 10", `"a\\u{a}${"b".repeat(58)}"...`],
+      ["API 200", 0, "none", '""'],
+      ["OffsetCommit", 0, "1 to 10", '"later"'],
+    ],
+  );
 });

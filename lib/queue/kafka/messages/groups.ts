@@ -148,7 +148,7 @@ export const LeaveGroup = api({
 
 export const OffsetCommit = api({
   key: 8,
-  versions: [2, 10],
+  versions: [1, 10],
   flexibleFrom: 8,
   atLevel1: [2, 7],
   request: {
@@ -160,6 +160,8 @@ export const OffsetCommit = api({
         partitionIndex: t.int32,
         committedOffset: t.int64,
         committedLeaderEpoch: t.since(6, t.int32, -1),
+        /** It is ignored, because offsets expire with their group and not one by one. */
+        commitTimestamp: t.within(1, 1, t.int64, -1),
         committedMetadata: t.nullable(t.string),
       }),
     }),

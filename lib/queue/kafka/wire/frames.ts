@@ -3,6 +3,7 @@
  * read expect a frame without its length prefix. Functions that write include the prefix.
  */
 
+import { toTrilogError } from "../../../base/errors.ts";
 import type { Api } from "./api.ts";
 import {
   type ApiName,
@@ -49,6 +50,16 @@ export function formatOf(name: ApiName, version: number): Format {
 
 export function readRequestHeader(reader: WireReader): RequestHeader {
   return { key: reader.int16(), version: reader.int16(), correlationId: reader.int32() };
+}
+
+/** Reads the client id that follows the header, in any version. Returns null if it is malformed. */
+export function readClientIdIfValid(reader: WireReader): string | null {
+  try {
+    return clientIdType.read(reader, INFLEXIBLE);
+  } catch (thrown) {
+    if (toTrilogError(thrown).code === "malformed") return null;
+    throw thrown;
+  }
 }
 
 /** Reads the rest of a request after its header. Trailing bytes are ignored. */

@@ -48,3 +48,13 @@ Deno.test("a commit without a member follows a reset, a deletion and a member", 
   await cluster.failOver();
   await stores(5);
 });
+
+Deno.test("version 1 of OffsetCommit, which Sarama 1.38 sends, commits the offset", async () => {
+  const cluster = await GroupCluster.start(1);
+  const partitions = [
+    { partitionIndex: 0, committedOffset: 7, commitTimestamp: 1, committedMetadata: "" },
+  ];
+  const request = { groupId: "g", ...NO_MEMBER, topics: [{ name: "t", partitions }] };
+  const { topics } = await cluster.kafka("OffsetCommit", 1, request);
+  assertEquals([topics[0].partitions[0].errorCode, await committed(cluster)], [0, 7]);
+});
