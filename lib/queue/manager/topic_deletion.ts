@@ -59,7 +59,10 @@ export class TopicDeletionGuard {
    * a topic does not wait for stalled letters either.
    */
   async awaitDeadLetters(deletion: TopicDeletion): Promise<void> {
-    const { topic, timeoutMs, isOnFullDisk, isLost } = deletion;
+    const { topic, timeoutMs, isLost } = deletion;
+    // A second inquiry could use up the caller's time, and could contradict the first.
+    let inquiry: Promise<boolean> | undefined;
+    const isOnFullDisk = () => inquiry ??= deletion.isOnFullDisk();
     const skipped: Silence[] = [];
     let mayReturn = false;
     const lists = await Promise.all(
