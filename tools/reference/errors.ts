@@ -14,8 +14,7 @@ const EXAMPLE = [
   md.codeBlock(
     "console",
     "$ trilog topic describe orders",
-    "trilog: Cannot describe topic orders: there is no such topic; create it with " +
-      "trilog topic create orders (no_such_topic)",
+    "trilog: Cannot describe topic orders: there is no such topic. ... (no_such_topic)",
     "$ curl -s http://127.0.0.1:9001/topics/orders",
     '{"status":"failure","message":"Cannot show topic orders: there is no such topic",' +
       '"code":"no_such_topic"}',

@@ -31,6 +31,8 @@ import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
 import { deletionCommand } from "../shared/queue_client.ts";
+import { countUnfinishedJobs, jobCountText } from "../topic/unfinished_jobs.ts";
+import { UNDELETE_PAGE } from "../../queue/client/connection/missing_topics.ts";
 import { drawRange } from "./restore_range.ts";
 import { sharedGroupsOf } from "./restore_only.ts";
 
@@ -64,7 +66,11 @@ export async function refuseExisting(
     ? ", from an unfinished restore of another file or with other flags. Resume that restore, " +
       "or delete it with --abandon"
     : only !== undefined
-    ? ". To replace it, stop the programs that add to it, let its jobs finish, stop its workers, " +
+    ? `. Deleting it now would destroy ${
+      jobCountText(await countUnfinishedJobs(client, conflicts))
+    }. ` +
+      "To replace it, stop the programs that add to it, let its jobs finish or carry them over " +
+      `(see ${UNDELETE_PAGE}), stop its workers, ` +
       `and run \`${deletionCommand(client, conflicts)}\`. ` +
       "If the application has created it again, also delete those of its history topics that " +
       "are new. Then restore, and start the programs again. Use a backup from before the " +

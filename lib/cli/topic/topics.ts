@@ -24,6 +24,8 @@ import {
   type TopicSettings,
   UNTIL_DONE,
 } from "../../queue/protocol/mod.ts";
+import type { Caller } from "../../consensus/net/rpc_client.ts";
+import { Client } from "../../queue/client/client.ts";
 import { optionsOfNewTopic, retentionOfNewTopic } from "../../queue/client/topic_admin.ts";
 import { changeTopic } from "../../queue/client/topic_changes.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
@@ -49,7 +51,8 @@ import {
   requestTopicCreation,
 } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
-import { argumentWord } from "../../base/text/shell_words.ts";
+import { missingTopicReason } from "../../queue/client/connection/missing_topics.ts";
+import { countUnfinishedJobs, jobCountText } from "./unfinished_jobs.ts";
 
 const autoCreate = {
   type: "choice",
@@ -232,11 +235,18 @@ export async function alterTopic(
 const HINT_TIMEOUT_MS = 1_000;
 
 export async function deleteTopic(
-  { args: { name }, ...output }: Invocation<unknown, RequiredArgs<"name">>,
+  { flags, args: { name }, ...output }: Invocation<QueueFlags, RequiredArgs<"name">>,
   callManager: ManagerCall,
+  caller: Caller,
 ): Promise<void> {
+  // This client does not connect first, so only the count's own time limit applies.
+  const client = Client.unconnected({ bootstrap: flags.bootstrap, caller });
+  const count = await countUnfinishedJobs(client, [name]).finally(() => client.close());
   await callManager(deleteTopicMethod, { requestId: newRequestId(), name });
   await printResult(output, { topic: name }, `deleted topic ${name}`);
+  if ("failure" in count || count.unfinished > 0) {
+    printError(output.terminal, `warning: this destroyed ${jobCountText(count)}`);
+  }
   if (output.json) return;
   // An application may create its queue again at once, and then no error reveals the loss.
   const backups = await callManager(backupRoutineMethod, {}, HINT_TIMEOUT_MS).catch(
@@ -257,7 +267,7 @@ async function readTopic(
 ): Promise<TopicMetadata> {
   const topic = (await readTopics(callManager)).find((topic) => topic.name === name);
   if (topic !== undefined) return topic;
-  const reason = `there is no such topic; create it with trilog topic create ${argumentWord(name)}`;
+  const reason = missingTopicReason(name);
   throw new TrilogError("no_such_topic", `Cannot ${operation} topic ${name}: ${reason}`);
 }
 

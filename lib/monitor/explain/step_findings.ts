@@ -6,7 +6,7 @@ import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import { STEP_FINDINGS } from "./catalog/steps.ts";
 import type { Finding } from "./evidence.ts";
 import type { StepReport } from "./step_reports.ts";
-import { argumentWord } from "../../base/text/shell_words.ts";
+import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
 
 type Statement = Pick<Finding, "text" | "fact" | "advice"> & {
   readonly code: keyof typeof STEP_FINDINGS;
@@ -115,7 +115,11 @@ function droppedMessages({ group, droppedMessages, lastDrop }: StepReport): Stat
     text: `Messages from jobs of group ${group} were dropped, most recently ` +
       `${roundedDuration(lastDrop.ageMs)} ago: topic ${lastDrop.receiver} was deleted`,
     fact: `has dropped ${counted(droppedMessages, "message")}`,
-    advice: "If the topic is still needed, create it again before more jobs end",
-    args: `topic create ${argumentWord(lastDrop.receiver)}`,
+    advice: "If it was deleted by mistake, restore it before a new topic takes its name. " +
+      `Without a backup, run \`trilog topic create --until-done ${
+        argumentWord(lastDrop.receiver)
+      }\`, ` +
+      "and omit the flag unless it is a queue. To restore it",
+    args: `cluster restore FILE ${flagWord("only", lastDrop.receiver)}`,
   };
 }

@@ -20,7 +20,10 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
     'client.alterTopic("$1", { maxMessageBytes })',
   ],
   [/`trilog group dead (?:-- )?(\S+) --drop`$/, 'client.jobs("$1").cancel({ state: "dead" })'],
-  [/Create it with trilog topic create (?:-- )?(\S+)$/, 'Create it with client.createTopic("$1")'],
+  [
+    /`trilog topic create (?:-- )?(\S+)`, and for a queue add --until-done$/,
+    'client.createTopic("$1"), and for a queue set untilDone',
+  ],
 ];
 
 /** Changes the error in place, so that it keeps its class and its other fields. */

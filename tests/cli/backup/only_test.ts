@@ -8,6 +8,7 @@ import { backupFile, jobsPart, topicPart, workGroupPart } from "./files.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
 import { selectTopics } from "../../../lib/cli/backup/restore_selection.ts";
 import { closedTopicsWarning } from "../../../lib/cli/backup/restore_resumable.ts";
+import { countUnfinishedJobs } from "../../../lib/cli/topic/unfinished_jobs.ts";
 
 const MAIL = { only: ["mail"] };
 
@@ -164,4 +165,30 @@ Deno.test("a group that also reads another topic keeps running, and keeps its pr
     "mail",
   );
   assertEquals((await world.settle(group.counts())).ready, 0);
+});
+
+Deno.test("the refusal for a recreated queue counts the jobs that its deletion would destroy", async () => {
+  const world = await World.start(5, ONE_SERVER);
+  const { client } = world;
+  const mail = client.queue("mail");
+  await world.settle(mail.add("old"));
+  const file = await world.backUp();
+  await world.settle(client.deleteTopic("mail"));
+  const missing = await world.settle(client.topic("mail").catch(({ message }) => message));
+  assertMatch(
+    missing,
+    /restore FILE --only mail.*createTopic\("mail"\), and for a queue set untilDone/,
+  );
+  await world.settle(Promise.all([mail.add("now"), mail.add("later", { delayMs: 60_000 })]));
+  await world.settle(client.queue("other").add("not counted"));
+  const refusal = await world.restore(file, MAIL).catch(({ message }) => message);
+  assertMatch(refusal, /would destroy 2 unfinished jobs\..*#bring-back-a-deleted-queue/);
+
+  await world.settle(client.createTopic("unclaimed", { untilDone: true }));
+  await world.createTopic("stream");
+  for (const topic of ["unclaimed", "stream"]) await world.produce(topic, "a", "b", "c");
+  const count = () => world.settle(countUnfinishedJobs(client, ["unclaimed", "stream"]));
+  assertEquals(await count(), { unfinished: 3, dead: 0 });
+  world.cluster.deployment.brokers[0].keepDown("kill");
+  assert("failure" in await count());
 });

@@ -17,6 +17,7 @@ const OTHER_TEXTS = [
   "lib/base/levels.ts: --max-level",
   "lib/base/levels.ts: --raise",
   "lib/base/tls_rejection.ts: --tls-ca",
+  "lib/queue/client/connection/missing_topics.ts: --until-done",
   "lib/queue/client/jobs/group_configuration.ts: --retention-bytes",
   "lib/queue/client/jobs/group_configuration.ts: --retention-time",
   "lib/queue/client/jobs/job_address.ts: --id",

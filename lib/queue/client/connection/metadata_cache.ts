@@ -21,7 +21,7 @@ import {
 } from "../../protocol/mod.ts";
 import { leaderFirst, type Routing } from "./routing.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/jobs/work.ts";
-import { argumentWord } from "../../../base/text/shell_words.ts";
+import { missingTopicReason } from "./missing_topics.ts";
 
 /** The time within which managers that have a quorum respond, even under load. */
 export const LINEARIZABLE_TIMEOUT_MS = 1_000;
@@ -134,9 +134,7 @@ export class MetadataCache {
     }
     const topic = this.cached(name);
     if (topic !== undefined) return topic;
-    const reason = `there is no such topic. Create it with trilog topic create ` +
-      `${argumentWord(name)}`;
-    const message = `Cannot use topic ${name}: ${reason}`;
+    const message = `Cannot use topic ${name}: ${missingTopicReason(name)}`;
     const subcode = name === COORDINATOR_TOPIC ? "no_coordinator_topic" : undefined;
     throw this.reword(new TrilogError("no_such_topic", message, { subcode }));
   }

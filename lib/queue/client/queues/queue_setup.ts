@@ -7,6 +7,7 @@ import { isUnsupportedVersion } from "../../../base/levels.ts";
 import { describeWorkMethod, type WorkSettings } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import { UNDELETE_PAGE } from "../connection/missing_topics.ts";
 import { limitedOf } from "../connection/request_limit.ts";
 import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
@@ -37,7 +38,7 @@ export interface EventSource {
 export function undeleteAdvice(topic: string): string {
   return `If it was deleted by mistake, \`trilog cluster restore FILE ` +
     `${flagWord("only", topic)}\` brings it ` +
-    "back (see docs/operations/backup-and-restore.md#bring-back-a-deleted-queue)";
+    `back (see ${UNDELETE_PAGE})`;
 }
 
 /** The general advice for a missing topic would create one that keeps finished jobs for ever. */
