@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { assertAllThere, Feed } from "./feed.ts";
-import { eventually, freeAddress, isRunning, processes } from "./harness.ts";
+import { eventually, freeAddress, isRunning, onUnix, processes } from "./harness.ts";
 import { Servers } from "./servers.ts";
 
 processes.test("a single server accepts topics at once, serves every kind of client at one address, and keeps its data", async (harness) => {
@@ -148,4 +148,12 @@ processes.test("a server with three cores runs three brokers, restarts each sepa
   const parts = [...Deno.readDirSync(join(cluster.data, "1"))].map(({ name }) => name);
   assertEquals(parts.sort(), ["broker", "manager"]);
   assertEquals(await fewer.terminate(), 0);
+});
+
+onUnix.test("a server starts in a directory that others may write to, and warns of it", async (harness) => {
+  const data = harness.temporaryDirectory();
+  Deno.chmodSync(data, 0o777);
+  const server = harness.start("server", "--listen", "127.0.0.1:0", "--data", data);
+  await server.line("stderr", /another user could replace the data.*chmod 700/);
+  await server.line("stderr", /registered/);
 });

@@ -7,6 +7,8 @@ import { join as joinPath } from "@std/path";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { resolvesWithin } from "../../base/async/retry.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import { privateFiles } from "../../base/platform/deno_private_files.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { isWildcard } from "../../consensus/net/address.ts";
@@ -108,6 +110,7 @@ export function runServer(
     { ...descriptorShares, files: managerFiles },
     [flagsMetric(serverCommandFlags, flags, rawFlags)],
   );
+  if (!flags.insecure) warnOfForeignDirectories([flags.data, data.broker], options.logger);
   const files = descriptorShares.files - managerFiles;
   const { memory, ...clientLimits } = processMemory(flags.memory, count, options.logger);
   return serve(terminal, signal, async (onFatal) => {
@@ -157,6 +160,17 @@ export function runServer(
     if (json) void printAddress(terminal, address, join.length > 0 ? null : broker.registering);
     return { address, loopDelay: broker.process.loopDelay, stop: () => cores.stop().then(stop) };
   });
+}
+
+/**
+ * A refusal, as for the manager's directory, would stop servers that released versions have started
+ * on directories such as a container's volume.
+ */
+function warnOfForeignDirectories(paths: readonly string[], logger: Logger): void {
+  for (const path of paths) {
+    const reason = privateFiles().whyWritable(path);
+    if (reason !== null) logger.warn("another user could replace the data", { path, reason });
+  }
 }
 
 /** With port 0 the system picks the port, so the address is unknown before the bind. */
