@@ -34,7 +34,7 @@ spec:
   serviceName: trilog
   replicas: 3
   podManagementPolicy: Parallel
-  # A restarted server gets this long to catch up before a rolling update stops the next one.
+  # A rolling update waits this long after a server has caught up, so that leaderships can return.
   minReadySeconds: 30
   selector:
     matchLabels:
@@ -61,6 +61,9 @@ spec:
             matchLabels:
               app: trilog
       securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
         runAsUser: 1000
         runAsGroup: 1000
         fsGroup: 1000
@@ -106,12 +109,16 @@ spec:
               memory: 2Gi
           readinessProbe:
             httpGet:
-              path: /health/ready
+              # The disruption budget must not count a server that is still copying its data.
+              path: /health/ready?caught_up=true
               port: 9001
             # With the default of one second, a busy server would pass its load to the others.
             timeoutSeconds: 8
           securityContext:
             readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
           volumeMounts:
             - name: data
               mountPath: /var/lib/trilog

@@ -17,6 +17,9 @@ spec:
         spec:
           restartPolicy: Never
           securityContext:
+            runAsNonRoot: true
+            seccompProfile:
+              type: RuntimeDefault
             runAsUser: 1000
             runAsGroup: 1000
             fsGroup: 1000
@@ -45,6 +48,9 @@ spec:
                   value: /var/tmp
               securityContext:
                 readOnlyRootFilesystem: true
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop: [ALL]
               volumeMounts:
                 # It needs room for one whole backup.
                 - name: scratch
@@ -74,6 +80,9 @@ spec:
         spec:
           restartPolicy: Never
           securityContext:
+            runAsNonRoot: true
+            seccompProfile:
+              type: RuntimeDefault
             runAsUser: 1000
             runAsGroup: 1000
             fsGroup: 1000
@@ -92,6 +101,9 @@ spec:
                   value: /var/tmp
               securityContext:
                 readOnlyRootFilesystem: true
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop: [ALL]
               volumeMounts:
                 # It needs room for one whole backup.
                 - name: scratch

@@ -46,6 +46,15 @@ const SERVER_METRICS = {
     "flag",
     "value",
   ),
+  trilog_identity_info: gauge(
+    "Always 1. The labels are `manager` or `broker`, and the identity that is stored with its data.",
+    "kind",
+    "replica",
+  ),
+  trilog_join_info: gauge(
+    "Always 1. The label has the addresses of `--join`, or the names of a manager's `--peers`.",
+    "peers",
+  ),
   trilog_manager_info: gauge(
     "Always 1. The labels are the manager's data directory and HTTP address. Only a separate " +
       "manager reports it.",
@@ -176,6 +185,11 @@ const RAFT_METRICS = {
   trilog_replica_corrupt: gauge(
     "1 if the background scan has found corrupt entries that no other replica can repair.",
     "group",
+  ),
+  trilog_replica_unconfirmed: gauge(
+    "It is 1 for a follower that has not yet responded to its leader, so that its lag is unknown.",
+    "group",
+    "replica",
   ),
   trilog_replica_behind_entries: gauge(
     "Log entries that a follower is known to lack, as reported by its leader. Small lags are omitted.",

@@ -33,6 +33,7 @@ import { SqsService } from "../queue/sqs/service.ts";
 import { dashboardRoutes } from "../monitor/dashboard/mod.ts";
 import { clusterStorePageRoutes } from "../monitor/dashboard/store_page.ts";
 import { HTTP_CLIENT_NAME } from "./append_admission.ts";
+import { CatchUpProbe } from "./catch_up_probe.ts";
 import { MANAGERS_GROUP } from "./stored_commands.ts";
 import { registrationHandlers } from "../queue/registrations/routes.ts";
 
@@ -207,6 +208,7 @@ function newApi(
   name: string,
 ): HttpApi {
   const { process: { options: { clock, token }, directory }, access, operations } = options;
+  const catchUp = new CatchUpProbe({ client, clock, logger, identity: directory.replicaId });
   return new HttpApi({
     registrationHandlers,
     client,
@@ -233,6 +235,7 @@ function newApi(
         await managers.request(metadataMethod, PROBE, deadlineMs);
       }),
       startupObstacle: () => startupObstacleOf(options),
+      catchUpObstacle: (deadlineMs) => catchUp.obstacle(deadlineMs),
       metrics: async (address, deadlineMs) => {
         const request = { asker: name };
         return (await client.askServer(address, metricsMethod, request, deadlineMs)).families;

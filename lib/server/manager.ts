@@ -108,7 +108,7 @@ export function startManager(
   serve(rpc, metricsMethod, () => ({
     families: [
       ...managerFamilies(machine.state, manager.leadership),
-      ...nodeFamilies(node, settings),
+      ...nodeFamilies(node, settings, joinFamily(options)),
       ...processMetricFamilies(node.process),
     ],
   }));
@@ -181,9 +181,24 @@ function startRecorder(
   });
 }
 
-function nodeFamilies(node: Node, { location }: ManagerSettings): MetricFamily[] {
-  const hasLeader = metric("trilog_manager_has_leader", Number(node.status().leader !== null));
-  if (location === undefined) return [hasLeader];
+function nodeFamilies(
+  node: Node,
+  { location }: ManagerSettings,
+  join: MetricFamily,
+): MetricFamily[] {
+  const { leader, replicaId } = node.status();
+  const families = [
+    metric("trilog_manager_has_leader", Number(leader !== null)),
+    labelledMetric("trilog_identity_info", [[["manager", replicaId], 1]]),
+    join,
+  ];
+  if (location === undefined) return families;
   const { directory, http } = location;
-  return [hasLeader, labelledMetric("trilog_manager_info", [[[directory, http], 1]])];
+  return [...families, labelledMetric("trilog_manager_info", [[[directory, http], 1]])];
+}
+
+/** Reports the list that the founders of a cluster compare (see `consensus/node/bootstrap.ts`). */
+function joinFamily({ peers, growth }: Pick<NodeOptions, "peers" | "growth">): MetricFamily {
+  const entries = peers.map(({ name, address }) => growth === undefined ? name : address);
+  return labelledMetric("trilog_join_info", [[[entries.sort().join()], 1]]);
 }

@@ -207,7 +207,8 @@ function adviseToJoin(node: Node, { join, logger, clock }: ServerOptions): Timer
       "from now on start this server with --join; otherwise it would, with an empty data " +
         "directory, bootstrap another cluster",
       {
-        join: others.map(({ address }) => address).sort().join(","),
+        // Without the server itself, the list could not bootstrap a cluster after a total loss.
+        join: nodes.map(({ address }) => address).sort().join(","),
       },
     );
   });

@@ -21,6 +21,7 @@ const NAMESPACE = "queues";
  * Only names that include the Kubernetes namespace resolve, as for a client in another namespace.
  */
 const SERVICE = `trilog.${NAMESPACE}.svc`;
+const PROBE_PATH = /path: (\/health\S+)/.exec(Deno.readTextFileSync("deploy/statefulset.yaml"))![1];
 const withNamespaces = skippedIf([unshare, nsenter, ip, curl].includes(null));
 
 /** A script that sets up the network, in which host names resolve only from the file $1. */
@@ -93,7 +94,7 @@ class Pods {
 
   /** Checks readiness as the Kubernetes probe does, at the pod's address and without a token. */
   async isReady(pod: number): Promise<boolean> {
-    const url = `http://${this.addresses.get(pod)}:9001/health/ready`;
+    const url = `http://${this.addresses.get(pod)}:9001${PROBE_PATH}`;
     return await this.run(curl!, "--silent", "--fail", url).status() === 0;
   }
 

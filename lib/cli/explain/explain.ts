@@ -24,7 +24,8 @@ import {
   SERVER_TIMEOUT_MS,
 } from "../../monitor/explain/collect_evidence.ts";
 import { readStuck } from "../../monitor/explain/stuck.ts";
-import { explainLoss, explainSubject } from "../../monitor/explain/subjects.ts";
+import { explainLoss } from "../../monitor/explain/predicted_loss.ts";
+import { explainSubject } from "../../monitor/explain/subjects.ts";
 import { findingLines, withBootstrapFlag } from "../../monitor/explain/format_findings.ts";
 import { type ManagerCall, serverCaller } from "../shared/managers_client.ts";
 import { outputWidth } from "../shared/cluster_view.ts";

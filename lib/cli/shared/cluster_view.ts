@@ -29,6 +29,7 @@ import { explainDeadRecords } from "../../monitor/explain/job_findings.ts";
 import { allJobReports } from "../../monitor/explain/job_reports.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
+import { wrapped } from "../../terminal/width.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/text/units.ts";
 import {
   type BrokerStatus,
@@ -55,7 +56,9 @@ export function statusLines(
       ? [`${HEADLINES[clusterState(status, stale, impairments)]}: ${parts}`]
       : [`${HEADLINES.trouble}: ${outage}.`, parts]),
     `cluster ${clusterId}, metadata version ${version}, managers' term ${term}`,
-    ...stale ? [] : rackLines(status),
+    ...stale
+      ? []
+      : [...rackLines(status), ...toleranceLines(evidenceOf(status, { contacts }), width)],
     "",
     ...tableLines(
       ["MANAGER", "ADDRESS", "ROLE", right("BEHIND"), right("LAST CONTACT")],
@@ -86,6 +89,12 @@ export function statusLines(
     ...storeLines(status, stale, contacts),
     ...warningsOf(status, contacts).flatMap((warning) => ["", ...findingLines([warning], width)]),
   ];
+}
+
+function toleranceLines(evidence: Evidence, width: number): string[] {
+  const { tolerableFailures, reason } = faultToleranceOf(evidence);
+  if (reason === null) return [`servers: any ${tolerableFailures} may fail`];
+  return wrapped(`servers: none may fail, because ${reason}`, width);
 }
 
 function rackLines(status: ClusterStatus): string[] {

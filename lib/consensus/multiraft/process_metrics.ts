@@ -19,6 +19,7 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
   const { host, options, rpc, counters } = process;
   const totals = { groups: 0, led: 0, uncommitted: 0, unapplied: 0 };
   const lags: Series<[string, string]>[] = [];
+  const unconfirmed: Series<[string, string]>[] = [];
   const corrupt: Series<[string]>[] = [];
   for (const replica of host.replicas()) {
     if (
@@ -31,6 +32,7 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     for (const follower of progress) {
       const value = followerLag(follower, last.index);
       if (value > MIN_REPORTED_LAG) lags.push([[replica.group, follower.id], value]);
+      if (follower.lastHeardMs === null) unconfirmed.push([[replica.group, follower.id], 1]);
     }
     totals.groups += 1;
     totals.led += Number(replica.isLeader);
@@ -44,6 +46,7 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     ...freeBytes === null ? [] : [metric("trilog_disk_free_bytes", freeBytes)],
     metric("trilog_clock_offset_seconds", process.time.errorMs / 1_000),
     labelledMetric("trilog_replica_behind_entries", lags),
+    labelledMetric("trilog_replica_unconfirmed", unconfirmed),
     labelledMetric("trilog_replica_corrupt", corrupt),
     ...syncTimes === undefined ? [] : [metric("trilog_disk_sync_seconds", syncTimes)],
     ...process.fitness?.metricFamilies() ?? [],

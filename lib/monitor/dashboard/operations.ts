@@ -19,7 +19,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { neededBrokers, partitionRows } from "../explain/cluster_state.ts";
 import { evidenceOf } from "../explain/evidence.ts";
-import { explainLoss } from "../explain/subjects.ts";
+import { explainLoss } from "../explain/predicted_loss.ts";
 import { withBootstrapFlag } from "../explain/format_findings.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";

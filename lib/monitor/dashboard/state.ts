@@ -254,7 +254,7 @@ function replicasBehind({ figures: serverMetrics, evidence: { status } }: Observ
   for (const { behind } of serverMetrics.values()) {
     for (const { group, replicaId, entries } of behind) {
       const broker = names.get(replicaId);
-      if (broker === undefined) continue;
+      if (broker === undefined || entries === null) continue;
       lagsByGroup.set(group, {
         ...lagsByGroup.get(group),
         [broker]: Number(entries.toPrecision(2)),

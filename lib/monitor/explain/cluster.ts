@@ -29,16 +29,25 @@ import {
   clientCommand,
   joinServerCommand,
   resumeProcessCommand,
+  reviveManagerCommand,
   startBrokerCommand,
-  startManagerCommand,
 } from "./commands.ts";
 import { explainServerMetrics, explainTopicMetrics } from "./diagnoses.ts";
-import { hasFullDisk } from "./disk_findings.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
 import { brokenLinksOf } from "./fitness_findings.ts";
 import { growthOf, isPartOfServer } from "./growth.ts";
+import { hasLostData } from "./identities.ts";
+import { explainJoinLists } from "./join_lists.ts";
+import { noMajorityFinding } from "./no_majority.ts";
 import { rackToleranceOf } from "./rack_tolerance.ts";
-import { absenceOf, hasEnded, type Outage, outageOf, partitionsAtRisk } from "./outage.ts";
+import {
+  absenceOf,
+  hasEnded,
+  isSuspended,
+  type Outage,
+  outageOf,
+  partitionsAtRisk,
+} from "./outage.ts";
 import { OVERLOAD_ADVICE, overloadOf } from "./overload_findings.ts";
 import { mergeServerFindings, remainingManagers } from "./server_findings.ts";
 import { explainStore, STORE_NAME } from "./store_findings.ts";
@@ -51,6 +60,10 @@ import { argumentWord } from "../../base/text/shell_words.ts";
  */
 const CHECK_NETWORK_ADVICE =
   "Check the server's log and the network between the server and the managers";
+
+const REJOINING_ADVICE =
+  "It runs on an empty data directory, and joins again under a new identity by itself. If that " +
+  "takes more than a minute, check its log";
 
 /** The advice for a cluster with fewer than three replicas per partition, by replication factor. */
 const REPLICATION_ADVICE: Readonly<Record<number, string>> = {
@@ -87,6 +100,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...tooFewBrokers(evidence),
     ...explainGrowth(evidence),
     ...explainRacks(evidence),
+    ...explainJoinLists(evidence),
     ...explainClosedCluster(evidence),
     ...explainRestore(evidence),
     ...explainPartitions(evidence, evidence.status.partitions, new Set(alreadyReported)),
@@ -257,59 +271,6 @@ export function healthyFinding(evidence: Evidence): Finding {
 }
 
 /**
- * Returns the finding for a cluster in which some managers respond but none can reach a majority.
- */
-function noMajorityFinding(evidence: Evidence): Finding {
-  const { status, contacts, ageMs } = evidence;
-  const isUnreachable = ({ id }: ManagerStatus) => contacts.get(id)?.failure != null;
-  const voters = status.managers.filter(({ role }) => role !== "learner");
-  const needed = Math.floor(voters.length / 2) + 1;
-  const answering = voters.filter((manager) => !isUnreachable(manager)).length;
-  const unreachable = status.managers.filter(isUnreachable);
-  const reasons = unreachable.map(({ id, address }) =>
-    `${id} (${address}) is unreachable: ${contacts.get(id)!.failure}`
-  );
-  // Unclean recovery is advised only if too few managers respond to elect a leader. Otherwise the
-  // recovery would needlessly discard entries that the other managers have.
-  const isMajorityLost = answering < needed;
-  const full = voters.map(({ id }) => id).filter((id) => hasFullDisk(contacts.get(id)));
-  const lacksSpace = !isMajorityLost && answering - full.length < needed;
-  if (lacksSpace) reasons.push(`${listed(full)} cannot store entries for lack of disk space`);
-  else if (!isMajorityLost) {
-    reasons.push(
-      `${unreachable.length === 0 ? "the" : "the other"} managers respond but have not elected ` +
-        "a leader",
-    );
-  }
-  const trafficEffect =
-    status.brokers.some(({ id }) => hasEnded(contacts.get(id)?.failure ?? "")) ||
-      unreachable.some((candidate) => isPartOfServer(candidate, status))
-      ? "Partitions that need the missing servers for a majority have also stopped"
-      : "Producing and consuming continue";
-  const certificate = voters.map(({ id }) => certificateAdvice(id, evidence))
-    .find((advice) => advice !== null);
-  return {
-    ...codeAndLevel("no_majority"),
-    subject: "cluster",
-    text: `The managers have no majority: ${needed} of ${voters.length} ${isOrAre(needed)} ` +
-      `needed. Topics, replica placement and group membership cannot change. ${trafficEffect}`,
-    fact: reasons.join("; "),
-    ageMs,
-    advice: certificate ??
-      (isMajorityLost
-        ? "If a majority is permanently lost, `trilog recover DIR` continues from one " +
-          "surviving manager. Otherwise bring back " +
-          unreachable.map(({ id }) => id).join(needed - answering === 1 ? " or " : " and ")
-        : lacksSpace
-        ? `Free some disk space on ${listed(full)}`
-        : "Check the network between the managers"),
-    command: isMajorityLost && certificate === undefined
-      ? reviveManagerCommand(unreachable[0], evidence)
-      : null,
-  };
-}
-
-/**
  * Returns the findings about some managers and brokers. If the manager and the broker of one
  * `trilog server` are both unavailable, they share one finding.
  */
@@ -336,8 +297,11 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
   const { id, lastHeardMs: lastContactMs } = manager;
   const contact = contacts.get(id);
   const failure = contact?.failure ?? null;
-  if (!isOutOfContact(manager) && failure === null) return [];
-  const observation = failure !== null
+  const isLost = hasLostData("manager", manager, evidence);
+  if (!isOutOfContact(manager) && failure === null && !isLost) return [];
+  const observation = isLost
+    ? `the process at ${manager.address} has another identity`
+    : failure !== null
     ? `a direct request to ${id} failed: ${failure}`
     : `${leaderName(status)} has had no contact with it ` +
       `${
@@ -346,7 +310,9 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
   const others = remainingManagers(id, evidence);
   const isRunning = contact?.failure === null;
   const [advice, command] = connectionRemedy(id, evidence) ?? managerRemedy(manager, evidence);
-  const symptom = isRunning
+  const symptom = isLost
+    ? "has lost its data"
+    : isRunning
     ? `is running, but ${leaderName(status)} cannot reach it`
     : "does not answer";
   const isDown = isOutOfContact(manager) || !others.isMajority;
@@ -363,10 +329,17 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
 
 /** Returns the remedy for a server that is known to be running, or null for any other. */
 function connectionRemedy(id: string, evidence: Evidence): [advice: string, command: null] | null {
+  if (isRejoining(id, evidence)) return [REJOINING_ADVICE, null];
   if (overloadOf(id, evidence) !== null) return [OVERLOAD_ADVICE, null];
   const isRunning = evidence.contacts.get(id)?.failure === null;
   const advice = certificateAdvice(id, evidence) ?? (isRunning ? CHECK_NETWORK_ADVICE : null);
   return advice === null ? null : [advice, null];
+}
+
+function isRejoining(id: string, evidence: Evidence): boolean {
+  const manager = evidence.status.managers.find((candidate) => candidate.id === id);
+  return absenceOf(id, evidence) === "lost" ||
+    (manager !== undefined && hasLostData("manager", manager, evidence));
 }
 
 /** Returns the advice and the command for restarting or replacing a manager. */
@@ -390,24 +363,10 @@ function managerRemedy(
       joinServerCommand(evidence, id),
     ]
     : [
-      `If its disk is lost, replace it with \`trilog cluster replace-manager ${argumentWord(id)} ` +
-      `NEW=HOST:PORT\`. Otherwise restart ${id} with its data directory`,
+      `${restartAdvice}. If its disk is lost, replace it with \`trilog cluster replace-manager ` +
+      `${argumentWord(id)} NEW=HOST:PORT\`. To restart it`,
       reviveManagerCommand(manager, evidence),
     ];
-}
-
-/**
- * Returns whether a server accepts connections but does not respond, as a suspended process does.
- */
-function isSuspended(id: string, { contacts }: Evidence): boolean {
-  const failure = contacts.get(id)?.failure ?? null;
-  return failure !== null && !hasEnded(failure);
-}
-
-function reviveManagerCommand(manager: ManagerStatus, evidence: Evidence): string {
-  if (!isSuspended(manager.id, evidence)) return startManagerCommand(manager, evidence);
-  const role = isPartOfServer(manager, evidence.status) ? "server" : "manager";
-  return resumeProcessCommand(role, manager.id, evidence.directories);
 }
 
 function isOrAre(count: number): string {
@@ -466,13 +425,16 @@ export function explainBroker(
   };
   const finding = findingByState[state];
   if (finding !== undefined) return [finding];
-  if (state === "alive" && failure === null) return [];
+  const isLost = hasLostData("broker", broker, evidence);
+  if (state === "alive" && failure === null && !isLost) return [];
   const isCause = outage?.causes.has(id) ?? false;
   const isCertain = isRunning || isCause || (failure !== null && !hasEnded(failure));
   return [{
     ...codeAndLevel(isCause ? "server_down" : "server_unresponsive"),
     subject: id,
-    text: `Broker ${id} ${isCause ? "does not answer" : "may be down"}; ${impact}`,
+    text: `Broker ${id} ${
+      isLost ? "has lost its data" : isCause ? "does not answer" : "may be down"
+    }; ${impact}`,
     fact: failure === null ? heartbeat : `a direct request to ${id} failed: ${failure}`,
     ageMs: failure === null ? ageMs : contact!.ageMs,
     advice: isCertain ? restart : `${restart} if its process has ended`,
@@ -632,8 +594,11 @@ function partitionReason(
     case "moving":
       return `replicas moving from ${listed(voters.map(nameOf).sort())} to ` +
         listed(replicas.map(nameOf).sort());
-    case "degraded":
-      return `a majority without ${listed(missing())}: one more failure may stop writes`;
+    case "degraded": {
+      const hasSpareVoter = 2 * (voters.length - missing().length - 1) > voters.length;
+      return `a majority without ${listed(missing())}: ` +
+        `${hasSpareVoter ? "two more failures" : "one more failure"} may stop writes`;
+    }
     case "stalled":
       return !hasLostMajority(partition, evidence)
         ? leader === null

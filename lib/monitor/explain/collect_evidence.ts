@@ -4,7 +4,7 @@
  */
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
 import { rejectionOf } from "../../base/tls_rejection.ts";
 import {
@@ -20,6 +20,8 @@ import { corruptGroupsIn } from "./corruption_findings.ts";
 import { diskUsageIn } from "./disk_reports.ts";
 import type { Contact, ReplicaLag } from "./evidence.ts";
 import { fitnessReportsIn } from "./fitness_findings.ts";
+import { identitiesIn } from "./identities.ts";
+import { joinListIn } from "./join_lists.ts";
 import { jobReportsIn } from "./job_reports.ts";
 import { lagsIn } from "./lagging.ts";
 import { droppedLinesIn } from "./log_findings.ts";
@@ -54,34 +56,48 @@ export type CallServer = <Request, Reply>(
  */
 const LINEARIZABLE_TIMEOUT_MS = 4_000;
 const STALE_TIMEOUT_MS = 2_000;
+const CURRENT = { consistency: "linearizable" } as const;
 /**
  * The time after which a server of a queue cluster counts as unresponsive. It is short enough to
  * report an outage within a second.
  */
 export const SERVER_TIMEOUT_MS = 700;
+/** By default, the managers' leader hears from every running server once a second. */
+const RECENT_CONTACT_MS = 1_200;
 
 /**
  * Returns the status from the leader of the managers, or a stale status from any manager if there
- * is no quorum.
+ * is no quorum. Rejects if no manager responds, or if only this process cannot reach their leader.
  */
 export async function readStatus(
   callManagers: CallManagers,
 ): Promise<[status: ClusterStatus, stale: boolean]> {
-  try {
-    const request = { consistency: "linearizable" } as const;
-    return [await callManagers(clusterStatusMethod, request, LINEARIZABLE_TIMEOUT_MS), false];
-  } catch (thrown) {
-    const error = toTrilogError(thrown);
-    if (!error.retryable) throw error;
-    try {
-      return [
-        await callManagers(clusterStatusMethod, { consistency: "stale" }, STALE_TIMEOUT_MS),
-        true,
-      ];
-    } catch {
-      throw error;
-    }
-  }
+  const readCurrent = () => callManagers(clusterStatusMethod, CURRENT, LINEARIZABLE_TIMEOUT_MS);
+  const first = await readCurrent().catch(requireRetryable);
+  if (!(first instanceof TrilogError)) return [first, false];
+  const stale = await callManagers(clusterStatusMethod, { consistency: "stale" }, STALE_TIMEOUT_MS)
+    .catch(() => Promise.reject(first));
+  // A leader without a majority has stepped down by now. If there is one, the first request has
+  // probably spent its time on the connection.
+  const leader = stale.managers.find(({ role }) => role === "leader");
+  if (leader === undefined) return [stale, true];
+  const second = await readCurrent().catch(requireRetryable);
+  if (!(second instanceof TrilogError)) return [second, false];
+  // Unlike the status, this read is also served by followers.
+  const read = await callManagers(metadataMethod, { topics: [], ...CURRENT }, STALE_TIMEOUT_MS)
+    .catch(requireRetryable);
+  if (read instanceof TrilogError) return [stale, true];
+  const reason = `the managers have a majority, but their leader ${leader.id} does not answer ` +
+    `this client in time. Check the connection to ${leader.address}`;
+  const message = `Cannot read the cluster's status: ${reason}`;
+  throw new TrilogError("unavailable", message, { cause: second });
+}
+
+/** Returns the error if another attempt may succeed, and throws it otherwise. */
+function requireRetryable(thrown: unknown): TrilogError {
+  const error = toTrilogError(thrown);
+  if (!error.retryable) throw error;
+  return error;
 }
 
 /** Contacts every server of the cluster directly, and returns the results by server name. */
@@ -97,7 +113,10 @@ export async function readContacts(
     address,
     callServer(address, metricsMethod, { asker: "explain" }, metricsDeadlineMs),
   ]));
-  const leaderAddress = managers.find(({ role }) => role === "leader")?.address;
+  const recentlyHeard = new Set([
+    ...managers.filter(({ role, lastHeardMs }) => role === "leader" || isRecent(lastHeardMs)),
+    ...brokers.filter(({ lastHeartbeatMs }) => isRecent(lastHeartbeatMs)),
+  ].map(({ address }) => address));
   const contact = async ({ id, address }: Server, probe: Promise<unknown>) => {
     // Metrics are expensive with thousands of partitions, so a server that is slow to return them
     // still counts as reachable.
@@ -109,8 +128,9 @@ export async function readContacts(
       }),
     );
     const probed = await probe.then(() => ({ failure: null }), contactOutcome);
-    // The managers' leader has just returned the status, so it is probably only slow.
-    const isOnlySlow = address === leaderAddress && !("lacksMetrics" in await metrics);
+    // A server that the managers have just heard from is probably only busy or far away, where a new
+    // connection alone takes most of the probe's time.
+    const isOnlySlow = recentlyHeard.has(address) && !("lacksMetrics" in await metrics);
     const outcome = isOnlySlow ? { failure: null } : probed;
     const reportedMetrics = outcome.failure === null ? await metrics : { freeBytes: null };
     return [id, { ...outcome, ageMs: 0, ...reportedMetrics }] as const;
@@ -128,6 +148,10 @@ export async function readContacts(
   );
 }
 
+function isRecent(sinceContactMs: number | null): boolean {
+  return sinceContactMs !== null && sinceContactMs <= RECENT_CONTACT_MS;
+}
+
 /** Returns everything that a diagnosis needs from the metrics of the server named `id`. */
 export function reportsIn(
   id: string,
@@ -140,6 +164,8 @@ export function reportsIn(
     directory: directoryOf(families),
     http: httpOf(families),
     flags: flagsOf(families),
+    identities: identitiesIn(families),
+    joinList: joinListIn(families),
     groups: groupsMissingMessagesOf(families),
     lags: lagsIn(families),
     jobs: jobReportsIn(id, families),
@@ -161,14 +187,18 @@ export function freeBytesOf(families: readonly MetricFamily[]): number | null {
   return family?.samples[0]?.value ?? null;
 }
 
-/** Returns the followers that a server reports as far behind, in the Raft groups that it leads. */
+/** Returns the followers that are or may be far behind, in the Raft groups that a server leads. */
 export function replicaLagsOf(families: readonly MetricFamily[]): ReplicaLag[] {
-  const family = families.find(({ name }) => name === "trilog_replica_behind_entries");
-  return (family?.samples ?? []).map(({ labels, value }) => ({
-    group: labelOf(labels, "group"),
-    replicaId: labelOf(labels, "replica"),
-    entries: value,
-  }));
+  const lagsOfMetric = (metric: string) =>
+    (families.find(({ name }) => name === metric)?.samples ?? []).map(({ labels, value }) => ({
+      group: labelOf(labels, "group"),
+      replicaId: labelOf(labels, "replica"),
+      entries: value,
+    }));
+  return [
+    ...lagsOfMetric("trilog_replica_behind_entries"),
+    ...lagsOfMetric("trilog_replica_unconfirmed").map((lag) => ({ ...lag, entries: null })),
+  ];
 }
 
 /** Returns a server's data directory, or null if its metrics do not include it. */

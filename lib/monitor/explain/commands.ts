@@ -5,7 +5,9 @@
 
 import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/protocol/mod.ts";
 import type { Evidence, ServerFlags } from "./evidence.ts";
-import { serverOf } from "./growth.ts";
+import { isPartOfServer, serverOf } from "./growth.ts";
+import { joinListFor } from "./join_lists.ts";
+import { isSuspended } from "./outage.ts";
 import { flagWord, shellWord } from "../../base/text/shell_words.ts";
 
 /** Without the others' values of these flags, a new server would be refused or less protected. */
@@ -21,13 +23,16 @@ export function clientCommand(
 }
 
 /** What is known about how the servers were started. */
-type StartEvidence = Pick<Evidence, "status" | "directories" | "pages" | "flags">;
+type StartEvidence =
+  & Pick<Evidence, "status" | "directories" | "pages" | "flags">
+  & Partial<Pick<Evidence, "contacts">>;
 
 /** Returns the command that starts a broker, or the whole server if a manager has its address. */
 export function startBrokerCommand(
   { id, address, rack }: Pick<BrokerStatus, "id" | "address" | "rack">,
-  { status, directories, flags }: StartEvidence,
+  evidence: StartEvidence,
 ): string {
+  const { status, directories, flags } = evidence;
   const { managers } = status;
   const { listen = address, ...otherFlags } = flags?.get(id) ?? inferredFlags(id, status);
   const listenFlags = [flagText("listen", listen), ...rack === "" ? [] : [flagText("rack", rack)]];
@@ -38,7 +43,7 @@ export function startBrokerCommand(
   // has a subdirectory for each role.
   const args = otherAddresses.length === managers.length
     ? ["broker", flagWord("id", id), ...listenFlags, `--managers ${otherAddresses.join()}`]
-    : ["server", ...listenFlags, ...joinFlags(otherAddresses)];
+    : ["server", ...listenFlags, ...joinFlags(joinListFor(address, evidence))];
   const directory = directories?.get(id) ?? "DIR";
   const data = args[0] === "server" ? directory.replace(/[/\\]broker$/, "") : directory;
   return ["trilog", ...args, ...flagTexts({ data, ...otherFlags })].join(" ");
@@ -81,30 +86,35 @@ function flagText(name: string, value: string): string {
   return value === "false" ? shellWord(`--${name}=false`) : flagWord(name, value);
 }
 
-function joinFlags(otherAddresses: readonly string[]): string[] {
-  return otherAddresses.length === 0 ? [] : [`--join ${otherAddresses.join()}`];
+function joinFlags(addresses: readonly string[]): string[] {
+  return addresses.length === 0 ? [] : [`--join ${addresses.join()}`];
 }
 
 /**
  * Returns the command that adds a new server to the cluster. `excludedId` is the name of a lost
- * server, whose address is omitted.
+ * server, whose place in the list the new one takes.
  */
 export function joinServerCommand(
   { status: { managers, brokers }, flags }: StartEvidence,
   excludedId?: string,
 ): string {
-  const otherAddresses = managers.filter(({ id }) => id !== excludedId).map(({ address }) =>
-    address
-  );
+  const addresses = managers.map(({ id, address }) => id === excludedId ? "HOST:PORT" : address);
   const known = managers.map(({ id }) => flags?.get(id)).find((one) => one !== undefined) ?? {};
   const inherited = Object.entries(known).flatMap(([name, value]) => {
     if (SHARED_FLAGS.includes(name)) return flagText(name, value);
     return CERTIFICATE_FLAGS.includes(name) ? flagText(name, "FILE") : [];
   });
-  const command = `trilog server --listen HOST:PORT --join ${otherAddresses.join()} --data DIR`;
+  const command = `trilog server --listen HOST:PORT --join ${addresses.join()} --data DIR`;
   const rack = brokers.find(({ id }) => id === excludedId)?.rack || "ZONE";
   const rackFlags = brokers.some(({ rack }) => rack !== "") ? [flagText("rack", rack)] : [];
   return [command, ...rackFlags, ...inherited].join(" ");
+}
+
+/** Returns the command that starts a manager, or resumes it if it is suspended. */
+export function reviveManagerCommand(manager: ManagerStatus, evidence: Evidence): string {
+  if (!isSuspended(manager.id, evidence)) return startManagerCommand(manager, evidence);
+  const role = isPartOfServer(manager, evidence.status) ? "server" : "manager";
+  return resumeProcessCommand(role, manager.id, evidence.directories);
 }
 
 /**

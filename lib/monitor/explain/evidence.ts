@@ -16,6 +16,8 @@ export interface MemoryUsage {
   readonly shares: readonly { readonly name: string; readonly fillRatio: number }[];
 }
 
+export type ServerKind = "manager" | "broker";
+
 /** The result of contacting one server directly. */
 export interface Contact {
   /** The reason why the server did not respond, or null if it responded. */
@@ -42,13 +44,17 @@ export interface Contact {
   readonly http?: string | null;
   /** The flags with which the server was started, if it reported them. */
   readonly flags?: ServerFlags | null;
+  /** The identities of the manager and the broker that responded, if they reported them. */
+  readonly identities?: Readonly<Partial<Record<ServerKind, string>>>;
+  /** The sorted addresses of `--join`, or names of `--peers`, if the server reported them. */
+  readonly joinList?: readonly string[] | null;
   /** The consumer groups that will miss messages in the partitions that the server leads. */
   readonly groups?: readonly GroupMissingMessages[];
   /** The lag of consumer groups in the partitions that the server leads. */
   readonly lags?: readonly PartitionLag[];
   /** The state of the job queues that the server coordinates, or whose partitions it leads. */
   readonly jobs?: JobReports;
-  /** The followers that are far behind in the Raft groups that the server leads. */
+  /** The followers that are or may be far behind in the Raft groups that the server leads. */
   readonly replicaLags?: readonly ReplicaLag[];
   /** The usage of the key-value store, if the server leads it. */
   readonly store?: StoreUsage | null;
@@ -97,8 +103,8 @@ export interface StoreUsage {
 export interface ReplicaLag {
   readonly group: string;
   readonly replicaId: string;
-  /** The number of log entries that the follower lacks. */
-  readonly entries: number;
+  /** The number of log entries that the follower lacks, or null if the leader cannot tell yet. */
+  readonly entries: number | null;
 }
 
 /** The lag of a consumer group in one partition. */

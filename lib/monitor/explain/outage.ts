@@ -10,6 +10,7 @@ import { isStorePartition, type PartitionStatus } from "../../queue/protocol/mod
 import { groupedNumber } from "../../base/text/units.ts";
 import { brokerState, isUserPartition } from "./cluster_state.ts";
 import type { Evidence } from "./evidence.ts";
+import { hasLostData } from "./identities.ts";
 
 /**
  * The reason why a replica accepts no writes.
@@ -19,7 +20,7 @@ import type { Evidence } from "./evidence.ts";
  * - `unheard`: its process responds, but its heartbeats do not reach the managers.
  * - `full`: its disk is full.
  * - `damaged`: its log is corrupt.
- * - `lost`: its replica id no longer belongs to any broker.
+ * - `lost`: its replica id no longer belongs to any broker, or to the process at its address.
  */
 export type Absence = "gone" | "silent" | "unheard" | "full" | "damaged" | "lost";
 
@@ -41,6 +42,12 @@ const MISSED_HEARTBEATS = 1.5;
  */
 export function hasEnded(failure: string): boolean {
   return /refused|reset|closed/i.test(failure);
+}
+
+/** Returns whether a server accepts connections but does not respond, as a suspended process does. */
+export function isSuspended(id: string, { contacts }: Evidence): boolean {
+  const failure = contacts.get(id)?.failure ?? null;
+  return failure !== null && !hasEnded(failure);
 }
 
 /**
@@ -173,6 +180,7 @@ export function absenceOf(id: string, { status, contacts }: Evidence): Absence |
   const contact = contacts.get(id);
   const failure = contact?.failure ?? null;
   const broker = status.brokers.find((candidate) => candidate.id === id);
+  if (broker !== undefined && hasLostData("broker", broker, { status, contacts })) return "lost";
   const state = broker === undefined ? "dead" : brokerState(broker, status, false);
   // If this process can reach no broker, the fault is probably in this process's own network, so
   // the managers' view takes precedence.

@@ -10,6 +10,7 @@ import { brokerState, isOutOfContact } from "./cluster_state.ts";
 import { startManagerCommand } from "./commands.ts";
 import { bySeverity, type Evidence, type Finding } from "./evidence.ts";
 import { isPartOfServer, serverOf, votingManagers } from "./growth.ts";
+import { hasLostData } from "./identities.ts";
 import { hasEnded } from "./outage.ts";
 
 /** The findings about managers and brokers. Each has the name of its manager or broker as subject. */
@@ -31,6 +32,7 @@ export function mergeServerFindings(
   const merged = new Set<Finding>();
   const isAbsent = (broker: BrokerStatus) =>
     (contacts.get(broker.id)?.failure ?? null) !== null ||
+    hasLostData("broker", broker, evidence) ||
     ["dead", "late"].includes(brokerState(broker, status, false));
   const findings = parts.managers.map((managerFinding) => {
     const manager = status.managers.find(({ id }) => id === managerFinding.subject)!;
@@ -66,7 +68,8 @@ export function remainingManagers(
   const voters = votingManagers(status);
   const remaining = voters.filter((other) =>
     other.id !== absentId && !isOutOfContact(other) &&
-    (contacts.get(other.id)?.failure ?? null) === null
+    (contacts.get(other.id)?.failure ?? null) === null &&
+    !hasLostData("manager", other, { status, contacts })
   ).length;
   const needed = Math.floor(voters.length / 2) + 1;
   const text = `${remaining} ${remaining === 1 ? "other is" : "others are"} left and ` +
@@ -74,7 +77,9 @@ export function remainingManagers(
   return { isMajority: remaining >= needed, text };
 }
 
-function symptomOf({ id }: ManagerStatus, { status, contacts }: Evidence): string {
+function symptomOf(manager: ManagerStatus, { status, contacts }: Evidence): string {
+  const { id } = manager;
+  if (hasLostData("manager", manager, { status, contacts })) return "has lost its data";
   if (contacts.get(id)?.failure === null) {
     return "is running, but the other servers cannot reach it";
   }
@@ -101,8 +106,8 @@ function remedyOf(
     .map(({ command }) => `\`${command}\``);
   const action = manager.role === "learner" ? "remove" : "replace";
   return {
-    advice: `If it is permanently lost, ${action} it with ${alternatives.join(" and ")}. ` +
-      `Otherwise restart ${manager.id} with its data directory`,
+    advice: `Restart ${manager.id} with its data directory. If it is permanently lost, ${action} ` +
+      `it with ${alternatives.join(" and ")}. To restart it`,
     command: restart,
   };
 }

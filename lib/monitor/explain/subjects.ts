@@ -1,7 +1,7 @@
 /**
- * PURE. This module diagnoses a single server, topic or partition, and predicts what would stop if
- * given servers failed. Its input is the evidence (the observations collected from the cluster),
- * and its output is findings (statements with their causes and remedies).
+ * PURE. This module diagnoses a single server, topic or partition. Its input is the evidence (the
+ * observations collected from the cluster), and its output is findings (statements with their causes
+ * and remedies).
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -13,7 +13,7 @@ import {
   type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
 import { counted, roundedDuration } from "../../base/text/units.ts";
-import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
+import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import {
   explainBroker,
   explainCluster,
@@ -24,10 +24,9 @@ import {
   leaderName,
   partitionFinding,
 } from "./cluster.ts";
-import { isUserPartition, lowReplicationOf, neededBrokers } from "./cluster_state.ts";
+import { lowReplicationOf } from "./cluster_state.ts";
 import { explainServerMetrics, explainTopicMetrics } from "./diagnoses.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
-import { brokenLinksOf, explainLinks, largestReach } from "./fitness_findings.ts";
 import { serverOf } from "./growth.ts";
 import { describeQueues, explainJobs } from "./job_findings.ts";
 import { explainGroups } from "./missed_messages.ts";
@@ -206,150 +205,6 @@ function explainPartition(partition: PartitionStatus, evidence: Evidence): Findi
     : `${leader?.id} reports that no replica is more than ${counted(maxLag, "log record")} ` +
       "behind";
   return [healthyFinding(evidence, subject, text, fact)];
-}
-
-/**
- * Predicts what would stop and what would continue if the named servers stopped now, in addition to
- * the servers that are already unavailable. Throws `invalid_argument` for an unknown name.
- */
-export function explainLoss(servers: readonly string[], evidence: Evidence): Finding[] {
-  const { status } = evidence;
-  const serverNames = [...status.managers, ...status.brokers].map(({ id }) => id);
-  const unknown = servers.find((name) => !serverNames.includes(name));
-  if (unknown !== undefined) {
-    throw new TrilogError("invalid_argument", `Cannot explain ${unknown}: no server has this name`);
-  }
-  // The extra brokers that a server runs with `--cores` stop together with that server.
-  const coreBrokers = status.brokers.filter((broker) => servers.includes(serverOf(broker, status)));
-  const names = [...servers, ...coreBrokers.map(({ id }) => id)];
-  const managers = explainManagerLoss(names, evidence);
-  const { withoutMajority, withoutSpace, needingElection } = affectedPartitions(names, evidence);
-  const total = status.partitions.filter(isUserPartition).length;
-  const fact = `${leaderName(status)}'s metadata of ${counted(total, "partition")} shows this`;
-  const brokers = names.filter((name) => status.brokers.some(({ id }) => id === name));
-  const findings = [...managers];
-  // A broken link may be the reason why the remaining servers are no majority.
-  if (withoutMajority.length > 0 || managers.some(({ level }) => level !== "fine")) {
-    findings.push(...explainLinks(evidence));
-  }
-  const addFinding = (code: FindingCode, text: string, advice: string | null = null) =>
-    findings.push({
-      ...codeAndLevel(code),
-      subject: "cluster",
-      text,
-      fact,
-      ageMs: evidence.ageMs,
-      advice,
-      command: null,
-    });
-  if (withoutMajority.length > 0) {
-    const topics = [...new Set(withoutMajority.map(({ topic }) => topic))];
-    const text = `${countedPartitions(withoutMajority, total)} would have no majority and ` +
-      `stop: ${withoutMajority.slice(0, 8).map(partitionLabel).join(", ")}${
-        withoutMajority.length > 8 ? ", ..." : ""
-      }`;
-    const remainingBrokers = status.brokers.filter(({ id, alive }) => alive && !names.includes(id));
-    const moveAdvice = remainingBrokers.length < neededBrokers(status)
-      ? ""
-      : `, or move replicas of ${listed(topics)} to other brokers first`;
-    addFinding("would_lose_majority", text, `Stop them one at a time${moveAdvice}`);
-    if (withoutMajority.some(isStorePartition)) {
-      addFinding(
-        "would_lose_majority",
-        `${STORE_NAME} would stop, and programs would lose their locks`,
-      );
-    }
-  } else if (brokers.length > 0 && withoutSpace.length === 0) {
-    addFinding("healthy", "Every partition would keep a majority and stay available");
-  }
-  if (withoutSpace.length > 0) {
-    const text = `${countedPartitions(withoutSpace, total)} would refuse new data, because no ` +
-      "majority of the replicas would have disk space";
-    addFinding("would_lose_majority", text, "Free some disk space first");
-  }
-  if (needingElection.length > 0) {
-    addFinding(
-      "would_change_leader",
-      `${countedPartitions(needingElection)} would elect another leader within a second`,
-    );
-  }
-  return bySeverity(findings);
-}
-
-/** Sorts the partitions by what the loss of the named brokers would do to them. */
-function affectedPartitions(names: readonly string[], evidence: Evidence) {
-  const { status, contacts } = evidence;
-  const links = brokenLinksOf(evidence);
-  const nameOf = new Map(status.brokers.map(({ replicaId, id }) => [replicaId, id]));
-  const withoutMajority: PartitionStatus[] = [];
-  const withoutSpace: PartitionStatus[] = [];
-  const needingElection: PartitionStatus[] = [];
-  for (const partition of status.partitions) {
-    const { voters, leader } = partition;
-    const down = voters.filter((id) => isDown(id, partition, names, evidence));
-    const remaining = voters.filter((id) => !down.includes(id)).map((id) => nameOf.get(id)!);
-    const withSpace = remaining.filter((name) => !contacts.get(name)?.disk?.isFull);
-    const isMajority = (servers: string[]) => 2 * largestReach(servers, links) > voters.length;
-    if (!isMajority(remaining)) withoutMajority.push(partition);
-    else if (!isMajority(withSpace)) withoutSpace.push(partition);
-    else if (leader !== null && down.includes(leader)) needingElection.push(partition);
-  }
-  return { withoutMajority, withoutSpace, needingElection };
-}
-
-/** Counts the users' partitions, out of `total` if it is given, and the internal ones separately. */
-function countedPartitions(partitions: readonly PartitionStatus[], total?: number): string {
-  const own = partitions.filter(isUserPartition).length;
-  const internal = partitions.length - own;
-  const ownText = total === undefined
-    ? counted(own, "partition")
-    : `${own} of ${counted(total, "partition")}`;
-  return listed([
-    ...own > 0 ? [ownText] : [],
-    ...internal > 0 ? [counted(internal, "internal partition")] : [],
-  ]);
-}
-
-function explainManagerLoss(names: readonly string[], evidence: Evidence): Finding[] {
-  const { managers } = evidence.status;
-  const stopped = managers.filter(({ id }) => names.includes(id));
-  if (stopped.length === 0) return [];
-  const voters = managers.filter(({ role }) => role !== "learner");
-  const remainingVoters = voters.filter((manager) =>
-    !names.includes(manager.id) && explainManager(manager, evidence).length === 0
-  );
-  const reach = largestReach(remainingVoters.map(({ id }) => id), brokenLinksOf(evidence));
-  const hasMajority = 2 * reach > voters.length;
-  const lack = 2 * remainingVoters.length > voters.length
-    ? "but no majority could reach each other"
-    : "which is not a majority";
-  const effect = hasMajority
-    ? "which is still a majority"
-    : `${lack}: topics, groups and replica placement could not change`;
-  return [{
-    ...codeAndLevel(hasMajority ? "healthy" : "would_lose_majority"),
-    subject: "cluster",
-    text: `${remainingVoters.length} of ${voters.length} managers would be left, ${effect}`,
-    fact: remainingVoters.length === 0
-      ? "no other manager answers now"
-      : `${listed(remainingVoters.map(({ id }) => id))} ${
-        remainingVoters.length === 1 ? "answers" : "answer"
-      } now`,
-    ageMs: evidence.ageMs,
-    advice: null,
-    command: null,
-  }];
-}
-
-function isDown(
-  id: string,
-  { quarantined }: PartitionStatus,
-  names: readonly string[],
-  { status, contacts }: Evidence,
-): boolean {
-  const broker = status.brokers.find(({ replicaId }) => replicaId === id);
-  return broker === undefined || !broker.alive || names.includes(broker.id) ||
-    (contacts.get(broker.id)?.failure ?? null) !== null || quarantined.includes(id);
 }
 
 function lastContactText(sinceContactMs: number | null): string {

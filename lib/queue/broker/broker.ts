@@ -530,6 +530,7 @@ export class Broker {
       ...brokerFamilies,
       ...store && this.options.keyValueStore?.metricFamilies(store) || [],
       dataInfo,
+      labelledMetric("trilog_identity_info", [[["broker", this.process.directory.replicaId], 1]]),
       ...this.space.metricFamilies(),
       ...this.memory.metricFamilies(),
       ...this.coordinators.metricFamilies(),

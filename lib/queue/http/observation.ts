@@ -3,8 +3,9 @@
  * metrics of all servers.
  *
  * `/health` returns 503 if no quorum of managers responds within a second. `/health/ready` also
- * returns 503 until the server knows the users and its own broker is registered. `/metrics` scrapes every server and
- * labels its metrics with `server` and `role`. A server that does not respond gets `trilog_up 0`.
+ * returns 503 until the server knows the users and its own broker is registered, and with
+ * `caught_up=true` until it has caught up. `/metrics` scrapes every server and labels its metrics with
+ * `server` and `role`. A server that does not respond gets `trilog_up 0`.
  * Only the leader of a partition reports its metrics, so sums across servers are correct.
  */
 
@@ -26,12 +27,16 @@ export interface Observation {
   ready(deadlineMs: number): Promise<void>;
   /** Returns what the server still lacks for serving requests, or null if it has started. */
   readonly startupObstacle?: () => string | null;
+  /** Returns why the server is not an available voter everywhere yet, or null if it has been one. */
+  readonly catchUpObstacle?: (deadlineMs: number) => Promise<string | null>;
   /** Fetches the metrics of the server at an address. */
   metrics(address: string, deadlineMs: number): Promise<readonly MetricFamily[]>;
 }
 
 /** The readiness probe fails if no quorum responds within this time. */
 const READY_MS = 1_000;
+/** A longer inquiry continues, and a later probe gets its result. */
+const CATCH_UP_MS = 2_000;
 /** It allows for a busy server with many queues, and is half of Prometheus's default timeout. */
 const SCRAPE_MS = 5_000;
 /** Formatting this much text takes a few milliseconds. */
@@ -43,7 +48,7 @@ export function observationHandlers(
   observation: Observation,
   httpFamilies: () => MetricFamily[],
 ) {
-  const { name: server, startupObstacle } = observation;
+  const { name: server, startupObstacle, catchUpObstacle } = observation;
   const scrape = async (exchange: Exchange) => {
     const metrics = await scrapeCluster(client, observation, exchange);
     const role = metrics.find((item) => item.server === server)?.role ?? "manager";
@@ -55,7 +60,15 @@ export function observationHandlers(
   return {
     "GET /health": (exchange: Exchange) => health(observation, exchange),
     "GET /health/live": () => Promise.resolve(success({ manager: server, live: true })),
-    "GET /health/ready": (exchange: Exchange) => health(observation, exchange, startupObstacle),
+    "GET /health/ready"(exchange: Exchange) {
+      // The declaration omits this parameter, because the route would then refuse all others.
+      const requiresCatchUp = exchange.parameters.flag("caught_up");
+      return health(observation, exchange, async () => {
+        const obstacle = startupObstacle?.() ?? null;
+        if (obstacle !== null || !requiresCatchUp) return obstacle;
+        return await catchUpObstacle?.(Math.min(CATCH_UP_MS, exchange.remainingMs())) ?? null;
+      });
+    },
     async "GET /metrics"(exchange: Exchange) {
       // A request that waited for its turn behind a silent server would have no time left.
       running ??= scrape(exchange).finally(() => running = null);
@@ -71,7 +84,7 @@ export function observationHandlers(
 async function health(
   observation: Observation,
   { remainingMs }: Exchange,
-  startupObstacle: () => string | null = () => null,
+  findObstacle?: () => Promise<string | null>,
 ): Promise<HttpResponse> {
   const fields = { manager: observation.name, live: true };
   const unready = (code: ErrorCode, reason: string) =>
@@ -81,7 +94,7 @@ async function health(
   } catch (thrown) {
     return unready(toTrilogError(thrown).code, "no quorum of managers confirms reads");
   }
-  const obstacle = startupObstacle();
+  const obstacle = await findObstacle?.() ?? null;
   if (obstacle !== null) return unready("unavailable", obstacle);
   return success({ ...fields, ready: true });
 }

@@ -3,6 +3,7 @@
  */
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { type ClusterStatus, metricsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { startBrokerCommand } from "../../../lib/monitor/explain/commands.ts";
@@ -15,7 +16,8 @@ import {
 import { type CallServer, readContacts } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { readStuck } from "../../../lib/monitor/explain/stuck.ts";
 import { healthOfTopics } from "../../../lib/monitor/explain/topic_health.ts";
-import { explainLoss, explainSubject } from "../../../lib/monitor/explain/subjects.ts";
+import { explainLoss } from "../../../lib/monitor/explain/predicted_loss.ts";
+import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { findingLines } from "../../../lib/monitor/explain/format_findings.ts";
 import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
 
@@ -216,7 +218,7 @@ Deno.test("a command is advised only if it can succeed", () => {
   assertEquals(advice("b1", "b3"), [
     "Restart b2 with its data directory",
     START_B2,
-    "Stop them one at a time",
+    "Bring back b2 first",
   ]);
   const [toRebuild, drain, toStop] = advice("b1", "b3", "b4", "b5", "b6");
   assertStringIncludes(toRebuild!, "To rebuild its replicas on other brokers");
@@ -452,7 +454,7 @@ Deno.test("the command that starts a broker is complete, also if the broker is p
   );
   assertEquals(
     start("m2:9001", "/srv/trilog/broker"),
-    "trilog server --listen m2:9001 --join m1:9001,m3:9001 --data /srv/trilog",
+    "trilog server --listen m2:9001 --join m1:9001,m2:9001,m3:9001 --data /srv/trilog",
   );
 });
 
@@ -515,7 +517,10 @@ Deno.test("only voters count towards a majority, and removal is advised for a re
   const four = servers(4, 3);
   const [voter] = explainSubject("s2", evidence(four, { contacts: refused("s2") }));
   assertStringIncludes(voter.text, "2 others are left and 2 are needed");
-  assertStringIncludes(voter.advice!, "server --listen HOST:PORT --join s1:9001,s3:9001,s4:9001");
+  assertStringIncludes(
+    voter.advice!,
+    "server --listen HOST:PORT --join s1:9001,HOST:PORT,s3:9001,s4:9001",
+  );
   const brokers = four.brokers!.map((one) => ({ ...one, alive: one.id !== "s4" }));
   const replaced = explainCluster(evidence({ ...four, brokers }, { contacts: refused("s4") }));
   assertEquals(replaced.map(({ advice }) => advice!.match(/trilog [^`]+?(?= --)/g)), [
@@ -530,4 +535,14 @@ Deno.test("a lost majority of servers is not reported as harmless to producers",
     text,
     "Partitions that need the missing servers for a majority have also stopped",
   );
+});
+
+Deno.test("a distant server that misses the probe is down only if the managers miss it too", async () => {
+  const callServer = (_address, _method, _request, deadlineMs) =>
+    deadlineMs < 1_000
+      ? Promise.reject(new TrilogError("deadline_exceeded", "Cannot call it: no answer in time"))
+      : Promise.resolve({ families: [] });
+  const brokers = [broker("b1"), broker("b2", { lastHeartbeatMs: 3_000 })];
+  const contacts = await readContacts(evidence({ brokers }).status, callServer, 700, 4_000);
+  assertEquals([...contacts].flatMap(([id, { failure }]) => failure === null ? [] : [id]), ["b2"]);
 });

@@ -8,9 +8,11 @@ import { type ClusterStatus, COORDINATOR_TOPIC } from "../../../lib/queue/protoc
 import { statusLines, statusObject } from "../../../lib/cli/shared/cluster_view.ts";
 import { momentOf } from "../../../lib/monitor/dashboard/history_records.ts";
 import { CLUSTER_STATES } from "../../../lib/monitor/explain/cluster_state.ts";
-import { type Contact, evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
+import { groupsAwaiting } from "../../../lib/monitor/explain/catching_up.ts";
+import { type Contact, evidenceOf, isProblem } from "../../../lib/monitor/explain/evidence.ts";
 import { faultToleranceOf } from "../../../lib/monitor/explain/fault_tolerance.ts";
-import { explainLoss, explainSubject } from "../../../lib/monitor/explain/subjects.ts";
+import { explainLoss } from "../../../lib/monitor/explain/predicted_loss.ts";
+import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
 
 const ALL = ["r-s1", "r-s2", "r-s3"];
@@ -108,4 +110,100 @@ Deno.test("a missing server matters only if one more failure would lose a majori
   const partitions = [on(["r-s1", "r-s3", "r-s4"])];
   assertEquals(reasonOf(servers(5, 5, { partitions }), refused), null);
   assertEquals(reasonOf(servers(5, 3, { partitions }), refused), "s2 does not answer");
+});
+
+const FIVE = ["r-s1", "r-s2", "r-s3", "r-s4", "r-s5"];
+const FAULTS: Readonly<Record<string, (id: string) => Record<string, Partial<Contact>>>> = {
+  refused: (id) => ({ [id]: { failure: "Connection refused" } }),
+  emptied: (id) => ({ [id]: { identities: { manager: "new-m", broker: "new-b" } } }),
+  full: (id) => ({ [id]: { disk: { isFull: true, usedRatio: 1 } } }),
+  behind: (id) => ({ [`about ${id}`]: { replicaLags: [lagOf(id, 5_000)] } }),
+  unconfirmed: (id) => ({ [`about ${id}`]: { replicaLags: [lagOf(id, null)] } }),
+};
+
+function lagOf(id: string, entries: number | null) {
+  return { group: "p/1/0@1", replicaId: `r-${id}`, entries };
+}
+
+function evidenceWith(status: ClusterStatus, reports: Record<string, Partial<Contact>>) {
+  const names = [...status.brokers.map(({ id }) => id), ...Object.keys(reports)];
+  const contacts = new Map(
+    names.map((id) => [id, { failure: null, ageMs: 0, freeBytes: null, ...reports[id] }]),
+  );
+  return evidenceOf(status, { contacts });
+}
+
+Deno.test("with three and five voters, each fault uses up one tolerable failure, also for --if-down", () => {
+  const faults = [() => ({}), ...Object.values(FAULTS)];
+  for (const voters of [ALL, FIVE]) {
+    const status = servers(voters.length, voters.length, { partitions: [on(voters)] });
+    const pairs = faults.flatMap((first) => faults.map((second) => [first, second]));
+    for (const [first, second] of pairs) {
+      const reports = { ...first("s2"), ...second("s3") };
+      const evidence = evidenceWith(status, reports);
+      const expected = Math.max(0, (voters.length - 1) / 2 - Object.keys(reports).length);
+      const what = `${voters.length} voters with ${JSON.stringify(reports)}`;
+      assertEquals(faultToleranceOf(evidence).tolerableFailures, expected, what);
+      const mayStop = (...names: string[]) => !explainLoss(names, evidence).some(isProblem);
+      assertEquals(mayStop("s1"), expected >= 1, what);
+      if (voters === FIVE) assertEquals(mayStop("s1", "s5"), expected >= 2, what);
+    }
+  }
+});
+
+Deno.test("a leader without metrics proves nothing about its followers", () => {
+  const evidence = evidenceWith(servers(3, 3), { s1: { lacksMetrics: true } });
+  const reason = "s1 has not reported how far its followers are";
+  assertEquals(faultToleranceOf(evidence).reason, reason);
+  assertStringIncludes(explainLoss(["s2"], evidence)[0].text, reason);
+});
+
+Deno.test("the status says how many servers may fail, which the weakest group decides", () => {
+  const lineOf = (status: ClusterStatus) => statusLines(status, false, Infinity)[2];
+  assertEquals(
+    [[on(FIVE)], [on(FIVE), on(FIVE, ALL)]].map((partitions) =>
+      lineOf(servers(5, 5, { partitions }))
+    ),
+    ["servers: any 2 may fail", "servers: any 1 may fail"],
+  );
+  assertEquals(lineOf(servers(5, 3, { partitions: [on(FIVE)] })), "servers: any 1 may fail");
+  assertStringIncludes(lineOf(servers(1, 1)), "none may fail, because s1 is the only server");
+});
+
+Deno.test("a server awaits only the groups that need it and still have a majority", () => {
+  const awaited = (status: ClusterStatus, reports = {}) =>
+    groupsAwaiting("r-s3", evidenceWith(status, reports), 10_000);
+  const withPartition = (one: object, count = 3) => servers(count, 3, { partitions: [one] });
+  assertEquals(awaited(servers(3, 3), FAULTS.refused("s2")), 0);
+  assertEquals(awaited(servers(3, 3), FAULTS.behind("s3")), 1);
+  assertEquals(awaited(servers(3, 3), FAULTS.unconfirmed("s3")), 1);
+  assertEquals(awaited(withPartition({ ...on(ALL), leader: null })), 1);
+  assertEquals(awaited(withPartition(on(ALL, ["r-s1", "r-s2", "r-old"]))), 1);
+  assertEquals(awaited(withPartition(on(ALL, ["r-s1", "r-older", "r-old"]))), 0);
+  assertEquals(awaited(withPartition(on(ALL, ["r-s1", "r-s2", "r-s4"]), 4)), 0);
+  // The status omits the identity that this manager replaces.
+  assertEquals(awaited(servers(3, 2)), 1);
+  assertEquals(groupsAwaiting("r-s4", evidenceWith(servers(4, 3), {}), 10_000), 0);
+  const two = servers(2, 1, { partitions: [on(["r-s1", "r-s2"], ["r-s1"])] });
+  assertEquals(groupsAwaiting("r-s2", evidenceWith(two, {}), 10_000), 0);
+});
+
+Deno.test("explain warns of --join lists that could not bootstrap a cluster", () => {
+  const warningOf = (...lists: string[]) => {
+    const reports = lists.map((list, at) => [
+      `s${at + 1}`,
+      { joinList: [...list].map((number) => `s${number}:9001`) },
+    ]);
+    return explainSubject(
+      "cluster",
+      evidenceWith(servers(lists.length, 3), Object.fromEntries(reports)),
+    )
+      .find(({ code }) => code === "join_lists_differ");
+  };
+  for (const lists of [["123", "123", "123"], ["", "1", "1"], ["123", "123", "123", "12"]]) {
+    assertEquals(warningOf(...lists), undefined, lists.join());
+  }
+  for (const lists of [["129", "129", "12"], ["123", "123", "12"], ["23", "13", "12"]]) {
+    assertStringIncludes(warningOf(...lists)!.advice!, "--join s1:9001,s2:9001,s3:9001");
+  }
 });

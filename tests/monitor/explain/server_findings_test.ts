@@ -51,7 +51,10 @@ Deno.test("a dead server is one finding, whose command restarts it", () => {
     "Server s3 is dead; writes continue, but another failure would stop them for 1 of 1 " +
       "partitions. Among the managers, 2 others are left and 2 are needed",
   );
-  assertEquals(finding.command, "trilog server --listen s3:9001 --join s1:9001,s2:9001 --data DIR");
+  assertEquals(
+    finding.command,
+    "trilog server --listen s3:9001 --join s1:9001,s2:9001,s3:9001 --data DIR",
+  );
   assertStringIncludes(finding.advice!, "replace it with `trilog server --listen HOST:PORT --join");
   assertEquals(explainSubject("s3", evidence).map(({ command }) => command), [finding.command]);
 });

@@ -19,7 +19,8 @@ import { clientOf } from "../dashboard/managers.ts";
 
 const server = broker("m2", { address: "m2:9001" });
 const status = cluster({ brokers: [server, broker("m2-2"), broker("m2-3")] });
-const SERVER = "--join m1:9001 --data DIR";
+const SERVER = "--join m1:9001,m2:9001 --data DIR";
+const SUCCESSOR = "--join m1:9001,HOST:PORT --data DIR";
 
 /** Returns the history that two successive leaders record, of which the second gets no metrics. */
 async function historyOf(
@@ -68,7 +69,7 @@ Deno.test("the command that adds a server has the cluster's token and CA, but no
   const history = await historyOf(rawFlags, { tokenFile: "/token" });
   assertEquals(
     joinServerCommand({ status, ...history }, "m2"),
-    `trilog server --listen HOST:PORT ${SERVER} --token-file /token --tls-ca /ca ` +
+    `trilog server --listen HOST:PORT ${SUCCESSOR} --token-file /token --tls-ca /ca ` +
       "--tls-cert FILE --tls-key FILE",
   );
 });
@@ -77,7 +78,7 @@ Deno.test("the command that replaces a server keeps its zone", () => {
   const zoned = cluster({ brokers: [{ ...server, rack: "east" }] });
   assertEquals(
     joinServerCommand({ status: zoned }, "m2"),
-    `trilog server --listen HOST:PORT ${SERVER} --rack east`,
+    `trilog server --listen HOST:PORT ${SUCCESSOR} --rack east`,
   );
 });
 

@@ -85,6 +85,10 @@ export const CLUSTER_FINDINGS = {
     level: "warning",
     meaning: "The loss of one rack would leave the managers or a partition without a majority.",
   },
+  join_lists_differ: {
+    level: "warning",
+    meaning: "The lists of `--join` or `--peers` could not bootstrap a cluster after a total loss.",
+  },
   restore_unfinished: {
     level: "busy",
     meaning: "Topics are closed until a restore from a backup has finished.",

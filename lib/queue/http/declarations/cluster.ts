@@ -118,7 +118,8 @@ export const CLUSTER_ROUTES = {
   },
   "GET /health/ready": {
     operation: "checkReadiness",
-    does: "like /health, and also check that the server's broker is registered",
+    does: "like /health, and also check that the server's broker is registered, and with " +
+      "caught_up=true that the server has caught up since its start",
     answers: readiness,
     failure: unreadiness,
     isLenient: true,
