@@ -41,6 +41,11 @@ export function spentMicros(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + processorMicros(pid).own, 0);
 }
 
+/** Returns the total CPU time of this process's children that have ended. */
+export function endedChildrenMicros(): number {
+  return processorMicros("self").ended;
+}
+
 /**
  * Returns a function that gives the milliseconds of CPU time that a process has used since this call.
  * It is exact enough for light loads, unlike the ticks, but misses threads that have ended.

@@ -36,6 +36,12 @@ export const BENCHMARKS: Scripts = {
     needsBinary: true,
     description: "compare a server with one broker process to a server with two (one minute)",
   },
+  "sites": {
+    script: "tools/bench/sites/run.ts",
+    needsBinary: true,
+    description: "run three servers at a distance, lose each site, and take backups (--only " +
+      "PART,...); writes tables of docs/figures/capacity.md",
+  },
   "servers": {
     script: "tools/bench/servers.ts",
     needsBinary: true,
