@@ -1,6 +1,7 @@
 /** This module runs one batch of test files in a workspace of its own, and reads its results. */
 
 import { existsSync } from "@std/fs";
+import { getPriority, setPriority } from "node:os";
 import { join, resolve, toFileUrl } from "@std/path";
 import { type Duration, ROOT } from "./durations.ts";
 import { END_OF_FILE, type FileRecord } from "./recorder.ts";
@@ -36,6 +37,9 @@ export function passedCompletely({ failed, skipped, reasons }: FileResult): bool
  */
 export const V8_FLAGS =
   "--v8-flags=--min-semi-space-size=16,--initial-old-space-size=256,--single-threaded-gc";
+
+/** A thread at this niceness gets a third of the usual share, so it yields but does not starve. */
+const BACKGROUND_NICENESS = 5;
 
 const END_LINE = new RegExp(`^${END_OF_FILE}.* \\.\\.\\. ok .*\\n`, "gm");
 
@@ -86,7 +90,10 @@ function resultsOf(
   return results.with(-1, { ...results.at(-1)!, failed: ["the process failed after its tests"] });
 }
 
-export async function runBatch(paths: readonly string[]): Promise<BatchResult> {
+export async function runBatch(
+  paths: readonly string[],
+  isBackground = false,
+): Promise<BatchResult> {
   const workspace = new Workspace();
   const [module, recordsPath] = ["batch_test.js", "records"].map((name) =>
     join(workspace.path, name)
@@ -100,6 +107,7 @@ export async function runBatch(paths: readonly string[]): Promise<BatchResult> {
     stdout: "piped",
     stderr: "piped",
   }).spawn();
+  if (isBackground) setPriority(child.pid, Math.max(getPriority(), BACKGROUND_NICENESS));
   const streams = Promise.all([child.stdout.text(), child.stderr.text()]);
   const { success } = await child.status;
   const lines = existsSync(recordsPath) ? Deno.readTextFileSync(recordsPath).split("\n") : [];

@@ -115,7 +115,7 @@ const [failedChecks, results] = await Promise.all([
   runStaticChecks(changed),
   runFiles(choice.chosen, ({ files, output }) => {
     if (files.some(({ failed }) => failed.length > 0)) console.log(output);
-  }, CORES),
+  }, { jobs: CORES }),
 ]);
 console.log(summaryOf(results, performance.now() / 1_000));
 if (choice.omitted.length > 0) console.log(describeOmitted(choice));

@@ -33,8 +33,10 @@ export function batchesOf(files: readonly TestFile[]): Batch[] {
   const isAlone = (file: TestFile) => startsServers(file) || NEEDS_OWN_PROCESS.test(file.path);
   return [
     ...long.filter(isAlone).map((file) => [file]),
-    ...sharing(long.filter((file) => !isAlone(file)), SLOW_BATCH_SECONDS),
-    ...sharing(sorted.filter(isShort), SLOW_BATCH_SECONDS),
+    ...[long.filter((file) => !isAlone(file)), sorted.filter(isShort)].flatMap((slow) => [
+      ...sharing(slow.filter((file) => file.isBackground), SLOW_BATCH_SECONDS),
+      ...sharing(slow.filter((file) => !file.isBackground), SLOW_BATCH_SECONDS),
+    ]),
     ...sharing(sorted.filter(({ kind }) => kind === "fast"), FAST_BATCH_SECONDS),
   ].sort((left, right) => secondsOf(right) - secondsOf(left));
 }
@@ -65,6 +67,36 @@ export function nextBatch(
   const computes = (batch: Batch) => !batch.some(startsServers);
   const wantsComputing = running.filter(computes).length < computingCount;
   return waiting.find((batch) => computes(batch) === wantsComputing) ?? waiting[0];
+}
+
+export function isBackground(batch: Batch): boolean {
+  return batch.every((file) => file.isBackground);
+}
+
+/** The numbers of batches that may run at a time. */
+export interface Places {
+  readonly foreground: number;
+  /** The batches that only compute: this many among the foreground, and as many in the background. */
+  readonly computing: number;
+}
+
+/**
+ * Returns a batch for which there is a place, if any. A background batch has a low priority and fills
+ * the moments in which all others wait, so it takes no place of theirs as long as they need it.
+ */
+export function batchToStart(
+  waiting: readonly Batch[],
+  running: readonly Batch[],
+  places: Places,
+): Batch | undefined {
+  const [foreground, runningForeground] = [waiting, running]
+    .map((batches) => batches.filter((batch) => !isBackground(batch)));
+  const free = places.foreground - runningForeground.length;
+  if (free > 0 && foreground.length > 0) {
+    return nextBatch(foreground, runningForeground, places.computing);
+  }
+  const hasPlace = running.filter(isBackground).length < Math.max(places.computing, free);
+  return hasPlace ? waiting.find(isBackground) : undefined;
 }
 
 /** Divides the files into `count` shards that take about equally long. */

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { chooseTests, distancesFrom } from "./affected.ts";
 import { ROOT } from "./durations.ts";
 import { MAIN_TESTS } from "./main_tests.ts";
-import { batchesOf, nextBatch, secondsOf, shardsOf } from "./plan.ts";
+import { batchesOf, batchToStart, nextBatch, secondsOf, shardsOf } from "./plan.ts";
 import { allTestFiles, classify, FAST_BUDGET_SECONDS, type TestFile } from "./test_files.ts";
 
 /** Classifies files that compute for so many seconds. Those with null have not been measured. */
@@ -12,7 +12,7 @@ function filesOf(seconds: Record<string, number | null>): TestFile[] {
   const durations = Object.entries(seconds).flatMap(([path, value]) =>
     value === null ? [] : [[path, { wallSeconds: value, processorSeconds: value }] as const]
   );
-  return classify(Object.keys(seconds), new Map(durations));
+  return classify(Object.keys(seconds), new Map(durations), (path) => path.startsWith("virtual"));
 }
 
 const pathsOf = (files: readonly TestFile[]) => files.map(({ path }) => path);
@@ -84,6 +84,28 @@ Deno.test("tests that compute run beside those that wait for servers", () => {
   assertEquals(nextBatch([a, b, servers], [], 1), a);
   assertEquals(nextBatch([b, servers], [a], 1), servers);
   assertEquals(nextBatch([b], [a, servers], 1), b);
+});
+
+Deno.test("only slow files on virtual time run in the background, in batches of their own", () => {
+  const files = filesOf({ virtual_a: 40, virtual_b: 30, virtual_fast: 1, real: 20 });
+  assertEquals(pathsOf(files.filter((file) => file.isBackground)), ["virtual_a", "virtual_b"]);
+  assertEquals(batchesOf(files).map(pathsOf), [["virtual_a", "virtual_b"], ["real"], [
+    "virtual_fast",
+  ]]);
+});
+
+Deno.test("a background batch takes no place that a test with servers could use", () => {
+  const [a, b, first, second] = batchesOf(
+    filesOf({ virtual_a: 200, virtual_b: 160, "tests/e2e/first": 50, "tests/e2e/second": 40 }),
+  );
+  const places = { foreground: 2, computing: 1 };
+  assertEquals(batchToStart([b, second], [a, first], places), second);
+  assertEquals(batchToStart([a, b], [first, second], places), a);
+  assertEquals(batchToStart([b], [a, first, second], places), undefined);
+  assertEquals(batchToStart([b], [a], places), b, "it gets the places that are left at the end");
+  const held = { ...places, foreground: 0 };
+  assertEquals(batchToStart([a, b, first], [], held), a);
+  assertEquals(batchToStart([b, first], [a], held), undefined);
 });
 
 Deno.test("shards take equally long, and hold each file once", () => {

@@ -7,6 +7,7 @@
  *     --shard 2/4     runs the second of four parts that take about equally long
  *     --remaining     omits the files that passed in the previous run without skipping anything
  *     --jobs N        runs N processes at a time
+ *     --hold FILE     starts only background tests for as long as this file exists
  *     --list          prints the files with their kinds and expected seconds, and runs nothing
  *     --save          copies the durations of the latest runs to durations.txt
  */
@@ -26,7 +27,7 @@ import {
 } from "./durations.ts";
 import { batchesOf, shardsOf } from "./plan.ts";
 import { summaryOf } from "./report.ts";
-import { runFiles } from "./schedule.ts";
+import { idleMeter, runFiles, type RunOptions } from "./schedule.ts";
 import { allTestFiles, KINDS, type TestFile } from "./test_files.ts";
 import { enterWorkspace } from "./workspace.ts";
 
@@ -49,26 +50,31 @@ function withoutCompleted(files: readonly TestFile[]): TestFile[] {
   return files.filter(({ path }) => !completed.includes(path));
 }
 
-async function run(files: readonly TestFile[], concurrency: number | undefined): Promise<void> {
+async function run(files: readonly TestFile[], options: RunOptions): Promise<void> {
   enterWorkspace();
   Deno.mkdirSync(dirname(COMPLETED), { recursive: true });
   Deno.writeTextFileSync(COMPLETED, "");
-  const results = await runFiles(files, ({ output }) => console.log(output.trimEnd()), concurrency);
+  const idleShare = idleMeter();
+  const results = await runFiles(files, ({ output }) => console.log(output.trimEnd()), options);
   const completed = results.filter(passedCompletely);
   Deno.writeTextFileSync(COMPLETED, completed.map(({ path }) => `${path}\n`).join(""));
+  // A run can be shortened by its schedule only as far as this share allows.
+  const idlePercent = Math.round(100 * idleShare());
+  if (idlePercent > 0) console.log(`\nThe processors were idle for ${idlePercent}% of the time.`);
   console.log(summaryOf(results, performance.now() / 1_000));
   if (results.some(({ failed }) => failed.length > 0)) Deno.exitCode = 1;
 }
 
 const options = parseArgs(Deno.args, {
-  string: ["shard", "jobs"],
+  string: ["shard", "jobs", "hold"],
   boolean: ["remaining", "list", "save"],
   unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/runner/run.ts`),
 });
 if (options._.length === 0 && !options.save) {
   refuse(`name a file, a folder, or some of ${KINDS.join(", ")}`);
 }
-const concurrency = positiveNumber("--jobs", options.jobs);
+const jobs = positiveNumber("--jobs", options.jobs);
+const isHeld = () => options.hold !== undefined && existsSync(options.hold);
 const shard = parseShard(options.shard);
 const named = filesNamed(options._.map(String));
 const inShard = shardsOf(named, shard.count)[shard.index];
@@ -77,7 +83,7 @@ if (options.list) {
   for (const { path, kind, wallSeconds } of batchesOf(files).flat()) {
     console.log(`${path} ${kind} ${wallSeconds}`);
   }
-} else if (named.length > 0) await run(files, concurrency);
+} else if (named.length > 0) await run(files, { jobs, isHeld });
 if (options.save) {
   const measured = readDurations(MEASURED_DURATIONS);
   updateDurations(COMMITTED_DURATIONS, measured);

@@ -3,7 +3,7 @@
 import { cpus } from "node:os";
 import { type BatchResult, type FileResult, runBatch } from "./batch.ts";
 import { MEASURED_DURATIONS, updateDurations } from "./durations.ts";
-import { type Batch, batchesOf, nextBatch } from "./plan.ts";
+import { type Batch, batchesOf, batchToStart, isBackground } from "./plan.ts";
 import { sumOf, type TestFile } from "./test_files.ts";
 
 /** At most four cores are used, because the machine's users share ten ranges of ports. */
@@ -11,7 +11,7 @@ export const CORES = Math.min(navigator.hardwareConcurrency, 4);
 
 const POLL_MS = 3_000;
 /** One more batch starts if this share of the processors has been idle for {@link POLL_MS}. */
-const IDLE_SHARE = 0.25;
+const IDLE_SHARE = 0.1;
 
 /** A file that has failed or skipped tests has not taken its usual time. */
 function recordDurations(results: readonly FileResult[]): void {
@@ -24,7 +24,7 @@ function recordDurations(results: readonly FileResult[]): void {
 }
 
 /** Returns a function that gives the share of idle processor time since its previous call. */
-function idleMeter(): () => number {
+export function idleMeter(): () => number {
   const read = () => ({
     idle: sumOf(cpus(), ({ times }) => times.idle),
     all: sumOf(cpus(), ({ times }) => sumOf(Object.values(times), Number)),
@@ -39,44 +39,56 @@ function idleMeter(): () => number {
   };
 }
 
+export interface RunOptions {
+  /** The number of processes that run at a time, all with the usual priority. */
+  readonly jobs?: number | undefined;
+  /** While this returns true, other work needs the machine, and only background batches start. */
+  readonly isHeld?: () => boolean;
+}
+
 /**
- * Runs the files in `jobs` processes at a time. By default there is one more than the cores,
- * because tests wait, and another while processor time is left over. With a higher load, the
- * servers under test would lose their leaders.
+ * Runs the files. By default, the foreground has one process more than the cores, because tests
+ * wait, and another while processor time is left over. With a higher load, the servers under test
+ * would lose their leaders.
  */
 export async function runFiles(
   files: readonly TestFile[],
   onResult: (result: BatchResult) => void,
-  jobs?: number,
+  { jobs, isHeld = () => false }: RunOptions = {},
 ): Promise<FileResult[]> {
-  const waiting = batchesOf(files);
-  const running = new Map<Batch, Promise<void>>();
+  const waiting = batchesOf(
+    jobs === undefined ? files : files.map((file) => ({ ...file, isBackground: false })),
+  );
+  const running = new Set<Batch>();
   const results: FileResult[] = [];
-  const startUpTo = (count: number) => {
-    while (waiting.length > 0 && running.size < count) {
-      const batch = nextBatch(waiting, [...running.keys()], Math.ceil(CORES / 2));
+  const finished = Promise.withResolvers<void>();
+  const fill = (count = jobs ?? CORES + 1) => {
+    const places = { foreground: isHeld() ? 0 : count, computing: Math.ceil(CORES / 2) };
+    for (let batch; (batch = batchToStart(waiting, [...running], places));) {
       waiting.splice(waiting.indexOf(batch), 1);
-      running.set(batch, run(batch));
+      running.add(batch);
+      run(batch).catch(finished.reject);
     }
+    if (waiting.length + running.size === 0) finished.resolve();
   };
   const run = async (batch: Batch) => {
-    const result = await runBatch(batch.map(({ path }) => path));
+    const result = await runBatch(batch.map(({ path }) => path), isBackground(batch));
     recordDurations(result.files);
     onResult(result);
     results.push(...result.files);
     running.delete(batch);
-    startUpTo(jobs ?? CORES + 1);
+    fill();
   };
   // The output of a batch appears when it ends, so a test that hangs would otherwise go unnamed.
   addEventListener("unload", () => {
-    for (const { path } of [...running.keys()].flat()) console.log(`Interrupted: ${path}`);
+    for (const { path } of [...running].flat()) console.log(`Interrupted: ${path}`);
   });
   const idleShare = idleMeter();
-  const timer = setInterval(() => {
-    if (jobs === undefined && idleShare() > IDLE_SHARE) startUpTo(CORES + 2);
-  }, POLL_MS);
-  startUpTo(jobs ?? CORES + 1);
-  while (running.size > 0) await Promise.all(running.values());
-  clearInterval(timer);
+  const timer = setInterval(
+    () => fill(jobs ?? CORES + (idleShare() > IDLE_SHARE ? 2 : 1)),
+    POLL_MS,
+  );
+  fill();
+  await finished.promise.finally(() => clearInterval(timer));
   return results.sort((left, right) => left.path < right.path ? -1 : 1);
 }

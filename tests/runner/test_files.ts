@@ -33,6 +33,18 @@ export interface TestFile extends Duration {
   /** The path relative to the repository. */
   readonly path: string;
   readonly kind: Kind;
+  /** Whether the file runs on virtual time, so that it can use whatever processor time is left. */
+  readonly isBackground: boolean;
+}
+
+/** The slow files of these folders run on virtual time, unless their text shows otherwise. */
+const VIRTUAL_FOLDERS =
+  /^tests\/(apps|cli\/backup|consensus|crashpoints|monitor|queue|scenarios|server|verify)\//;
+const REAL_TIME =
+  /real_time\.ts|programs\.ts|Deno\.Command|\bREAL\b|systemClock|setTimeout|performance\.now/;
+
+function usesVirtualTime(path: string): boolean {
+  return VIRTUAL_FOLDERS.test(path) && !REAL_TIME.test(Deno.readTextFileSync(join(ROOT, path)));
 }
 
 function kindByFolder(path: string): Kind | null {
@@ -46,7 +58,11 @@ function durationBeforeMove(path: string, orphans: Durations): Duration | undefi
   return namesakes.length === 1 ? namesakes[0][1] : undefined;
 }
 
-export function classify(paths: readonly string[], durations: Durations): TestFile[] {
+export function classify(
+  paths: readonly string[],
+  durations: Durations,
+  isVirtual = (_path: string) => false,
+): TestFile[] {
   const present = new Set(paths);
   const orphans = new Map([...durations].filter(([path]) => !present.has(path)));
   const files = paths.map((path) => {
@@ -62,17 +78,17 @@ export function classify(paths: readonly string[], durations: Durations): TestFi
   const fast = new Set(
     candidates.filter((file) => (seconds += file.processorSeconds) <= FAST_BUDGET_SECONDS),
   );
-  return files.map((file) => ({
-    ...file,
-    kind: kindByFolder(file.path) ??
-      (MAIN_TESTS.has(file.path) || fast.has(file) ? "fast" : "slow"),
-  }));
+  return files.map((file) => {
+    const isFast = MAIN_TESTS.has(file.path) || fast.has(file);
+    const kind = kindByFolder(file.path) ?? (isFast ? "fast" : "slow");
+    return { ...file, kind, isBackground: kind === "slow" && isVirtual(file.path) };
+  });
 }
 
 export function allTestFiles(): TestFile[] {
   const options = { match: [/_test\.ts$/], skip: [/node_modules/], includeDirs: false };
   const paths = [...walkSync(join(ROOT, "tests"), options)].map(({ path }) => repositoryPath(path));
-  return classify(paths.sort(), readDurations(COMMITTED_DURATIONS));
+  return classify(paths.sort(), readDurations(COMMITTED_DURATIONS), usesVirtualTime);
 }
 
 export function hasSweep(path: string): boolean {
