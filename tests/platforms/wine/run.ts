@@ -4,7 +4,7 @@
  *
  *     --only NAME,...   runs these checks
  *     --list            prints the names of the checks
- *     --ci              runs the quick checks, and skips what does not fit into six minutes
+ *     --ci              runs the quick checks, and skips what does not fit into eight minutes
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -19,7 +19,7 @@ import { ISOLATED } from "./namespaces.ts";
 import { setUp } from "./setup.ts";
 
 /** This leaves time to clean up. */
-const CI_LIMIT_MS = 330_000;
+const CI_LIMIT_MS = 450_000;
 /** Wine can delay a call for seconds, so in CI a check fails only if it fails twice in a row. */
 const CI_ATTEMPTS = 2;
 /** This panic of the tests' own runtime says nothing about trilog (`tests/e2e/child.ts`). */
