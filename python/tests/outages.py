@@ -1,14 +1,12 @@
-"""A dead, silent or overloaded server on virtual time, below urllib3 and aiohttp's session."""
+"""A dead, silent or overloaded server on virtual time, in place of the transports' sockets."""
 
 import asyncio
-import contextlib
 import json
-from types import SimpleNamespace
-
-import aiohttp
-import urllib3
 
 from trilog import _async_transport, _handle, _requests, _transport
+from trilog._async_sockets import AsyncSockets
+from trilog._http import HttpResponse, NotSentError
+from trilog._sockets import Sockets
 
 OVERLOADED = json.dumps({"status": "failure", "code": "overloaded", "message": "Busy"}).encode()
 
@@ -26,33 +24,20 @@ class Outage:
     async def async_sleep(self, seconds):
         self.sleep(seconds)
 
-    def attempt(self, limit, refusal, silence):
+    def exchange(self, request, limits):
         self.attempts += 1
-        self.sleep(limit if self.kind == "silent" else 0.001)
+        self.sleep(min(limits.silence, limits.total) if self.kind == "silent" else 0.001)
         if self.kind != "overloaded":
-            raise silence if self.kind == "silent" else refusal
+            raise TimeoutError() if self.kind == "silent" else NotSentError("refused")
+        return HttpResponse(503, OVERLOADED, None)
 
-    def urlopen(self, method, url, *, timeout, **options):
-        refusal = urllib3.exceptions.NewConnectionError(None, "refused")
-        self.attempt(
-            timeout.read_timeout, refusal, urllib3.exceptions.ReadTimeoutError(None, url, "")
-        )
-        return SimpleNamespace(status=503, data=OVERLOADED, headers={})
-
-    @contextlib.asynccontextmanager
-    async def request(self, method, url, *, timeout, **options):
-        async def read():
-            return OVERLOADED
-
-        key = SimpleNamespace(host="127.0.0.1", port=1, ssl=True)
-        refusal = aiohttp.ClientConnectorError(key, ConnectionRefusedError())
-        self.attempt(timeout.sock_read, refusal, aiohttp.SocketTimeoutError())
-        yield SimpleNamespace(status=503, read=read, headers={})
+    async def async_exchange(self, request, limits):
+        return self.exchange(request, limits)
 
     def install(self, monkeypatch):
         for module in (_async_transport, _handle, _requests, _transport):
             monkeypatch.setattr(module, "time", self)
         monkeypatch.setattr(asyncio, "sleep", self.async_sleep)
-        monkeypatch.setattr(urllib3.PoolManager, "urlopen", self.urlopen)
-        monkeypatch.setattr(aiohttp.ClientSession, "request", self.request)
+        monkeypatch.setattr(Sockets, "exchange", self.exchange)
+        monkeypatch.setattr(AsyncSockets, "exchange", self.async_exchange)
         return self

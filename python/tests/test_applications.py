@@ -168,29 +168,6 @@ def test_the_setup_of_an_application_applies_to_its_handler_process(
     assert [worker.output.count(text) for text in ("imported", "is ready", "flushed")] == [1, 1, 1]
 
 
-def test_the_polls_of_the_supervisor_are_not_traced(client, name, python, write_app):
-    write_app("""
-        import contextlib, contextvars, sys, types
-        from trilog._async_transport import AsyncTransport
-        from trilog._supervisor.command import supervise
-
-        def load():
-            queue.handler(lambda job: None)
-            return [queue]
-
-        if __name__ == "__main__":
-            is_traced, send = contextvars.ContextVar("is_traced", default=True), AsyncTransport.send
-            utilities = sys.modules["opentelemetry.instrumentation.utils"] = types.ModuleType("")
-            suppress = lambda: contextlib.nullcontext(is_traced.set(False))
-            utilities.suppress_instrumentation = suppress
-            AsyncTransport.send = lambda *both: print(is_traced.get(), flush=True) or send(*both)
-            supervise("app:load", [], {})
-    """)
-    with python("app.py") as worker:
-        client.queue(name).add(None).result(PATIENCE)
-        assert ("True" in worker.output, "False" in worker.output) == (False, True)
-
-
 def test_an_import_that_meets_an_outage_is_no_wrong_argument(command, write_app):
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))

@@ -9,17 +9,16 @@ import socket
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
-from types import SimpleNamespace
 from unittest import mock
 
 import pytest
-import urllib3
 from outages import Outage
 from processes import PATIENCE, eventually, fails_with
 
 import trilog
 from trilog import outbox
 from trilog._attempt import Attempt
+from trilog._sockets import Sockets
 
 JOB = "mail/0/0"
 #: These send no request. Every other public method is called, so a new one cannot be forgotten.
@@ -137,13 +136,16 @@ def test_the_timeout_of_a_call_replaces_that_of_its_client(outage, kind, timeout
 
 @pytest.mark.parametrize("outage", ["silent"], indirect=True)
 def test_the_requests_of_a_call_share_its_timeout(outage, monkeypatch):
-    def store_slowly(manager, method, url, *, body, **options):
+    def store_slowly(sockets, request, limits):
         outage.sleep(1)
         stored = {"status": "success", "address": JOB, "duplicate": False}
-        fields = {"status": "success", "results": [stored] * len(json.loads(body)["messages"])}
-        return SimpleNamespace(status=200, data=json.dumps(fields), headers={})
+        fields = {
+            "status": "success",
+            "results": [stored] * len(json.loads(request.body)["messages"]),
+        }
+        return 200, json.dumps(fields), None
 
-    monkeypatch.setattr(urllib3.PoolManager, "urlopen", store_slowly)
+    monkeypatch.setattr(Sockets, "exchange", store_slowly)
     _, queue, *_ = objects_of(trilog.Client("127.0.0.1:1"), is_created=True)
     with pytest.raises(trilog.AddManyError) as caught:
         queue.add_many(["x" * 600_000] * 3, timeout=2)

@@ -14,7 +14,7 @@ import pytest
 from processes import PATIENCE, eventually, fails_with
 
 import trilog
-from trilog import _async_transport, _permits
+from trilog import _http, _permits
 from trilog._requests import Request
 from trilog._worker import runners
 
@@ -157,8 +157,8 @@ def test_many_threads_share_few_sockets(server, name, few_permits):
         eventually(lambda: queue._transport._pool().long_polls.waiting > 10)
         queue.cancel(state="ready")
     assert {wait.exception().state for wait in waits} == {"cancelled"}
-    pool = queue._transport._pool().manager.connection_from_url(f"http://{server.address}")
-    assert pool.num_connections <= 5
+    [connections] = queue._transport._pool().sockets._idle.values()
+    assert len(connections) <= 5
 
 
 def test_the_result_of_an_ended_job_does_not_queue_behind_other_waits(client, name, monkeypatch):
@@ -207,7 +207,7 @@ def test_a_client_forgets_closed_event_loops(server, name):
 
 
 def test_a_large_request_to_a_silent_server_fails_and_keeps_no_socket(monkeypatch):
-    monkeypatch.setattr(_async_transport, "_MIN_BYTES_PER_SECOND", 1e12)
+    monkeypatch.setattr(_http, "MIN_BYTES_PER_SECOND", 1e12)
     request = Request("POST", "/topics", {"name": "x" * 20_000_000}, 0.1, timeout=0)
 
     async def main(address):

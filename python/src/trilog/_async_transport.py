@@ -1,17 +1,13 @@
-"""Runs operations with aiohttp, which is imported on first use because that takes a while."""
-
-from __future__ import annotations
+"""Runs operations in asyncio's event loop."""
 
 import asyncio
 import math
-import ssl
 import time
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from . import _permits
-from ._cluster import CLUSTER_HEADER
+from . import _http, _permits
+from ._async_sockets import AsyncSockets
 from ._connection import Connection
 from ._errors import TrilogError
 from ._options import Fields
@@ -19,21 +15,13 @@ from ._permits import AsyncPermits
 from ._requests import CONNECT_TIMEOUT, Attempts, Operation, Pause, Request, Servers, T
 from ._tls import TlsContexts
 
-if TYPE_CHECKING:
-    import aiohttp
-
-#: A server that reads a body more slowly than this counts as silent.
-_MIN_BYTES_PER_SECOND = 500_000
-#: The timeout for connecting must end first, because only its error shows that nothing was sent.
-_CONNECT_LEAD_SECONDS = 0.05
-
 
 @dataclass(frozen=True)
 class _Pool:
     """The connections of one event loop."""
 
-    session: aiohttp.ClientSession
-    lifetime: AsyncGenerator[aiohttp.ClientSession, None]
+    sockets: AsyncSockets
+    lifetime: AsyncGenerator[AsyncSockets, None]
     requests: AsyncPermits
     long_polls: AsyncPermits
 
@@ -84,10 +72,10 @@ class AsyncTransport:
     async def _pool(self) -> _Pool:
         """A client is usually declared before any event loop runs, and may outlast several."""
         loop = asyncio.get_running_loop()
-        if (pool := self._pools.get(loop)) is None or pool.session.closed:
+        if (pool := self._pools.get(loop)) is None or pool.sockets.is_closed:
             for closed in [other for other in list(self._pools) if other.is_closed()]:
                 self._pools.pop(closed, None)
-            lifetime = _open_session(self._tls.current())
+            lifetime = _lifetime_of(AsyncSockets(self._tls.current()))
             requests = AsyncPermits(_permits.MAX_REQUESTS if self._is_limited else math.inf)
             long_polls = AsyncPermits(_permits.MAX_LONG_POLLS)
             pool = self._pools[loop] = _Pool(await anext(lifetime), lifetime, requests, long_polls)
@@ -103,61 +91,33 @@ class AsyncTransport:
 
     async def _admit(self, request: Request, attempts: Attempts) -> Fields | Pause:
         if request.waiting_since is not None:
-            return await self._attempt(request, attempts)
+            return await self._attempt(attempts)
         requests = (await self._pool()).requests
         if not await requests.acquire(attempts.patience):
             raise attempts.without_permit()
         try:
-            return await self._attempt(request, attempts)
+            return await self._attempt(attempts)
         finally:
             requests.release()
 
-    async def _attempt(self, request: Request, attempts: Attempts) -> Fields | Pause:
-        import aiohttp
-
-        from ._async_body import Body
-
+    async def _attempt(self, attempts: Attempts) -> Fields | Pause:
         remaining = attempts.begin()
-        payload = Body(attempts.body) if attempts.body else None
-        limit = min(attempts.response_timeout, remaining)
-        connect = min(limit, CONNECT_TIMEOUT)
+        silence = min(attempts.response_timeout, remaining)
+        connect = min(silence, CONNECT_TIMEOUT)
         # The time for reading begins only when the body has been sent, which may never happen.
-        total = connect + len(attempts.body or b"") / _MIN_BYTES_PER_SECOND + limit
-        timeout = aiohttp.ClientTimeout(
-            total=min(total, remaining + _CONNECT_LEAD_SECONDS),
-            connect=connect,
-            sock_read=limit,
-            # By default, aiohttp rounds long timeouts up to whole seconds.
-            ceil_threshold=math.inf,
-        )
+        total = connect + len(attempts.body or b"") / _http.MIN_BYTES_PER_SECOND + silence
+        limits = _http.Limits(connect, silence, min(total, remaining))
+        sockets = (await self._pool()).sockets
         try:
-            async with (await self._pool()).session.request(
-                request.method,
-                attempts.next_url(),
-                data=payload,
-                headers=attempts.headers,
-                allow_redirects=False,
-                timeout=timeout,
-            ) as response:
-                body = await response.read()
-        except aiohttp.ClientConnectorCertificateError as error:
-            return attempts.after_tls_failure(str(error.certificate_error))
-        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
-            return attempts.after_failure(str(error), was_sent=False)
-        except (aiohttp.ClientError, asyncio.TimeoutError) as error:
-            return attempts.after_failure(str(error) or type(error).__name__)
-        finally:
-            if payload is not None:
-                payload.discard_unsent()
-        return attempts.after_response(response.status, body, response.headers.get(CLUSTER_HEADER))
+            response = await sockets.exchange(attempts.next_request(), limits)
+        except OSError as error:
+            return attempts.after_error(error)
+        return attempts.after_response(*response)
 
 
-async def _open_session(tls: ssl.SSLContext | None) -> AsyncGenerator[aiohttp.ClientSession, None]:
+async def _lifetime_of(sockets: AsyncSockets) -> AsyncGenerator[AsyncSockets, None]:
     """The event loop ends this generator when `asyncio.run` returns or the client is dropped."""
-    import aiohttp
-
-    session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=0, ssl=tls or True))
     try:
-        yield session
+        yield sockets
     finally:
-        await session.close()
+        await sockets.close()

@@ -19,6 +19,7 @@ from . import _redirection
 from ._cluster import CLUSTER_HEADER, Response
 from ._connection import MAX_TIMEOUT, Connection
 from ._errors import TrilogError, invalid
+from ._http import HttpRequest, NotSentError, UntrustedError, endpoint_of
 from ._json import dumps
 from ._options import Fields
 
@@ -181,9 +182,17 @@ class Attempts:
             raise self._last_error("the timeout of the call has passed")
         return self._end - self._attempted_at
 
-    def next_url(self) -> str:
+    def next_request(self) -> HttpRequest:
         self._server = self._servers.current
-        return self._servers.connection.urls[self._server] + self._target
+        endpoint = endpoint_of(self._url)
+        return HttpRequest(endpoint, self._request.method, self._target, self.headers, self.body)
+
+    def after_error(self, error: OSError) -> Pause:
+        """Returns the pause after an exchange that had no response, or raises."""
+        if isinstance(error, UntrustedError):
+            return self._after_tls_failure(str(error))
+        reason = str(error) or type(error).__name__
+        return self.after_failure(reason, was_sent=not isinstance(error, NotSentError))
 
     def after_response(self, status: int, body: bytes, cluster: str | None) -> Fields | Pause:
         """Returns the fields of a success or the pause before the next attempt, or raises."""
@@ -243,7 +252,7 @@ class Attempts:
         if self._internal_errors == self._request.max_internal_errors:
             raise TrilogError("internal", message)
 
-    def after_tls_failure(self, reason: str) -> Pause:
+    def _after_tls_failure(self, reason: str) -> Pause:
         """Waiting corrects no certificate, so each server is tried only once."""
         self._untrusted.add(self._server)
         if len(self._untrusted) < len(self._servers.connection.urls):

@@ -1,31 +1,25 @@
-"""Runs operations with blocking calls of urllib3, which a supervisor never has to import."""
-
-from __future__ import annotations
+"""Runs operations with blocking calls."""
 
 import os
-import ssl
 import time
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from . import _permits
-from ._cluster import CLUSTER_HEADER
 from ._connection import Connection
 from ._errors import TrilogError
+from ._http import Limits
 from ._options import Fields
 from ._permits import Permits
 from ._requests import CONNECT_TIMEOUT, Attempts, Operation, Pause, Request, Servers, T
+from ._sockets import Sockets
 from ._tls import TlsContexts
-
-if TYPE_CHECKING:
-    import urllib3
 
 
 @dataclass(frozen=True)
 class _Pool:
     """The connections of one process."""
 
-    manager: urllib3.PoolManager
+    sockets: Sockets
     requests: Permits
     long_polls: Permits
 
@@ -68,17 +62,15 @@ class Transport:
             long_polls.release()
 
     def close(self) -> None:
-        self._pool().manager.clear()
+        self._pool().sockets.close()
 
     def _pool(self) -> _Pool:
         """A process that a web server has forked must not use its parent's connections."""
         process = os.getpid()
         if process not in self._pools:
-            import urllib3
-
             counts = _permits.MAX_REQUESTS, _permits.MAX_LONG_POLLS
-            manager = urllib3.PoolManager(maxsize=sum(counts), ssl_context=self._tls.current())
-            self._pools.setdefault(process, _Pool(manager, *map(Permits, counts)))
+            sockets = Sockets(self._tls.current())
+            self._pools.setdefault(process, _Pool(sockets, *map(Permits, counts)))
         return self._pools[process]
 
     def _repeat(self, request: Request) -> Fields:
@@ -89,38 +81,21 @@ class Transport:
 
     def _admit(self, request: Request, attempts: Attempts) -> Fields | Pause:
         if request.waiting_since is not None:
-            return self._attempt(request, attempts)
+            return self._attempt(attempts)
         requests = self._pool().requests
         if not requests.acquire(attempts.patience):
             raise attempts.without_permit()
         try:
-            return self._attempt(request, attempts)
+            return self._attempt(attempts)
         finally:
             requests.release()
 
-    def _attempt(self, request: Request, attempts: Attempts) -> Fields | Pause:
-        import urllib3
-        from urllib3 import exceptions
-
+    def _attempt(self, attempts: Attempts) -> Fields | Pause:
         remaining = attempts.begin()
-        limit = min(attempts.response_timeout, remaining)
-        total = None if request.deadline is None else remaining
+        silence = min(attempts.response_timeout, remaining)
+        limits = Limits(min(silence, CONNECT_TIMEOUT), silence, remaining)
         try:
-            response = self._pool().manager.urlopen(
-                request.method,
-                attempts.next_url(),
-                body=attempts.body,
-                headers=attempts.headers,
-                redirect=False,
-                retries=False,
-                timeout=urllib3.Timeout(total, connect=min(limit, CONNECT_TIMEOUT), read=limit),
-            )
-        except exceptions.HTTPError as error:
-            cause = error.args[0] if error.args else None
-            if isinstance(cause, ssl.SSLCertVerificationError):
-                return attempts.after_tls_failure(str(cause))
-            if isinstance(error, exceptions.ConnectTimeoutError):
-                return attempts.after_failure(str(error.__cause__ or error), was_sent=False)
-            return attempts.after_failure(str(error))
-        cluster = response.headers.get(CLUSTER_HEADER)
-        return attempts.after_response(response.status, response.data, cluster)
+            response = self._pool().sockets.exchange(attempts.next_request(), limits)
+        except OSError as error:
+            return attempts.after_error(error)
+        return attempts.after_response(*response)

@@ -22,12 +22,12 @@ const VERSIONS: Record<string, Versions> = {
   oldest: {
     python: "3.10",
     packages: [
-      "aiohttp==3.10.*",
+      "aiohappyeyeballs==2.5.*",
       "django==4.2.*",
       "django-tasks==0.12.0",
+      "httptools==0.6.4",
       "sqlalchemy[asyncio]==2.0.*",
       "typing-extensions==4.13.*",
-      "urllib3==2.2.*",
     ],
   },
   newest: { python: "3.15", packages: ["django==6.1.*"] },

@@ -19,7 +19,6 @@ from .._worker.single_process import load_worker
 from .._worker.trilog_launcher import SETUP_VARIABLE, Program, Setup
 from .._worker.worker import Worker
 from .changes import require_watchfiles, watching
-from .untraced import untraced
 
 log = logging.getLogger("trilog")
 
@@ -80,8 +79,7 @@ def supervise(
         sitecustomize=getattr(sys.modules.get("sitecustomize"), "__file__", None),
         program=program,
     )
-    with untraced():
-        return asyncio.run(_run_pool(options, setup))
+    return asyncio.run(_run_pool(options, setup))
 
 
 def _run_worker(worker: Worker) -> int:

@@ -12,7 +12,6 @@ from .._worker.options import WorkerOptions
 from .._worker.protocol import Message
 from .._worker.stop import LAST_POLL_SECONDS
 from .supervisor import Supervisor
-from .untraced import untraced
 from .wakeup import Wakeup
 
 _PARENT_CHECK_SECONDS = 1
@@ -23,9 +22,8 @@ _CRASH = "The process of the worker has died"
 def main(text: str) -> None:
     setup, descriptor = read_setup(text)
     options, connection = WorkerOptions(**setup["options"]), socket.socket(fileno=descriptor)
-    with untraced():
-        # The default event loop of Windows has no `add_reader`.
-        asyncio.SelectorEventLoop().run_until_complete(_serve(options, setup["parent"], connection))
+    # The default event loop of Windows has no `add_reader`.
+    asyncio.SelectorEventLoop().run_until_complete(_serve(options, setup["parent"], connection))
     # The worker waits for this exit, and an ordinary one would wait for any lookup of a name.
     os._exit(0)
 

@@ -7,16 +7,17 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-import urllib3
 from typing_extensions import Self
 
 from .. import _redirection
 from .._client import Client
 from .._errors import TrilogError
 from .._event import BaseEvent
+from .._http import HttpRequest, Limits, endpoint_of
 from .._options import Duration, Fields, seconds_of
 from .._queue import AddableQueue, BaseQueue
 from .._requests import Request, path_of, request_id
+from .._sockets import Sockets
 from .._worker.worker import Worker
 from ..outbox import Relay
 from ..outbox._schema import DEFAULT_TABLE
@@ -167,8 +168,9 @@ class Server:
         return self.client._transport.send(request)
 
     def _metrics(self) -> str:
-        with urllib3.PoolManager() as pool:
-            return pool.request("GET", f"http://{self.address}/metrics", timeout=30).data.decode()
+        request = HttpRequest(endpoint_of(f"http://{self.address}"), "GET", "/metrics", {}, None)
+        with contextlib.closing(Sockets(None)) as sockets:
+            return sockets.exchange(request, Limits(30, 30, 30)).body.decode()
 
 
 @contextlib.contextmanager

@@ -1,0 +1,151 @@
+"""Writes HTTP/1.1 requests, and reads responses with llhttp, the parser of Node.js. It does no I/O.
+
+A general client costs twice as much processor time as the rest of a call, although the library
+needs no redirects, retries, cookies or streams.
+"""
+
+import functools
+import gzip
+import zlib
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+from urllib.parse import quote, urlsplit
+
+import httptools
+
+from ._cluster import CLUSTER_HEADER
+
+#: A server that reads a body more slowly than this counts as silent.
+MIN_BYTES_PER_SECOND = 500_000
+_PRINTABLE = "".join(map(chr, range(0x21, 0x7F)))
+_CLUSTER_HEADER = CLUSTER_HEADER.lower().encode()
+
+
+class NotSentError(OSError):
+    """No connection could be opened, so the request had no effect."""
+
+
+class UntrustedError(NotSentError):
+    """The server's certificate was rejected."""
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    host: str
+    port: int
+    has_tls: bool
+    #: The path under which a proxy serves the API.
+    prefix: str
+    authority: str
+
+
+@functools.lru_cache(maxsize=256)
+def endpoint_of(url: str) -> Endpoint:
+    parts = urlsplit(url)
+    has_tls = parts.scheme == "https"
+    port, prefix = parts.port or (443 if has_tls else 80), quote(parts.path, _PRINTABLE)
+    return Endpoint(parts.hostname or "", port, has_tls, prefix, parts.netloc)
+
+
+class HttpRequest(NamedTuple):
+    endpoint: Endpoint
+    method: str
+    target: str
+    headers: Mapping[str, str]
+    body: bytes | None
+
+    def encode(self) -> bytes:
+        endpoint, host = self.endpoint, self.endpoint.authority
+        lines = [
+            f"{self.method} {endpoint.prefix}{self.target} HTTP/1.1",
+            f"host: {host if host.isascii() else host.encode('idna').decode()}",
+            # Some firewalls refuse a request without this header.
+            "user-agent: trilog-python",
+            "accept-encoding: identity",
+            *[f"{name}: {value}" for name, value in self.headers.items()],
+        ]
+        if self.method != "GET":
+            lines.append(f"content-length: {len(self.body or b'')}")
+        if not "".join(lines).isprintable():
+            raise NotSentError("a header has a control character")
+        return "\r\n".join(lines).encode() + b"\r\n\r\n" + (self.body or b"")
+
+
+class Limits(NamedTuple):
+    """The times in seconds after which an exchange fails."""
+
+    connect: float
+    #: How long the server may send nothing.
+    silence: float
+    total: float
+
+
+class HttpResponse(NamedTuple):
+    status: int
+    body: bytes
+    cluster: str | None
+
+
+class ResponseReader:
+    """Reads the response to one request. The parser calls the methods that begin with `on_`."""
+
+    def __init__(self) -> None:
+        self._parser: httptools.HttpResponseParser | None = httptools.HttpResponseParser(self)
+        self._headers: dict[bytes, bytes] = {}
+        self._parts: list[bytes] = []
+        self._status = 0
+        self._is_complete = False
+        #: Whether the connection can carry another request.
+        self.is_reusable = False
+
+    def feed(self, data: bytes) -> HttpResponse | None:
+        """Returns the response once it is whole, or raises `OSError`. No data means the end."""
+        assert self._parser is not None
+        try:
+            self._parser.feed_data(data)
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
+            self.is_reusable = False
+            if not self._is_complete:
+                raise OSError(f"the response is not valid HTTP: {error}") from error
+        if not data:
+            self.is_reusable = False
+            if not self._status or {b"content-length", b"transfer-encoding"} & self._headers.keys():
+                raise ConnectionError("the connection was closed before the end of the response")
+        elif not self._is_complete:
+            return None
+        # The parser refers to this object, which would otherwise wait for the garbage collector.
+        self._parser = None
+        cluster = self._headers.get(_CLUSTER_HEADER)
+        return HttpResponse(
+            self._status, self._body(), cluster.decode("latin1") if cluster else None
+        )
+
+    def _body(self) -> bytes:
+        body = b"".join(self._parts)
+        if self._headers.get(b"content-encoding", b"").lower() != b"gzip":
+            return body
+        try:
+            return gzip.decompress(body)
+        except (EOFError, zlib.error) as error:
+            raise OSError(f"the response is not valid gzip: {error}") from error
+
+    def on_message_begin(self) -> None:
+        if self._is_complete:
+            raise ValueError("another message follows the response")
+        self._headers.clear()
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        self._headers[name.lower()] = value.rstrip()
+
+    def on_headers_complete(self) -> None:
+        assert self._parser is not None
+        # An informational response precedes the real one.
+        if (status := self._parser.get_status_code()) >= 200:
+            self._status, self.is_reusable = status, self._parser.should_keep_alive()
+
+    def on_body(self, part: bytes) -> None:
+        self._parts.append(part)
+
+    def on_message_complete(self) -> None:
+        self._is_complete = self._status != 0
