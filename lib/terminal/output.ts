@@ -92,10 +92,12 @@ export class BufferedOutput {
   private scheduleFlush(): void {
     if (this.isFlushScheduled) return;
     this.isFlushScheduled = true;
-    this.nextTurn(() => {
+    const flush = () => {
       this.isFlushScheduled = false;
       if (this.writing === null && this.filledBytes > 0) void this.swap();
-    });
+    };
+    // A command that flushes its only output itself then needs no timers, which are slow to load.
+    queueMicrotask(() => this.filledBytes === 0 ? flush() : this.nextTurn(flush));
   }
 
   /**

@@ -151,7 +151,7 @@ async function load(commands: CommandTable, name: string): Promise<Command> {
 }
 
 async function print(terminal: Terminal, text: string): Promise<number> {
-  await terminal.print(text);
+  await Promise.all([terminal.print(text), terminal.flush()]);
   return exitStatus.done;
 }
 

@@ -55,13 +55,11 @@ export const systemClock: Clock = {
 };
 systemClock.yieldIfBusy = busyLoopYielder(systemClock);
 
-const originalSetImmediate = setImmediate;
-
-/** A system clock whose turns go on while an application's test has installed fake timers. */
-export const turnClock: Clock = {
-  ...systemClock,
-  nextTurn: (run) => void originalSetImmediate(run),
-};
+/** Returns a system clock whose turns go on if an application's test later installs fake timers. */
+export function clockWithRealTurns(): Clock {
+  const originalSetImmediate = setImmediate;
+  return { ...systemClock, nextTurn: (run) => void originalSetImmediate(run) };
+}
 
 /**
  * The number of `afterMicrotasks` calls that may cause each other within one event. Further calls

@@ -7,7 +7,7 @@ import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { displayText, textOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { systemClock, turnClock } from "../../base/time/system_clock.ts";
+import { clockWithRealTurns, systemClock } from "../../base/time/system_clock.ts";
 import { groupedNumber } from "../../base/text/units.ts";
 import { visible } from "../../base/text/visible.ts";
 import { stepKeyOf } from "../client/workers/idempotency_key.ts";
@@ -28,6 +28,8 @@ import type { StepResponse } from "../protocol/jobs/job_steps.ts";
 import { encodeChildHeader } from "../protocol/jobs/parent_link.ts";
 import { LocalRecord } from "./local_record.ts";
 import type { ChildRun, JobRun, SentJobMessage } from "./run_types.ts";
+
+const turnClock = clockWithRealTurns();
 
 type Handler = QueueHandler<unknown, unknown>;
 type Summary = JobRun & { readonly logs: readonly string[] };
