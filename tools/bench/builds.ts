@@ -5,6 +5,7 @@
  *
  *     --only LOAD,...   any of jobs, results, steps, children, ids, ids-one-server, delays, failovers,
  *                       workflow-steps, workflow-ids and steady, which needs Go (default: all)
+ *                       and commands, python and python-worker
  *     --starts N        how often the servers are started afresh (default 3)
  *     --rounds N        the number of measurements after each start (default 5)
  *     --kills N         the number of failovers of each build, after a single start (default 100)
@@ -25,6 +26,7 @@ import {
 } from "./figures.ts";
 import { type OpenQueue, openWorkflow, trilogJobs } from "./job_queues.ts";
 import { concurrentAdds, delayedJobs, failovers, type Round } from "./jobs/build_loads.ts";
+import { pythonAdds, pythonWorker, shortCommands } from "./jobs/script_loads.ts";
 import { SteadyClient } from "./peers/steady_client.ts";
 import { trilog } from "./peers/trilog.ts";
 import { trilogChildren, trilogSteps } from "./steps/trilog_loads.ts";
@@ -51,7 +53,7 @@ interface Load {
   readonly warmUps?: number;
   /** The number of rounds of a load that restarts its servers itself. */
   readonly kills?: number;
-  start(harness: Harness, library: typeof Client): Promise<Round>;
+  start(harness: Harness, library: typeof Client, build: Build): Promise<Round>;
 }
 
 const LOADS: Record<string, Load> = {
@@ -104,6 +106,23 @@ const LOADS: Record<string, Load> = {
     kills: Number(flags.kills),
     start: failovers,
   },
+  commands: {
+    rows: ["ms of `--version`", "ms of `atm`", "ms of `kv`", "ms of `produce` with one line"],
+    warmUps: 1,
+    start: shortCommands,
+  },
+  python: {
+    rows: ["Python", "Python with TLS", "Python with asyncio"]
+      .flatMap((
+        title,
+      ) => [`${title}: sequential adds a second`, "us of the client's time for each"]),
+    start: (harness, _, build) => pythonAdds(harness, build, scaled(500)),
+  },
+  "python-worker": {
+    rows: ["jobs of a Python worker a second"],
+    warmUps: 1,
+    start: (harness, _, build) => pythonWorker(harness, build, scaled(10_000)),
+  },
   steady: {
     rows: ["1,000 messages a second: us of processor time", "median delay, us"],
     warmUps: 8,
@@ -135,8 +154,8 @@ async function measure(builds: readonly Build[], load: Load, rounds: number) {
   const harnesses = builds.map(({ program }) => new Harness(program));
   try {
     const started: Round[] = [];
-    for (const [at, { library }] of builds.entries()) {
-      started.push(await start(harnesses[at], library));
+    for (const [at, build] of builds.entries()) {
+      started.push(await start(harnesses[at], build.library, build));
     }
     const figures = await measureInterleaved(warmUps + rounds, started, (round) => round());
     return figures.map((all) => all.slice(warmUps));

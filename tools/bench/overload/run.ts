@@ -6,6 +6,7 @@
  * compiler and Python's confluent_kafka.
  *
  *     --only PART,...   any of plain, ids, http, sqs, kafka, syncs, stalls, slow-disk and failover
+ *     --seconds N       the length of each overload, and of its lead-in (default 15)
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -37,11 +38,14 @@ const FAILOVER_TOLERANCE_MS = 50;
 const MAX_FAILOVER_MS = 300;
 
 const flags = parseArgs(Deno.args, {
-  string: ["only", "_"],
+  string: ["only", "seconds", "_"],
+  default: { seconds: "15" },
   unknown: (word: string) => !word.startsWith("-") || refuse(`there is no option ${word}`),
 });
 const parts = String(flags.only ?? PARTS).split(",");
 if (parts.some((part) => !PARTS.includes(part))) refuse(`--only takes ${PARTS.join(", ")}`);
+const phaseMs = 1_000 * Number(flags.seconds);
+if (!(phaseMs > 0)) refuse("--seconds takes a number above 0");
 if (flags._.length > 1) refuse("name at most one earlier build");
 if (Deno.build.os !== "linux") refuse("this benchmark needs Linux");
 if (parts.includes("kafka") && findPython("confluent_kafka") === null) {
@@ -82,7 +86,7 @@ const senders = parts.filter((part) => part in SENDERS);
 const columns: string[][][] = [];
 for (const part of senders) {
   columns.push(
-    judge(part, await measureBuilds((cluster) => measureSurges(cluster, SENDERS[part]))),
+    judge(part, await measureBuilds((cluster) => measureSurges(cluster, SENDERS[part], phaseMs))),
   );
 }
 // These clusters mostly wait, so they run at the same time.

@@ -10,25 +10,29 @@ import { PATIENCE_MS, type Sender } from "./senders.ts";
 const TOPIC = "load";
 const PERCENT_OF_CORE = 10;
 const WARM_UP_CALLS = 10_000;
-const CAPACITY_MS = 10_000;
+const WARM_UP_MS = 10_000;
+const MAX_CAPACITY_MS = 10_000;
 const SURGE = { factor: 5, forMs: 5_000 };
 const MAX_RECOVERY_MS = 30_000;
 /** A load has recovered when all calls of this period have succeeded. */
 const RECOVERED_MS = 5_000;
-/** An overload is measured only after the callers have opened their connections. */
-const OVERLOAD = { leadInMs: 15_000, measuredMs: 15_000 };
 const OVERLOADS = [{ factor: 2, minPercent: 70 }, { factor: 5, minPercent: 50 }];
 /** It includes the ids and the state of several hundred thousand stored jobs. */
 const MAX_MEMORY_MIB = 512;
 const RUNNING_JOBS = 8;
 
-export async function measureSurges(cluster: Cluster, sender: Sender): Promise<Figure[]> {
+/** `phaseMs` is the length of each measurement, and of the lead-in in which connections open. */
+export async function measureSurges(
+  cluster: Cluster,
+  sender: Sender,
+  phaseMs: number,
+): Promise<Figure[]> {
   await cluster.start();
   const restarts = await keepJobsRunning(cluster);
   const failedInBurst = await burst(cluster, sender);
   const load = new Load(await sender.open(cluster, TOPIC));
-  await load.closedLoop(sender.callers, CAPACITY_MS, WARM_UP_CALLS);
-  const figures = await measureThrottled(cluster, load, sender.callers);
+  await load.closedLoop(sender.callers, WARM_UP_MS, WARM_UP_CALLS);
+  const figures = await measureThrottled(cluster, load, sender.callers, phaseMs);
   return [
     ...figures,
     none(
@@ -55,10 +59,15 @@ async function burst(cluster: Cluster, sender: Sender): Promise<number> {
   return Math.max(refusals, sender.burst - load.counts.stored);
 }
 
-async function measureThrottled(cluster: Cluster, load: Load, callers: number): Promise<Figure[]> {
+async function measureThrottled(
+  cluster: Cluster,
+  load: Load,
+  callers: number,
+  phaseMs: number,
+): Promise<Figure[]> {
   await using _quota = cluster.throttle(PERCENT_OF_CORE);
   await load.closedLoop(callers, 3_000);
-  const capacity = await load.closedLoop(callers, CAPACITY_MS);
+  const capacity = await load.closedLoop(callers, Math.min(phaseMs, MAX_CAPACITY_MS));
   const electionsBefore = cluster.elections;
   const figures = [
     { title: "capacity, jobs a second", text: formatInteger(capacity) },
@@ -66,9 +75,9 @@ async function measureThrottled(cluster: Cluster, load: Load, callers: number): 
   ];
   let unknownPercent = 0;
   for (const { factor, minPercent } of OVERLOADS) {
-    await load.offer(factor * capacity, OVERLOAD.leadInMs);
+    await load.offer(factor * capacity, phaseMs);
     const before = { ...load.counts };
-    const percent = 100 * await load.offer(factor * capacity, OVERLOAD.measuredMs) / capacity;
+    const percent = 100 * await load.offer(factor * capacity, phaseMs) / capacity;
     const title = `% of it stored at ${factor} times the load`;
     figures.push({ title, text: formatInteger(percent), isMet: percent >= minPercent });
     const [unknown, stored, refused] = (["unknown", "stored", "refused"] as const)

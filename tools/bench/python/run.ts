@@ -1,19 +1,24 @@
 /**
- * This script (`deno task bench python`) measures Python's worker: the cost of idle queues, two
- * processes against one, and trivial jobs beside Celery. It needs Linux and `redis-server`, and
- * installs Celery in ~/.cache.
+ * This script (`deno task bench python`) measures the Python package: the cost of idle queues, two
+ * processes against one, and trivial jobs and their adds beside Celery. It needs Linux and
+ * `redis-server`, and installs Celery in ~/.cache.
  *
- * `--only idle`, `--only processes` or `--only celery` selects one part. `--jobs N` sets the jobs of
+ * `--only` selects one of the parts idle, processes, celery and adds. `--jobs N` sets the jobs of
  * each round, and prints those tables instead of writing them.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
 import { withHarness } from "../../../tests/e2e/harness.ts";
-import { compareWithCelery } from "./celery.ts";
+import { compareAdds, compareWithCelery } from "./celery.ts";
 import { measureIdleQueues } from "./idle.ts";
 import { compareProcesses } from "./processes.ts";
 
-const PARTS = { idle: measureIdleQueues, processes: compareProcesses, celery: compareWithCelery };
+const PARTS = {
+  idle: measureIdleQueues,
+  processes: compareProcesses,
+  celery: compareWithCelery,
+  adds: compareAdds,
+};
 
 const { only, jobs } = parseArgs(Deno.args, { string: ["only", "jobs"] });
 const chosen = Object.entries(PARTS).filter(([name]) => only === undefined || name === only);

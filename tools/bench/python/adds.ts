@@ -1,0 +1,29 @@
+/** This module measures the jobs that a Python program adds one after another. */
+
+import { join } from "@std/path";
+import type { Harness } from "../../../tests/e2e/harness.ts";
+import type { Round } from "../jobs/build_loads.ts";
+
+const TIMEOUT_MS = 300_000;
+
+export type Adder = "blocking" | "asyncio" | "celery";
+
+/**
+ * Starts a program, whose rounds return the adds a second and its microseconds of processor time for
+ * each. `python` is an interpreter, after the variables that it gets.
+ */
+export function sequentialAdds(
+  harness: Harness,
+  python: readonly string[],
+  adder: Adder,
+  count: number,
+): Round {
+  const script = join(import.meta.dirname!, "adds.py");
+  const program = harness.startCommand("env", ...python, "-B", script, adder, String(count));
+  return async () => {
+    const from = program.lines("stdout").length;
+    await program.write("\n");
+    const { text } = await program.line("stdout", /^round /, { from, timeoutMs: TIMEOUT_MS });
+    return text.split(" ").slice(1).map(Number);
+  };
+}
