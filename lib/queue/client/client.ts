@@ -22,7 +22,7 @@ import {
   type LinkedClient,
   REQUEST_TIMEOUT_MS,
 } from "./connection/cluster_link.ts";
-import { ATTEMPT_TIMEOUT_MS } from "./connection/congestion.ts";
+import { ATTEMPT_TIMEOUT_MS } from "./connection/attempt_times.ts";
 import { createConnections } from "./connection/connections.ts";
 import type { Deadline } from "./connection/deadline.ts";
 import { askLeader, noteFailure, retriedRequest } from "./connection/leader_requests.ts";

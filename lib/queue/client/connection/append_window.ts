@@ -9,9 +9,14 @@ import { TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import type { Random } from "../../../base/prng.ts";
 import type { AppendSize, AttemptPolicy, RequestOptions } from "./access.ts";
-import { Congestion, CONGESTION_BACKOFF } from "./congestion.ts";
+import { AttemptTimes, CONGESTION_BACKOFF, needsBackoff } from "./attempt_times.ts";
+import { type Attempt, Congestion, costOf } from "./congestion.ts";
 import { Deadline } from "./deadline.ts";
 import { PendingAppend } from "./pending_append.ts";
+
+/** These bound what one client makes a fast server hold, however large its window has grown. */
+const MAX_REQUESTS = 256;
+const MAX_ENTRIES = 1_500;
 
 export class AppendWindows {
   /** The windows that have requests in flight. */
@@ -33,9 +38,11 @@ export class AppendWindows {
 
 export class AppendWindow {
   readonly congestion = new Congestion();
+  readonly times = new AttemptTimes();
   /** The error of the last attempt, or null if it succeeded. */
   lastError: TrilogError | null = null;
-  bytes = 0;
+  /** The cost of the requests that have slots. */
+  load = 0;
   private requests = 0;
   private entries = 0;
   private readonly waiting = new Set<() => void>();
@@ -54,14 +61,14 @@ export class AppendWindow {
   }
 
   /** Holds a slot until `send`, which does not reject, has ended. */
-  occupy({ entries, bytes }: AppendSize, send: () => Promise<void>): void {
+  occupy(size: AppendSize, send: () => Promise<void>): void {
     this.requests += 1;
-    this.entries += entries;
-    this.bytes += bytes;
+    this.entries += size.entries;
+    this.load += costOf(size);
     void send().finally(() => {
       this.requests -= 1;
-      this.entries -= entries;
-      this.bytes -= bytes;
+      this.entries -= size.entries;
+      this.load -= costOf(size);
       this.admit();
     });
   }
@@ -80,9 +87,9 @@ export class AppendWindow {
       });
       pending.sender = this;
       const start = () => {
-        const isLate = this.waiting.size > 0 && this.congestion.isTooLate(deadline);
+        const isLate = this.waiting.size > 0 && this.times.isTooLate(deadline);
         if (isLate || options.signal?.aborted) return pending.giveUp();
-        const attempts = new AppendAttempts(this, [pending], this.newBackoff());
+        const attempts = new AppendAttempts(this, size, [pending], this.newBackoff());
         this.occupy(size, () =>
           request({ ...options, deadlineMs: deadline.remainingMs, attempts })
             .then(resolve, reject).then(() => void pending.end()));
@@ -100,9 +107,8 @@ export class AppendWindow {
     if (this.isAdmitting) return;
     this.isAdmitting = true;
     for (const start of this.waiting) {
-      const { windowBytes, windowEntries, windowRequests } = this.congestion;
-      const isFull = this.requests >= windowRequests || this.entries >= windowEntries ||
-        this.bytes >= windowBytes;
+      const isFull = this.load >= this.congestion.window || this.requests >= MAX_REQUESTS ||
+        this.entries >= MAX_ENTRIES;
       if (isFull) break;
       this.waiting.delete(start);
       start();
@@ -116,10 +122,11 @@ export class AppendWindow {
 export class AppendAttempts implements AttemptPolicy {
   /** Whether the request has failed only because one of its appends had ended. */
   isWithdrawn = false;
-  private current: { readonly startMs: number; readonly bytes: number } | null = null;
+  private current: { readonly startMs: number; readonly load: number } | null = null;
 
   constructor(
     private readonly window: AppendWindow,
+    private readonly size: AppendSize,
     private readonly appends: readonly PendingAppend[],
     private readonly backoff: Backoff,
   ) {
@@ -127,12 +134,12 @@ export class AppendAttempts implements AttemptPolicy {
   }
 
   start(): number {
-    const { appends, window: { clock, congestion, bytes } } = this;
+    const { appends, window: { clock, times, load } } = this;
     const startMs = clock.monotonicMs();
     for (const append of appends) {
       // A later repetition might arrive when the partition has forgotten the request.
       const lastRetryMs = append.uncertainSinceMs + limits.minRequestMemoryMs -
-        congestion.attemptMs;
+        times.timeoutMs;
       if (startMs > lastRetryMs || append.deadline.isOver) append.giveUp();
     }
     if (appends.some(({ hasEnded }) => hasEnded)) {
@@ -141,26 +148,32 @@ export class AppendAttempts implements AttemptPolicy {
       throw new TrilogError("unavailable", message, { retryable: false });
     }
     for (const append of appends) append.attemptStarted(startMs);
-    this.current = { startMs, bytes };
-    return congestion.attemptMs;
+    this.current = { startMs, load };
+    return times.timeoutMs;
   }
 
   succeeded(): void {
-    const { window } = this;
-    const { startMs, bytes } = this.current!;
-    window.lastError = null;
-    window.congestion.recordLatency(window.clock.monotonicMs() - startMs, bytes);
+    this.window.lastError = null;
+    this.window.congestion.recordResponse(this.end());
   }
 
   failed(error: TrilogError): number {
     if (this.isWithdrawn) return 0;
-    const { window, current } = this;
-    this.current = null;
+    const { window } = this;
     // A final refusal concerns only its own caller, who may be another user of a server.
     if (error.retryable) window.lastError = error;
     for (const append of this.appends) append.attemptEnded(error);
-    if (current === null) return 0;
-    const tookMs = window.clock.monotonicMs() - current.startMs;
-    return window.congestion.recordFailure(error, tookMs, current.bytes) ? this.backoff.next() : 0;
+    if (this.current === null) return 0;
+    const attempt = this.end();
+    window.congestion.recordFailure(attempt, error);
+    return needsBackoff(error, attempt.tookMs) ? this.backoff.next() : 0;
+  }
+
+  private end(): Attempt {
+    const { startMs, load } = this.current!;
+    const tookMs = this.window.clock.monotonicMs() - startMs;
+    this.current = null;
+    this.window.times.record(tookMs);
+    return { cost: costOf(this.size), load, tookMs };
   }
 }

@@ -1,80 +1,53 @@
 /**
- * PURE. This module adapts the appends for one partition to a slow server or a thin link. An attempt
- * that times out still occupies both, so repeating it at a fixed interval would keep them full.
+ * PURE. This module decides how much a client may have in flight for one partition. No fixed amount
+ * suits both a fast link and a thin one, on which the attempts would queue until they time out.
+ *
+ * The window has one rule for a response and one for a failure, which keep these invariants:
+ *
+ * - It stays between `MIN_WINDOW` and `MAX_WINDOW`, and at most doubles in a round trip.
+ * - After a response, it exceeds `BASE_WINDOW` only by what the path has carried in `TARGET_MS`.
+ * - Responses restore `BASE_WINDOW` however slow they are, because a slow disk raises the latency
+ *   without any queue, and needs many appends to share each sync.
+ * - Only slow attempts with an unknown outcome take it below `BASE_WINDOW`.
  */
 
-import type { BackoffRange } from "../../../base/async/backoff.ts";
 import type { TrilogError } from "../../../base/errors.ts";
+import type { AppendSize } from "./access.ts";
 
-/** It limits the wait for a leader that died without closing its connections. */
-export const ATTEMPT_TIMEOUT_MS = 3_000;
-const MAX_ATTEMPT_TIMEOUT_MS = 12_000;
-/** The delays after a timeout or `overloaded`. */
-export const CONGESTION_BACKOFF: BackoffRange = { firstMs: 50, longestMs: 1_000 };
+const MIN_WINDOW = 8_000;
+const BASE_WINDOW = 128_000;
+const MAX_WINDOW = 8_000_000;
+/** The latency to which a backlog fills the path. It is a third of an attempt's timeout. */
+const TARGET_MS = 1_000;
+/** An attempt that fails sooner has met a lost connection or leader, and says nothing about load. */
+const SLOW_FAILURE_MS = 500;
+const MIN_REQUEST_COST = 500;
+const MIN_ENTRY_COST = 256;
 
-const MIN_WINDOW_BYTES = 128 * 1024;
-const FIRST_WINDOW_BYTES = 512 * 1024;
-const MAX_WINDOW_BYTES = 8 * 1024 * 1024;
-const MIN_WINDOW_ENTRIES = 500;
-const MAX_WINDOW_ENTRIES = 1_500;
-const MIN_WINDOW_REQUESTS = 16;
-const MAX_WINDOW_REQUESTS = 256;
-/** The window grows below the first latency, and shrinks above the second. */
-const FAST_MS = 500;
-const SLOW_MS = 1_500;
-/** An append from a backlog needs time for this many attempts like the recent ones. */
-const RESERVED_ATTEMPTS = 4;
+/** Returns the part of a window that a request takes. Small ones cost more than their bytes. */
+export function costOf({ bytes, entries }: AppendSize): number {
+  return Math.max(bytes, entries * MIN_ENTRY_COST, MIN_REQUEST_COST);
+}
+
+export interface Attempt {
+  readonly cost: number;
+  /** The cost of all requests that were in flight when it began, including its own. */
+  readonly load: number;
+  readonly tookMs: number;
+}
 
 export class Congestion {
-  /** The timeout of the next attempt. */
-  attemptMs = ATTEMPT_TIMEOUT_MS;
-  /** No further request starts while this many bytes are in flight. */
-  windowBytes = FIRST_WINDOW_BYTES;
-  /** The same limit for log entries. */
-  windowEntries: number = MIN_WINDOW_ENTRIES;
-  /** The same limit for requests. */
-  windowRequests: number = MAX_WINDOW_REQUESTS;
-  /** Whether the last attempt was answered, but slowly. */
-  isSlow = false;
-  /** The duration of recent attempts. It rises at once, and falls gradually. */
-  private recentMs = 0;
+  /** No further request starts while the cost of those in flight is at least this. */
+  window: number = BASE_WINDOW;
 
-  /** Whether an append from a backlog would probably get no response before its deadline. */
-  isTooLate({ remainingMs, timeoutMs }: { remainingMs: number; timeoutMs: number }): boolean {
-    return remainingMs <
-      Math.min(RESERVED_ATTEMPTS * this.recentMs, timeoutMs / 2, ATTEMPT_TIMEOUT_MS);
+  recordResponse({ cost, load, tookMs }: Attempt): void {
+    const carried = Math.max(BASE_WINDOW, load * TARGET_MS / tookMs);
+    this.window = Math.min(this.window + cost, carried, MAX_WINDOW);
   }
 
-  /** `bytes` were in flight when the attempt began, including its own. */
-  recordLatency(tookMs: number, bytes: number): void {
-    this.isSlow = tookMs >= FAST_MS;
-    this.recentMs = Math.max(tookMs, (tookMs + this.recentMs) / 2);
-    this.attemptMs = Math.min(MAX_ATTEMPT_TIMEOUT_MS, Math.max(ATTEMPT_TIMEOUT_MS, 2 * tookMs));
-    const staysFast = this.recentMs * MAX_WINDOW_ENTRIES / MIN_WINDOW_ENTRIES < FAST_MS;
-    this.windowEntries = staysFast ? MAX_WINDOW_ENTRIES : MIN_WINDOW_ENTRIES;
-    // A slow answer counts too, because slow disks need many requests to share each sync.
-    this.windowRequests = Math.min(MAX_WINDOW_REQUESTS, this.windowRequests + 1);
-    if (tookMs < FAST_MS) {
-      this.windowBytes = Math.min(MAX_WINDOW_BYTES, Math.max(this.windowBytes, 2 * bytes));
-    } else if (tookMs > SLOW_MS) this.shrink(bytes);
-  }
-
-  /** Returns whether the retry must back off. A change of leader ends an attempt before its timeout. */
-  recordFailure({ code, outcomeUnknown }: TrilogError, tookMs: number, bytes: number): boolean {
-    const isTimeout = code === "deadline_exceeded" && tookMs > ATTEMPT_TIMEOUT_MS - FAST_MS;
-    if (isTimeout) this.recordLatency(tookMs, bytes);
-    // The window may have blocked the leader, and would block the server that is tried next too.
-    if (outcomeUnknown && tookMs >= FAST_MS) {
-      if (bytes > MIN_WINDOW_BYTES) this.shrink(bytes);
-      this.windowRequests = Math.max(MIN_WINDOW_REQUESTS, this.windowRequests / 2);
-    }
-    this.recentMs = Math.max(tookMs, this.recentMs);
-    this.isSlow = false;
-    this.windowEntries = MIN_WINDOW_ENTRIES;
-    return isTimeout || code === "overloaded";
-  }
-
-  private shrink(bytes: number): void {
-    this.windowBytes = Math.max(MIN_WINDOW_BYTES, Math.min(this.windowBytes, bytes / 2));
+  /** The load may have blocked the leader, and would then block the server that is tried next too. */
+  recordFailure({ load, tookMs }: Attempt, error: Pick<TrilogError, "outcomeUnknown">): void {
+    if (!error.outcomeUnknown || tookMs < SLOW_FAILURE_MS) return;
+    this.window = Math.max(MIN_WINDOW, Math.min(this.window, load / 2));
   }
 }

@@ -9,7 +9,7 @@ import type { Method } from "../../protocol/method.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/mod.ts";
 import type { PartitionRequest, RequestOptions } from "./access.ts";
 import type { LinkedClient } from "./cluster_link.ts";
-import { ATTEMPT_TIMEOUT_MS } from "./congestion.ts";
+import { ATTEMPT_TIMEOUT_MS } from "./attempt_times.ts";
 import { retryableIfWrongCluster } from "./managers.ts";
 import { longPollMs } from "./request_limit.ts";
 import { pinnedRoute, routeWithin } from "./route_lookup.ts";

@@ -6,6 +6,7 @@
 import { type ErrorCode, toTrilogError, type TrilogError } from "../../../base/errors.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../batch/batch_header.ts";
 import { MAX_UNIQUE_MESSAGES } from "../../protocol/mod.ts";
+import type { AppendSize } from "../connection/access.ts";
 import { AppendAttempts, type AppendWindow } from "../connection/append_window.ts";
 import type { Deadline } from "../connection/deadline.ts";
 import { PendingAppend } from "../connection/pending_append.ts";
@@ -90,16 +91,15 @@ export class UniqueBatcher {
     const window = this.window = this.currentWindow();
     window.wait(() => {
       const { entries, bytes } = this.takeRequest(window);
-      if (entries.length > 0) {
-        window.occupy({ entries: entries.length, bytes }, () => this.send(window, entries));
-      }
+      const size = { entries: entries.length, bytes };
+      if (entries.length > 0) window.occupy(size, () => this.send(window, size, entries));
       if (this.isReady) return this.awaitSlot();
       this.isScheduled = false;
       this.schedule();
     });
   }
 
-  private takeRequest({ congestion }: AppendWindow): { entries: Entry[]; bytes: number } {
+  private takeRequest({ times }: AppendWindow): { entries: Entry[]; bytes: number } {
     const firstIdentity = identityOf(this.access.newRequestId());
     const entries: Entry[] = [];
     let bytes = 0;
@@ -107,7 +107,7 @@ export class UniqueBatcher {
       const { job, pending } = entry;
       if (bytes > 0 && bytes + job.message.sizeBytes > REQUEST_BYTES) break;
       this.remove(entry);
-      if (this.hasFullRequest && congestion.isTooLate(pending.deadline)) {
+      if (this.hasFullRequest && times.isTooLate(pending.deadline)) {
         pending.giveUp();
         continue;
       }
@@ -119,14 +119,18 @@ export class UniqueBatcher {
   }
 
   /** Sends requests until all of the jobs have ended. */
-  private async send(window: AppendWindow, entries: readonly Entry[]): Promise<void> {
+  private async send(
+    window: AppendWindow,
+    size: AppendSize,
+    entries: readonly Entry[],
+  ): Promise<void> {
     this.requests += 1;
     const backoff = window.newBackoff();
     let count = MAX_UNIQUE_MESSAGES;
     while (entries.length > 0) {
       const sent = entries.slice(0, count);
       const appends = sent.map(({ pending }) => pending);
-      const attempts = new AppendAttempts(window, appends, backoff);
+      const attempts = new AppendAttempts(window, size, appends, backoff);
       try {
         await this.request(sent, attempts);
         count = MAX_UNIQUE_MESSAGES;

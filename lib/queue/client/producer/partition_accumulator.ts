@@ -26,7 +26,8 @@ import { renumberBatch } from "../../batch/batch_header.ts";
 import { recordsOf } from "../../batch/batch_reader.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
 import type { PartitionAccess } from "../connection/access.ts";
-import { Congestion, CONGESTION_BACKOFF } from "../connection/congestion.ts";
+import { AttemptTimes, CONGESTION_BACKOFF, needsBackoff } from "../connection/attempt_times.ts";
+import { Congestion, costOf } from "../connection/congestion.ts";
 import { obstacleOf } from "../connection/deadline.ts";
 import type { PendingAppend } from "../connection/pending_append.ts";
 import type { EncodedMessage } from "./outgoing.ts";
@@ -145,8 +146,10 @@ export class PartitionAccumulator {
   private sentCount = 0;
   /** The number of attempts in flight. */
   private inFlight = 0;
-  private inFlightBytes = 0;
+  /** The cost of the attempts in flight. */
+  private load = 0;
   private readonly congestion = new Congestion();
+  private readonly times = new AttemptTimes();
   private readonly backoff: Backoff;
   /** Whether the next retry follows a timeout or `overloaded`. */
   private isCongested = false;
@@ -344,7 +347,7 @@ export class PartitionAccumulator {
       if (batch.ordinal >= this.queue[0].ordinal + limits.producerInflight) return;
       // A broker needs many turns to validate a large batch, so a later one could overtake it.
       if (this.sentCount > 0 && (batch.isLarge || this.queue[0].isLarge)) return;
-      if (this.inFlightBytes >= this.congestion.windowBytes) return;
+      if (this.load >= this.congestion.window) return;
       if (batch.firstSentMs === null && this.dropIfLate(batch)) continue;
       if (needsWithdrawal(batch)) {
         // A new producer id has to wait until the earlier batches are acknowledged.
@@ -365,15 +368,16 @@ export class PartitionAccumulator {
    * is gone. In a lasting backlog, every batch would otherwise be sent just before its deadline.
    */
   private dropIfLate(batch: Batch): boolean {
-    const { congestion, settings } = this;
-    const hasBacklog = this.queue.length > limits.producerInflight || congestion.isSlow;
+    const { times, settings } = this;
+    // In an outage, slow attempts say nothing about the next one, so messages keep their whole time.
+    const mayDrop = this.queue.length > limits.producerInflight || this.lastError === null;
     for (const append of batch.appends) {
       const { deadline } = append;
-      if (deadline.isOver || (hasBacklog && congestion.isTooLate(deadline))) append.giveUp();
+      if (deadline.isOver || (mayDrop && times.isTooLate(deadline))) append.giveUp();
     }
-    if (!hasBacklog) return false;
+    if (!mayDrop) return false;
     const remainingMs = batch.deadlineMs - this.client.clock.monotonicMs();
-    if (!congestion.isTooLate({ remainingMs, timeoutMs: settings.deliveryMs })) return false;
+    if (!times.isTooLate({ remainingMs, timeoutMs: settings.deliveryMs })) return false;
     const error = retriesExhaustedError(this.timeoutError(), false);
     this.remove(batch);
     this.numberFrom(batch.baseSequence, this.queue.slice(this.sentCount));
@@ -426,23 +430,30 @@ export class PartitionAccumulator {
     const pacedBatch = this.pacing.started();
     const { congestion, client: { clock } } = this;
     const startMs = clock.monotonicMs();
-    const bytes = this.inFlightBytes += batch.bytes.length;
+    const cost = costOf({ bytes: batch.bytes.length, entries: 1 });
+    const load = this.load += cost;
+    const end = () => {
+      const tookMs = clock.monotonicMs() - startMs;
+      this.times.record(tookMs);
+      return { cost, load, tookMs };
+    };
     batch.firstSentMs ??= startMs;
     for (const append of batch.appends) append.hasSlot = true;
     try {
       batch.response = await this.sendProduce(batch);
       this.lastError = null;
-      congestion.recordLatency(clock.monotonicMs() - startMs, bytes);
+      congestion.recordResponse(end());
       this.backoff.reset();
       this.completeAcknowledged();
     } catch (thrown) {
       failure = this.lastError = toTrilogError(thrown);
       batch.mayBeStored ||= failure.outcomeUnknown;
       for (const append of batch.appends) append.attemptEnded(failure);
-      const tookMs = clock.monotonicMs() - startMs;
-      if (congestion.recordFailure(failure, tookMs, bytes)) this.isCongested = true;
+      const attempt = end();
+      congestion.recordFailure(attempt, failure);
+      if (needsBackoff(failure, attempt.tookMs)) this.isCongested = true;
     }
-    this.inFlightBytes -= batch.bytes.length;
+    this.load -= cost;
     this.inFlight -= 1;
     if (failure !== null) this.handleFailure(batch, failure);
     this.pacing.ended(pacedBatch);
@@ -463,7 +474,7 @@ export class PartitionAccumulator {
     try {
       const attemptMs = Math.min(
         remainingMs,
-        batch.isLarge ? LARGE_ATTEMPT_TIMEOUT_MS : this.congestion.attemptMs,
+        batch.isLarge ? LARGE_ATTEMPT_TIMEOUT_MS : this.times.timeoutMs,
       );
       return await this.client.askLeader(route, produceMethod, request, attemptMs);
     } catch (thrown) {
