@@ -63,13 +63,13 @@ export const limits = {
   /** A server counts as overloaded while the sustained delay of its event loop is longer. */
   overloadedLoopMs: 100,
   /** The time for which an append waits to start in a server that is short of processor time. */
-  appendWaitMs: 3_000,
-  /** The time by which such a server delays the refusal of an HTTP request. */
-  refusalDelayMs: 4_000,
+  appendWaitMs: 4_000,
   /** The number of appends that wait in such a server. Further ones are refused. */
   waitingAppends: 4_096,
   /** The size of the waiting appends of trilog's own protocol. */
   waitingAppendBytes: 8 * MIB,
+  /** The same for HTTP, which leaves half of `httpBodiesBytes` to the requests of workers. */
+  waitingBodyBytes: 32 * MIB,
   /** Bytes queued for one connection before its newest messages are dropped (peers) or refused. */
   connectionQueueBytes: 32 * MIB,
 

@@ -3,6 +3,7 @@
  * a server as a client of the whole cluster.
  */
 
+import { limits } from "../base/limits.ts";
 import { sleep, type Timer } from "../base/time/clock.ts";
 import type { TrilogError } from "../base/errors.ts";
 import { copySigningKey, signingKeyOf } from "../queue/manager/stored_signing_key.ts";
@@ -135,15 +136,18 @@ export class ClusterApi {
     return appends.run({
       start,
       refuse: (error) => Promise.resolve(this.refusalOf(request, error)),
+      bytes: Math.ceil(request.body.length * limits.waitingAppendBytes / limits.waitingBodyBytes),
       isAbandoned: () => request.signal.aborted,
     });
   }
 
   /** See `HttpServerOptions.refuseAtEntry`. */
   refuseAtEntry(head: RequestHead, body?: Uint8Array): EntryRefusal | null {
-    const { appends } = this.options.process;
+    const { appends, calendar } = this.options.process;
     const error = appends.isLimiting && isAppend(head, body) ? appends.refuseAtEntry() : null;
-    return error && { response: this.refusalOf(head, error), turn: () => appends.refusals.turn() };
+    // A connection sends nothing until it has its answer, so a late refusal slows its sender down.
+    const turn = () => sleep(calendar, limits.appendWaitMs);
+    return error && { response: this.refusalOf(head, error), turn };
   }
 
   /** See `HttpServerOptions.bodyRules`. */

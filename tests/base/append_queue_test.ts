@@ -46,17 +46,53 @@ Deno.test("a late server finishes a long burst in order, and refuses none of it"
   assertEquals([started, refused], [[...Array(1_000).keys()], []]);
 });
 
-Deno.test("a lasting overload is served at full speed with short waits, and leaves no trace", async () => {
+Deno.test("a lasting overload is served at full speed with bounded waits, and leaves no trace", async () => {
   const { offer, started, refused, waitsMs, queue } = serverOf(200);
   await offer(1_000, 10);
   const before = started.length;
   await offer(1_000, 5);
   assertEquals(started.length - before, 1_000);
-  assert(Math.max(...waitsMs.slice(before)) < 2_000);
+  assert(Math.max(...waitsMs.slice(before)) < limits.appendWaitMs + 1_000);
   assert(new Set(started).isDisjointFrom(new Set(refused)));
+  await offer(100, 5);
   const { refusedCount } = queue;
   await offer(100, 5);
   assertEquals(refused.length, refusedCount);
+  assert(waitsMs.at(-1) < 100);
+});
+
+/**
+ * Returns the appends a second that a late server stores for connections which send their next
+ * request as soon as they have an answer. A refusal takes `refusalCost` of the time of an append,
+ * and each append also waits `latencyMs` for its replicas.
+ */
+async function rateOf({ perSecond, connections, refusalCost = 0, latencyMs = 0 }) {
+  const clock = new VirtualClock();
+  const queue = new AppendQueue(clock, { isLate: true });
+  let [stored, freeAtMs] = [0, 0];
+  const work = (cost: number, thenMs: number) => {
+    freeAtMs = Math.max(freeAtMs, clock.monotonicMs()) + cost * 1_000 / perSecond;
+    return sleep(clock, freeAtMs - clock.monotonicMs() + thenMs);
+  };
+  const start = () => work(1, latencyMs).then(() => stored += 1);
+  const send = () => void queue.run({ start, refuse: () => work(refusalCost, 0) }).then(send);
+  for (let at = 0; at < connections; at += 1) sleep(clock, at).then(send);
+  await clock.run(6_000);
+  const before = stored;
+  await clock.run(8_000);
+  return (stored - before) / 8;
+}
+
+Deno.test("the window grows until a fast server with slow replicas is busy", async () => {
+  // The smallest window would allow only 512 appends a second.
+  assert(await rateOf({ perSecond: 1_500, connections: 2_000, latencyMs: 250 }) > 1_400);
+});
+
+Deno.test("refusals leave most of the time to appends, although each is followed by a request", async () => {
+  for (const [perSecond, refusalCost] of [[300, 0.35], [450, 0.7]]) {
+    const rate = await rateOf({ perSecond, connections: 2_000, refusalCost });
+    assert(rate > 0.6 * perSecond, `${rate} of ${perSecond} a second are stored`);
+  }
 });
 
 Deno.test("the waiting appends are bounded in number and in size", () => {
@@ -79,20 +115,6 @@ Deno.test("an append whose caller has left is not started", async () => {
   burst(200);
   await clock.settle(burst(1, { isAbandoned: () => true }));
   assertEquals(refused, [200]);
-});
-
-Deno.test("a refusal waits for finished appends, for its limit or for the end of the overload", async () => {
-  const { clock, loop, queue, burst } = serverOf(100);
-  const waitMs = async () => {
-    const startMs = clock.monotonicMs();
-    await clock.settle(queue.refusals.turn());
-    return clock.monotonicMs() - startMs;
-  };
-  assertEquals(await waitMs(), limits.refusalDelayMs);
-  burst(2);
-  assert(await waitMs() < 100);
-  loop.isLate = false;
-  assert(await waitMs() < 100);
 });
 
 Deno.test("a pause makes a process late for seconds, and only a lasting delay is sustained", () => {

@@ -15,6 +15,7 @@ import { searchMutants } from "./search.ts";
 import { foundByMixMutants } from "./found_by_mix.ts";
 import { keyPromiseMutants } from "./key_promises.ts";
 import { fullDiskMutants } from "./full_disks.ts";
+import { loadControlMutants } from "./load_control.ts";
 import { jobHistoryMutants } from "./job_history.ts";
 import { joinMutants } from "./joins.ts";
 import { bridgeMutants } from "./bridges.ts";
@@ -101,6 +102,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...betweenFeatureMutants,
   ...foundByMixMutants,
   ...jobHistoryMutants,
+  ...loadControlMutants,
   ...keyPromiseMutants,
   ...eventMutants,
   ...searchMutants,

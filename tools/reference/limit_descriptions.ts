@@ -637,9 +637,9 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     [
       "Appends that wait in a server that is short of processor time",
       `${count(limits.waitingAppends)} for ${time(limits.appendWaitMs)}, with ` +
-      `${size(limits.waitingAppendBytes)} in trilog's protocol`,
-      "They are [refused](../operations/overload.md) with `overloaded`, over HTTP up to " +
-      `${time(limits.refusalDelayMs)} later. Kafka's are only delayed.`,
+      `${size(limits.waitingAppendBytes)} in trilog's protocol or ` +
+      `${size(limits.waitingBodyBytes)} over HTTP`,
+      "They are [refused](../operations/overload.md) with `overloaded`. Kafka's are only delayed.",
     ],
     [
       "Sustained delay of a server's event loop",

@@ -1,14 +1,19 @@
 /**
  * PURE. This module admits the appends of all protocols to a server that is short of processor time.
  * Without it, the server would begin every append and finish none in time. See "Overload" in
- * `lib/server/DESIGN.md`.
+ * `lib/server/DESIGN.md`. It keeps these invariants:
+ *
+ * - A server that is on time and has no queue starts every append at once.
+ * - Appends start in the order of their arrival, and a refused append has never started.
+ * - A late server runs what it can finish in `WINDOW_MS`, and at least `MIN_WINDOW` appends.
+ * - While appends keep arriving, none waits longer than `limits.appendWaitMs`. None is refused
+ *   sooner either, unless the queue is full or its caller has less time.
  */
 
 import type { Clock, Timer } from "../time/clock.ts";
 import { TrilogError } from "../errors.ts";
 import type { EventLoopDelay } from "./event_loop_delay.ts";
 import { limits } from "../limits.ts";
-import { RefusalPacer } from "./refusal_pacer.ts";
 
 /** This many appends may always run, so that they can share their syncs and their messages. */
 const MIN_WINDOW = 128;
@@ -16,9 +21,7 @@ const MIN_WINDOW = 128;
 const WINDOW_MS = 500;
 /** An append that takes longer probably waits for an unavailable partition, and leaves the window. */
 const RUNNING_MS = 3_000;
-/** An overload has ended when nothing was refused for this long. */
-const CALM_MS = 10_000;
-/** A burst has ended when nothing has arrived for this long. */
+/** A burst has ended when nothing has arrived or been refused for this long. */
 const BURST_GAP_MS = 1_000;
 const CHECK_MS = 100;
 
@@ -28,7 +31,7 @@ export interface Append<Result> {
   refuse?(error: TrilogError): Promise<Result>;
   /** Lowers `limits.appendWaitMs`. */
   readonly maxWaitMs?: number;
-  /** The memory that the append holds while it waits, unless another limit covers it. */
+  /** What the append counts towards `limits.waitingAppendBytes` while it waits. */
   readonly bytes?: number;
   /** Returns whether the caller has stopped waiting. */
   isAbandoned?(): boolean;
@@ -49,37 +52,28 @@ const REFUSAL = new TrilogError(
 
 export class AppendQueue {
   refusedCount = 0;
-  readonly refusals: RefusalPacer;
   /** Both sets are in the order of arrival. */
   private readonly waiting = new Set<Waiting>();
   private readonly running = new Set<{ readonly startMs: number }>();
   private waitingBytes = 0;
   private window = MIN_WINDOW;
   private finished = { count: 0, sinceMs: 0 };
-  private arrivedAtMs = -Infinity;
-  private refusedAtMs = -Infinity;
+  private activeAtMs = -Infinity;
   private timer: Timer | null = null;
 
   constructor(
     private readonly clock: Pick<Clock, "monotonicMs" | "after">,
     private readonly loopDelay: Pick<EventLoopDelay, "isLate">,
-  ) {
-    this.refusals = new RefusalPacer(clock, () => this.isLimiting);
-  }
+  ) {}
 
   /** While this is false, appends may bypass the queue. */
   get isLimiting(): boolean {
     return this.loopDelay.isLate || this.waiting.size > 0;
   }
 
-  /**
-   * Returns the error for an append that arrives now, or null if it may wait. A burst may form a long
-   * queue. Once that has failed to drain in time, the queue stays short, so that refusals are quick.
-   */
+  /** Returns the error for an append that arrives now, or null if it may wait. */
   refuseAtEntry(): TrilogError | null {
-    if (this.waiting.size === 0) return null;
-    const isOverloaded = this.clock.monotonicMs() - this.refusedAtMs < CALM_MS;
-    const isFull = this.waiting.size >= (isOverloaded ? 2 * this.window : limits.waitingAppends) ||
+    const isFull = this.waiting.size >= limits.waitingAppends ||
       this.waitingBytes >= limits.waitingAppendBytes;
     return isFull ? this.countRefusal() : null;
   }
@@ -90,7 +84,7 @@ export class AppendQueue {
     const refusal = append.refuse && this.refuseAtEntry();
     if (refusal) return append.refuse!(refusal);
     if (this.waiting.size === 0 && this.running.size < this.window) return this.start(append);
-    const sinceMs = this.arrivedAtMs = this.clock.monotonicMs();
+    const sinceMs = this.activeAtMs = this.clock.monotonicMs();
     this.waitingBytes += append.bytes ?? 0;
     this.timer ??= this.clock.after(CHECK_MS, () => this.check());
     return new Promise((resolve) => {
@@ -104,7 +98,6 @@ export class AppendQueue {
     const result = Promise.try(append.start);
     const finish = () => {
       if (this.running.delete(running)) this.finished.count += 1;
-      this.refusals.recordFinishedAppend();
       this.startWaiting();
     };
     result.then(finish, finish);
@@ -134,7 +127,7 @@ export class AppendQueue {
     }
     this.startWaiting();
     // The rest of a burst delays no other call, so it may take as long as its callers wait.
-    const hasEnded = nowMs - Math.max(this.arrivedAtMs, this.refusedAtMs) >= BURST_GAP_MS;
+    const hasEnded = nowMs - this.activeAtMs >= BURST_GAP_MS;
     const limitMs = hasEnded ? Infinity : limits.appendWaitMs;
     for (const waiting of this.waiting) {
       const { sinceMs, append: { maxWaitMs = Infinity } } = waiting;
@@ -156,7 +149,7 @@ export class AppendQueue {
 
   private countRefusal(): TrilogError {
     this.refusedCount += 1;
-    this.refusedAtMs = this.clock.monotonicMs();
+    this.activeAtMs = this.clock.monotonicMs();
     return REFUSAL;
   }
 }
