@@ -12,7 +12,6 @@
  */
 
 import type { TrilogError } from "../../../base/errors.ts";
-import type { AppendSize } from "./access.ts";
 
 const MIN_WINDOW = 8_000;
 const BASE_WINDOW = 128_000;
@@ -25,7 +24,7 @@ const MIN_REQUEST_COST = 500;
 const MIN_ENTRY_COST = 256;
 
 /** Returns the part of a window that a request takes. Small ones cost more than their bytes. */
-export function costOf({ bytes, entries }: AppendSize): number {
+export function costOf({ bytes, entries }: { bytes: number; entries: number }): number {
   return Math.max(bytes, entries * MIN_ENTRY_COST, MIN_REQUEST_COST);
 }
 
