@@ -8,7 +8,10 @@ import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { findProgram } from "../support/programs.ts";
 import { stubEnv } from "../support/surroundings.ts";
 
-const python = findProgram("Python with httptools", ["python", "python3"], ["-c", "import aiohappyeyeballs, httptools"]);
+const python = findProgram("Python with httptools", ["python", "python3"], [
+  "-c",
+  "import aiohappyeyeballs, httptools",
+]);
 
 skippedIf(python === null).test("a worker runs a job with a step", async (harness) => {
   const { bootstrap } = await QueueCluster.oneServer(harness);
