@@ -109,7 +109,7 @@ async def translated(step):
 
 
 @pytest.mark.parametrize("wrap", [nested, translated, lambda step: asyncio.wait_for(step, 60)])
-def test_a_failed_gather_retries_none_of_its_steps(orders, shop, wrap):
+def test_a_gather_fails_only_after_the_retries_of_its_steps(orders, shop, wrap):
     @orders.handler
     async def fulfil(job):
         steps = [shop.step(job, "declined"), shop.step(job, "ship", busy=True)]
@@ -118,10 +118,10 @@ def test_a_failed_gather_retries_none_of_its_steps(orders, shop, wrap):
         except Exception:
             return await shop.refund(job)
 
-    assert (run_job(orders, None).result, shop.effects) == ("refunded", ["refund"])
+    assert (run_job(orders, None).result, shop.effects) == ("refunded", ["ship", "refund"])
 
 
-def test_a_worker_warns_if_it_retries_a_step_after_a_compensation(orders, shop, caplog):
+def test_a_thread_is_retried_before_the_compensation_of_its_sibling(orders, shop):
     @orders.handler
     def fulfil(job):
         with ThreadPoolExecutor() as pool:
@@ -134,7 +134,40 @@ def test_a_worker_warns_if_it_retries_a_step_after_a_compensation(orders, shop, 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(thread_order, "_LONG_TURN", 0.3)
         assert run_job(orders, None).state == "done"
-    assert caplog.text.count("retries step 'ship', although") == 1
+    assert shop.effects == ["ship", "refund"]
+
+
+@pytest.mark.parametrize("compensates", [False, True])
+def test_a_retry_repeats_a_deferred_failure_unless_it_was_compensated(
+    client, name, work, shop, compensates
+):
+    queue, calls, is_broken = client.workflow(name, backoff=0.01), [], True
+
+    def call(step):
+        calls.append(step.name)
+        if is_broken:
+            raise trilog.PermanentError("€" * 1_000)
+
+    @queue.handler
+    async def fulfil(job):
+        steps = [job.step(f"mail {number}", call) for number in range(20)]
+        try:
+            await asyncio.gather(*steps, shop.step(job, "ship", busy=True))
+        except trilog.StepError:
+            if compensates:
+                await shop.step(job, "refund")
+            raise
+
+    work(queue)
+    job = queue.add(None)
+    with pytest.raises(trilog.JobFailedError, match="€€€"):
+        job.result(PATIENCE)
+    assert len(calls) == 20
+    is_broken = False
+    assert queue.retry(state="dead") == 1
+    with pytest.raises(trilog.JobFailedError) if compensates else contextlib.nullcontext():
+        job.result(PATIENCE)
+    assert len(calls) == (20 if compensates else 40)
 
 
 @needs_task_groups

@@ -63,7 +63,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "deleted-child-queue-not-created",
-    file: "lib/queue/client/steps/job_steps.ts",
+    file: "lib/queue/client/steps/wait_calls.ts",
     find: "for (const { reset } of sources) reset();",
     put: "throw thrown;",
     breaks: "A worker fails every parent after the queue of its children has been deleted.",

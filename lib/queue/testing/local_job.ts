@@ -47,7 +47,7 @@ export interface LocalQueue {
 
 /** What a job shares with its descendants. */
 export interface Surroundings {
-  readonly checkSent: JobSteps["prepareTopics"];
+  readonly checkSent: JobSteps["hooks"]["prepareTopics"];
   /** The signals that no wait has consumed, each with the JSON text of its value. */
   readonly signals: { readonly name: string; readonly value: string | null }[];
   readonly handlers: ReadonlyMap<string, Handler>;
@@ -160,7 +160,7 @@ export class LocalJob {
         warn: printWarning,
         prepareChild: ({ queue, declared }) => void this.childQueues.set(queue, declared),
       }, this.record.delivered);
-      steps.prepareTopics = this.surroundings.checkSent;
+      steps.hooks.prepareTopics = this.surroundings.checkSent;
     }
     runnerOf(declared, handler)(job).then(
       (result) => job.reportMovedOn(result),

@@ -4,6 +4,7 @@ import { utf8Length } from "../../base/encoding/bytes.ts";
 import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { groupedNumber } from "../../base/text/units.ts";
 import { DEFAULTS_CURSOR } from "../client/queues/input_defaults.ts";
+import { FAILURES_CURSOR } from "../client/steps/deferred_failures.ts";
 import { jsonOf, parsedJson } from "../client/jobs/job_json.ts";
 import type { StepFailure } from "../client/steps/step_error.ts";
 import type { ValueOptions } from "../client/values/value_options.ts";
@@ -14,6 +15,8 @@ import {
   stepErrorJson,
   type StepKind,
 } from "../protocol/jobs/job_steps.ts";
+
+const OWN_CURSORS = [DEFAULTS_CURSOR, FAILURES_CURSOR];
 
 interface StoredEntry {
   readonly kind: StepKind;
@@ -48,7 +51,7 @@ export class LocalRecord {
   get values(): Record<string, unknown> {
     return Object.fromEntries(
       [...this.ended].filter(([, { kind }]) => kind === "step" || kind === "cursor")
-        .filter(([name, { error }]) => error === null && name !== DEFAULTS_CURSOR)
+        .filter(([name, { error }]) => error === null && !OWN_CURSORS.includes(name))
         .map(([name, { value }]) => [name, parsedJson(value, this.options)]),
     );
   }

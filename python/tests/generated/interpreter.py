@@ -42,6 +42,8 @@ class Interpreter:
         self.has_cancelled_step = False
         #: The steps that must not run any more, because the handler has reacted to a failure.
         self._compensated = set()
+        #: The steps that join those when this run begins its next step.
+        self._covered = set()
         #: Its keys are the interruptions that the runs so far could have had.
         self.possible = {}
         self._limited = collections.deque()
@@ -51,7 +53,7 @@ class Interpreter:
         self._siblings = set()
 
     async def handle(self, job):
-        self._running, self._siblings = set(), set()
+        self._running, self._siblings, self._covered = set(), set(), set()
         if busy_ms := self._program["busyMs"]:
             self._submit(partial(self._pause, busy_ms), keeps_context=False)
         body = self._program["body"]
@@ -144,10 +146,10 @@ class Interpreter:
         seen = self.caught.setdefault(error.step, [])
         if (text := f"{name} {str(error.may_have_succeeded).lower()}") not in seen:
             seen.append(text)
-        # Nothing shows that a handler has stopped waiting for a thread.
-        if self._form.can_cancel:
-            doomed = (one for one in _flattened(body) if one.get("isDoomed"))
-            self._compensated.update(one["id"] + round for one in doomed)
+        for one in (one for one in _flattened(body) if one.get("isDoomed")):
+            # A step that has declined may run again if its worker stops before the handler goes on.
+            names = self._covered if one["ending"] == "declines" else self._compensated
+            names.add(one["id"] + round)
 
     async def _arrive(self, job, point, may_wait, is_guarded=False):
         if not is_guarded:
@@ -170,12 +172,16 @@ class Interpreter:
         job.log(f"after {name}")
         return value
 
+    async def _branch(self, job, part, round):
+        if part["kind"] != "step":
+            return await self._run(job, part, round)
+        if "wrapper" not in part:
+            return await self._step(job, part, round)
+        return (await self._form.all([partial(self._step, job, part, round)], False))[0]
+
     async def _compound(self, job, part, round):
         kind, parts = part["kind"], part["parts"]
-        branches = [
-            partial(self._step if one["kind"] == "step" else self._run, job, one, round)
-            for one in parts
-        ]
+        branches = [partial(self._branch, job, one, round) for one in parts]
         match kind:
             case "sequence":
                 return [await self._run(job, one, round) for one in parts]
@@ -185,6 +191,9 @@ class Interpreter:
             case "later":
                 steps = list(map(self._form.spawn, branches))
                 return [await self._form.result_of(step) for step in steps]
+            case "beaten":
+                # A timeout of Python cancels its step, as the winner of a race does.
+                return [await branches[0]()]
             case "limit":
                 return [await self._through("limiter", branches[0])]
             case "try" | "compensate":
@@ -289,6 +298,7 @@ class Interpreter:
                 self.reactions.append("started")
             if name in self._compensated:
                 self.reactions.append("overtook")
+            self._compensated |= self._covered
             self._running.add(name)
             if part["ending"] == "hangs":
                 # A thread that hangs cannot be cancelled, which the manual lists as a mistake.

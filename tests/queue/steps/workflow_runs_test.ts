@@ -9,7 +9,7 @@ const QUICK = { retries: 2 };
 const fail = (error) => Promise.reject(error);
 const decline = () => fail(new PermanentError("declined"));
 
-Deno.test("the failure of a step ends the waits and the retries that only its Promise.all needs", async () => {
+Deno.test("the failure of a step ends the waits that only its Promise.all needs, but no retries", async () => {
   const orders = client.workflow("orders", QUICK);
   const busy = (job) => job.step("busy", () => job.attempt > 1 || fail(new Error("busy")));
   const beside = (job, other) => Promise.all([job.step("card", decline), other]).catch(() => {});
@@ -35,7 +35,7 @@ Deno.test("the failure of a step ends the waits and the retries that only its Pr
     [
       ["done undefined", "other", "card"],
       ["done undefined", "card"],
-      ["done undefined", "other", "card", "busy"],
+      ["done undefined", "other", "card"],
       ["done true"],
       ["done not yet", "later"],
     ],
@@ -66,32 +66,84 @@ Deno.test("a workflow is retried, and runs no catch block, if it cannot create i
   assertEquals([state, errors.length, steps], ["dead", 3, {}]);
 });
 
-Deno.test("a workflow names the forms in which a step may follow its compensation", async () => {
+function silencedErrors() {
+  const { error } = console;
+  console.error = () => {};
+  return { [Symbol.dispose]: () => console.error = error };
+}
+
+/** Returns the steps that have run, each with the error that it threw. */
+async function callsOf(handler, options = {}) {
+  const calls = [];
+  const run = await runJob(
+    client.workflow("orders", QUICK),
+    (job) =>
+      handler(job, (name, work = () => {}) =>
+        job.step(name, async () => {
+          await Promise.try(work).catch((error) =>
+            fail(calls.push(`${name} ${error.message}`) && error)
+          );
+          calls.push(name);
+        })),
+    1,
+    options,
+  );
+  return { calls, ...run };
+}
+
+Deno.test("a final failure waits for the retries of a parallel step, and its step runs only once", async () => {
+  const { calls, failures, steps } = await callsOf(async (job, step) => {
+    const busy = () => job.attempt > 2 || fail(new Error("busy"));
+    const items = Object.entries({ card: decline, ship: busy });
+    await Promise.all(items.map(async ([name, work]) => await step(name, work)))
+      .catch(() => step("refund"));
+    await job.sleep("cooling off", 5);
+  });
+  assertEquals(calls, ["card declined", "ship busy", "ship busy", "ship", "refund"]);
+  assertEquals([failures.card.name, Object.keys(steps)], ["PermanentError", ["ship", "refund"]]);
+});
+
+Deno.test("more deferred failures than a cursor can hold in full still run only once", async () => {
+  using _ = silencedErrors();
+  const { calls, result } = await callsOf(async (job, step) => {
+    const long = () => fail(new PermanentError("€".repeat(1_000)));
+    const outcomes = await Promise.allSettled([
+      ...Array.from({ length: 100 }, (_, at) => step(`mail ${at}`, long)),
+      step("ship", () => job.attempt > 1 || fail(new Error("busy"))),
+    ]);
+    return outcomes.filter(({ reason }) => reason?.message.startsWith("€€€")).length;
+  });
+  assertEquals([calls.length, result], [102, 100]);
+});
+
+Deno.test("what follows a timer that has beaten a step waits for that step", async () => {
   const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-  const warningsOf = async (handler) => {
-    const lines = [];
-    const { error } = console;
-    console.error = (line) => lines.push(line);
-    await runJob(client.workflow("orders", QUICK), handler, 1).finally(() => console.error = error);
-    return lines.filter((line) => !line.includes("goes on without")).map((line) =>
-      /retries step "ship"|in Promise.race/.exec(line)?.[0]
-    );
-  };
-  const saga = (combine) => async (job) => {
-    const busy = () => job.attempt > 1 || fail(new Error("busy"));
-    const steps = Object.entries({ card: decline, ship: busy });
-    await combine(steps.map(async ([name, run]) => await job.step(name, run))).catch(() => {});
-    await job.step("refund", () => {});
-    await job.sleep("cooling off", 5);
-  };
-  assertEquals(await warningsOf(saga((all) => Promise.all(all))), ['retries step "ship"']);
-  assertEquals(await warningsOf(saga((all) => Promise.allSettled(all))), []);
-  const race = (rivalOf) => async (job) => {
-    await Promise.race([job.step("ship", () => pause(200)), rivalOf(job)]);
-    await job.sleep("cooling off", 5);
-  };
-  assertEquals(await warningsOf(race(() => pause(0))), ["in Promise.race"]);
-  assertEquals(await warningsOf(race((job) => job.step("quick", () => {}))), []);
+  const forms = [
+    (step, timer) => Promise.race([step, timer.then(() => fail(new Error("late")))]),
+    (step, timer) =>
+      new Promise((resolve, reject) => void (step.then(resolve, reject), timer.then(reject))),
+  ];
+  const endings = [() => {}, (job) => job.attempt > 1 || fail(new Error("busy")), decline];
+  for (const withTimeout of forms) {
+    const runs = await Promise.all(endings.map((ending) => {
+      // Only the first run has a timer, which fires while the step is running.
+      const [timer, noticed] = [Promise.withResolvers(), Promise.withResolvers()];
+      let runCount = 0;
+      return callsOf(async (job, step) => {
+        const ship = step("ship", async () => {
+          await pause(20).then(timer.resolve).then(() => noticed.promise);
+          return ending(job);
+        });
+        await withTimeout(ship, runCount++ === 0 ? timer.promise : new Promise(() => {}))
+          .catch(() => [step("refund"), noticed.resolve()][0]);
+      });
+    }));
+    assertEquals(runs.map(({ calls }) => calls), [
+      ["ship"],
+      ["ship busy", "ship"],
+      ["ship declined", "refund"],
+    ]);
+  }
 });
 
 Deno.test("a retry around a step is told that the workflow retries", async () => {

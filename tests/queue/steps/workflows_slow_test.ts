@@ -98,6 +98,35 @@ Deno.test("a retry repeats an uncaught failure, but not one that a compensation 
     assertEquals(seen, Array(4).fill([true, "ship", "TypeError", "no carrier", undefined]));
   }));
 
+Deno.test("a retry repeats a deferred failure, unless a compensation may have covered it", () =>
+  smallScenario(async ({ client, wait }) => {
+    const orders = client.workflow("orders", QUICK);
+    const calls = { plain: [], refunded: [] };
+    let isBroken = true;
+    orders.process(async (job) => {
+      const step = async (name, fails) =>
+        await job.step(name, () => calls[job.data].push(name) && fails?.());
+      const broken = () => isBroken && decline();
+      const busy = () => isBroken && job.attempt === 1 && fail(new Error("busy"));
+      try {
+        await Promise.all([step("a", broken), step("b", broken), step("c", busy)]);
+      } catch (error) {
+        if (job.data === "refunded") await step("refund");
+        throw error;
+      }
+    }, QUIET);
+    const jobs = await orders.addMany(Object.keys(calls).map((data) => ({ data })));
+    for (const job of jobs) await reaches(wait, job, "dead");
+    isBroken = false;
+    await orders.retry({ state: "dead" });
+    await Promise.all([jobs[0].result(), reaches(wait, jobs[1], "dead")]);
+    await wait(1_000);
+    assertEquals([calls.plain.join(" "), calls.refunded.join(" ")], [
+      "a b c c a b",
+      "a b c c refund",
+    ]);
+  }));
+
 Deno.test("each stored step or cursor restarts the timeout, and a timeout is never thrown", () =>
   smallScenario(async ({ client, wait }) => {
     const mails = client.workflow("mails", { ...QUICK, timeoutMs: 2_000 });

@@ -42,7 +42,7 @@ export async function withStableDefaults<Data>(
   const excess = exceededLimitOf(text, MAX_RESULT_BYTES);
   if (excess === null) await steps.saveOwnCursor(DEFAULTS_CURSOR, text);
   else {
-    steps.advice.once(
+    steps.hooks.advice.once(
       "defaults",
       `cannot store what its validator has added to the input: ${excess}. A generated default ` +
         "changes between its runs, so generate such a value in a step",
@@ -62,7 +62,7 @@ export function watchDefaults(
   if (checkedPaths.size >= MAX_CHECKED_PATHS) return;
   const added = addedValues(input, data);
   if (added.every(([path]) => checkedPaths.has(path.join(".")))) return;
-  const warn = (predicate: string) => steps.advice.once("defaults", predicate);
+  const warn = (predicate: string) => steps.hooks.advice.once("defaults", predicate);
   const compare = (again: unknown) => {
     const values = addedValues(input, again);
     const [path] = added.find((one, at) => !isDeepStrictEqual(one, values[at])) ?? [];
@@ -72,7 +72,7 @@ export function watchDefaults(
         "validator generates it. Generate it in a step, or use a workflow, which stores it",
     );
   };
-  steps.onSuspended = () => {
+  steps.hooks.onSuspended = () => {
     for (const [path] of added) checkedPaths.add(path.join("."));
     validate().then(
       compare,

@@ -119,7 +119,7 @@ export function runnerOf<Input, Output, Data, Result>(
     }
     const view = job.view = new QueueJob(job, data);
     if (steps !== null && client !== undefined) {
-      steps.prepareTopics = (list) => prepareSentTopics(client, list, job.attempt > 1);
+      steps.hooks.prepareTopics = (list) => prepareSentTopics(client, list, job.attempt > 1);
     }
     const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
     if (queue.output !== undefined && job.needsResult && !job.isAborted) {

@@ -10,6 +10,7 @@ import { clippedStepError } from "../../protocol/jobs/job_steps.ts";
 import { tolerateUnhandled } from "../system_rejections.ts";
 import type { Requeue } from "../workers/job.ts";
 import { asError, awaitingRepair, PermanentError, reportedErrorOf } from "../workers/job_errors.ts";
+import type { DeferredFailure, DeferredFailures } from "./deferred_failures.ts";
 import type { RaceWatch } from "./race_watch.ts";
 import { StepError, type StepFailure } from "./step_error.ts";
 
@@ -25,10 +26,6 @@ export interface FailedStep {
 
 interface PendingStep extends FailedStep {
   readonly reject: (error: StepError) => void;
-  /** Whether the handler has received a `StepError` since this step failed. */
-  followsFailure?: boolean;
-  /** Whether it has then made another call, which may be a compensation for this step. */
-  isOvertaken?: boolean;
 }
 
 interface ThrownFailure {
@@ -46,7 +43,19 @@ export function stepErrorOf(step: string, failure: StepFailure): StepError {
 }
 
 function isThrowable({ isFinal, race }: FailedStep): boolean {
-  return (isFinal && !race.isOutrun) || race.isAbandoned;
+  return isFinal && !race.isOutrun;
+}
+
+function awaitsRetry({ isFinal, race }: FailedStep): boolean {
+  return !isFinal && !race.isOutrun;
+}
+
+function failureOf({ thrown, mayHaveSucceeded }: FailedStep): StepFailure {
+  return clippedStepError({
+    name: isError(thrown) ? String(thrown.name) : "Error",
+    message: reportedErrorOf(thrown).message,
+    mayHaveSucceeded,
+  });
 }
 
 export class FailedSteps {
@@ -55,27 +64,31 @@ export class FailedSteps {
   /** The writes of failures that are in flight or have failed, or null. */
   private storing: Promise<void> | null = null;
 
-  constructor(private readonly write: (step: string, failure: StepFailure) => Promise<unknown>) {}
+  constructor(
+    private readonly deferred: DeferredFailures,
+    private readonly write: (step: string, failure: StepFailure) => Promise<unknown>,
+  ) {}
 
   /** Whether a failure is waiting to be thrown. */
   get hasFinal(): boolean {
     return this.pending.some(isThrowable);
   }
 
-  get hasUnstored(): boolean {
-    return this.unstored.length > 0;
+  /** Whether the handler has received a failure that a retry of the dead job could still repair. */
+  get hasRepairable(): boolean {
+    return this.repairable.length > 0;
   }
 
-  /** Whether the handler is known to catch all unstored failures, as with `Promise.allSettled`. */
-  get areAllCaught(): boolean {
-    return this.unstored.every(({ step }) => step.race.catchesErrors);
+  private get repairable(): ThrownFailure[] {
+    return this.unstored.filter(({ step }) => !this.deferred.isSettled(step.name));
   }
 
   /** The step for which an idle run must end, or null if its handler needs none of the failed ones. */
-  get toRepeat(): Readonly<PendingStep> | null {
-    const needed = this.pending.filter(({ race }) => !race.isOutrun);
+  get toRepeat(): FailedStep | null {
+    const needed = this.pending.filter(awaitsRetry);
     return needed.find(({ requeue }) => requeue?.outcome === "retry") ??
-      needed.find(({ requeue }) => requeue === null) ?? needed[0] ?? null;
+      needed.find(({ requeue }) => requeue === null) ?? needed[0] ??
+      this.pending.find(isThrowable) ?? null;
   }
 
   /** The warnings of a job that is done, each as the rest of a sentence that begins with the job. */
@@ -91,45 +104,76 @@ export class FailedSteps {
     return new Promise((_, reject) => this.pending.push({ ...step, reject }));
   }
 
-  /** Is called when the handler starts a step or a save. */
-  overtake(): void {
-    for (const step of this.pending) step.isOvertaken = step.followsFailure === true;
+  /** The final failure that a step has had in an earlier run, and that no record shows yet. */
+  deferredFailureOf(step: string): DeferredFailure | undefined {
+    return this.deferred.get(step);
   }
 
-  /** Throws the earliest final failure, or returns false if there is none. */
+  /** Throws the earliest final failure. Returns false without one, or if a step awaits a retry. */
   throwNext(): boolean {
     const step = this.pending.find(isThrowable);
-    if (step !== undefined) this.throw(step);
-    return step !== undefined;
+    if (step === undefined || this.pending.some(awaitsRetry)) return false;
+    this.throw(step);
+    return true;
   }
 
   /**
-   * Stores the thrown failures, and the final ones that the handler no longer awaits. Returns null
+   * Stores the thrown failures, and the final ones of races that another step has won. Returns null
    * if all are stored already. Once a write has failed, every later call rejects too.
    */
   store(): Promise<void> | null {
-    if (this.pending.length > 0) {
-      const unneeded = this.pending.filter(({ isFinal, race }) =>
-        race.isAbandoned || (isFinal && race.isOutrun)
-      );
-      for (const step of unneeded) this.throw(step);
-    }
+    if (this.unstored.length > 0) this.settleAll();
+    if (this.pending.length > 0) this.throwAll(({ race }) => race.isOutrun);
     if (this.unstored.length === 0) return this.storing;
-    const writes = this.unstored.splice(0).map(({ step, failure }) =>
-      this.write(step.name, failure)
-    );
-    const storing = Promise.all([this.storing, ...writes]).then(() => {
+    const thrown = this.unstored.splice(0);
+    const write = async ({ step: { name }, failure }: ThrownFailure) => {
+      await this.write(name, failure);
+      this.deferred.noteStored(name);
+    };
+    const writeAll = () => Promise.all(thrown.map(write));
+    const writing = this.deferred.save()?.then(writeAll) ?? writeAll();
+    const storing = Promise.all([this.storing, writing]).then(() => {
       if (this.storing === storing) this.storing = null;
     });
     return this.storing = awaitedLater(storing);
+  }
+
+  /** Is called for a job that is done, whose history should show every failure that it went on from. */
+  storeWithSettled(): Promise<void> | null {
+    if (this.unstored.length > 0) this.settleAll();
+    this.throwAll(({ name }) => this.deferred.isSettled(name));
+    return this.store();
+  }
+
+  /** Keeps the final failures that have not been thrown for the next run. */
+  defer(): Promise<unknown> | null {
+    for (const step of this.pending.filter(({ isFinal }) => isFinal)) {
+      const finality = step.thrown instanceof PermanentError ? "permanent" : "exhausted";
+      this.deferred.add(step.name, { ...failureOf(step), finality });
+    }
+    return this.deferred.save();
+  }
+
+  /** Is called before the job dies, so that its retry runs the steps of those failures again. */
+  forgetDeferred(): Promise<unknown> | null {
+    this.deferred.dropUnsettled();
+    return this.deferred.save();
+  }
+
+  /** A compensation for one failure may cover the others, so none of their steps may run again. */
+  private settleAll(): void {
+    const steps = [...this.pending.filter(isThrowable), ...this.unstored.map(({ step }) => step)];
+    for (const step of steps.length > 1 ? steps : []) {
+      this.deferred.add(step.name, { ...failureOf(step), finality: "settled" });
+    }
   }
 
   /**
    * Returns the error with which a job dies that has unstored failures. `thrown` is what its handler
    * has made of them. No later run has to equal this one, so a `StepError` gets its original back.
    */
-  causeOfDeath(thrown: unknown = this.unstored[0].error): Error {
-    const own = this.unstored.find(({ error }) => error === thrown);
+  causeOfDeath(thrown: unknown): Error {
+    const own = this.repairable.find(({ error }) => error === thrown);
     if (own === undefined) {
       return thrown instanceof PermanentError ? thrown : awaitingRepair(asError(thrown));
     }
@@ -139,15 +183,13 @@ export class FailedSteps {
     return cause instanceof PermanentError ? error : awaitingRepair(error);
   }
 
+  private throwAll(matches: (step: FailedStep) => boolean): void {
+    for (const step of this.pending.filter((one) => one.isFinal && matches(one))) this.throw(step);
+  }
+
   private throw(step: PendingStep): void {
     this.pending.splice(this.pending.indexOf(step), 1);
-    for (const other of this.pending) other.followsFailure = true;
-    const { thrown, mayHaveSucceeded } = step;
-    const failure = clippedStepError({
-      name: isError(thrown) ? String(thrown.name) : "Error",
-      message: reportedErrorOf(thrown).message,
-      mayHaveSucceeded,
-    });
+    const failure = failureOf(step);
     const error = stepErrorOf(step.name, failure);
     this.unstored.push({ step, failure, error });
     step.reject(error);

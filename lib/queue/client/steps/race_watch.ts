@@ -52,6 +52,7 @@ class WatchedPromise<Value> extends Promise<Value> {
   /** The number of times that `await` or a function such as `Promise.all` has taken the promise. */
   uses = 0;
   onUse: (() => void) | null = null;
+  onConsumer: (() => void) | null = null;
 
   override then<Fulfilled = Value, Rejected = never>(
     resolve?: ((value: Value) => Fulfilled | PromiseLike<Fulfilled>) | null,
@@ -61,6 +62,7 @@ class WatchedPromise<Value> extends Promise<Value> {
     let trace = null;
     if (isBuiltIn(resolve) && isBuiltIn(reject)) {
       trace = new Error();
+      this.onConsumer?.();
       super.then(() => won.add(resolve), () => {
         lastRejections.set(resolve, reject);
         rejected.add(reject);
@@ -87,11 +89,13 @@ Object.defineProperty(WatchedPromise.prototype, "constructor", {
 export class RaceWatch {
   private readonly reactions: Reaction[] = [];
   private promise: Pick<WatchedPromise<unknown>, "isObserved" | "uses" | "onUse"> | null = null;
+  private consumerListener: (() => void) | null = null;
 
   /** Returns the promise to give to the handler, whose rejection never counts as unhandled. */
   watched<Value>(result: Promise<Value>): Promise<Value> {
     const promise = new WatchedPromise<Value>((resolve, reject) => result.then(resolve, reject));
     promise.catch(ignoreBecause("the handler need not await a step"));
+    promise.onConsumer = () => this.consumerListener?.();
     return this.promise = Object.assign(promise, { reactions: this.reactions, isObserved: false });
   }
 
@@ -152,6 +156,40 @@ export class RaceWatch {
   /** Whether only wrappers use the step. A limiter looks the same as a timeout. */
   get isWrapped(): boolean {
     return this.isOnlyUsedBy((reaction) => consumerOf(reaction) === "wrapper");
+  }
+
+  /** Whether a race, a wrapper or a function such as `Promise.all` has taken the step. */
+  get hasConsumer(): boolean {
+    return this.reactions.some(({ trace }) => trace !== null);
+  }
+
+  /** Calls `listener` whenever one of those takes it. */
+  onConsumer(listener: () => void): void {
+    this.consumerListener = listener;
+  }
+
+  /** Whether the step is in a race or a wrapper that no other step has decided. */
+  get mayRaceTimer(): boolean {
+    return !this.hasLost && (this.isRacing || this.isWrapped);
+  }
+
+  /**
+   * Gives the step's value to its races and wrappers, and returns false if something else has decided
+   * one of them. The `resolve` of a promise reads the `then` of its argument only at its first call.
+   */
+  tryToWin(value: unknown): boolean {
+    return this.reactions.map(({ resolve }) => {
+      let hasWon = false;
+      const probe = {
+        get then() {
+          hasWon = true;
+          return (settle: (value: unknown) => void) => settle(value);
+        },
+      };
+      resolve!(probe as never);
+      if (hasWon) won.add(resolve!);
+      return hasWon;
+    }).every(Boolean);
   }
 
   private isOnlyUsedBy(matches: (reaction: Reaction) => boolean): boolean {

@@ -66,20 +66,11 @@ export class StepAdvice {
     );
   }
 
-  retriedAfterFailure(step: string): void {
-    this.once(
-      "overtaken step",
-      `retries step ${visible(step)}, although its handler has gone on from the failure of a ` +
-        "parallel step. If it has compensated for both, this one takes effect after its " +
-        "compensation. Wait for all parallel steps first, with Promise.allSettled",
-    );
-  }
-
-  overtakenRace(): void {
+  timerInRace(): void {
     this.once(
       "timer",
-      "has gone on while a step in Promise.race is running. If a timer has decided the race, the " +
-        "step still takes effect, and wins in the next run. Put the timeout inside the step",
+      "seems to race a step with a timer, which cannot stop the step. The calls that follow the " +
+        "timer wait for the step, and are dropped if it succeeds. Put the timeout inside the step",
     );
   }
 

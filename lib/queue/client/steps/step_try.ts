@@ -2,7 +2,9 @@
 
 import type { Job, Requeue } from "../workers/job.ts";
 import { PermanentError } from "../workers/job_errors.ts";
+import type { DeferredFailure } from "./deferred_failures.ts";
 import type { FailedStep } from "./failed_steps.ts";
+import { endedError } from "./run_state.ts";
 
 export class StepTry {
   /** The retry or release that the step's function has asked for. */
@@ -18,7 +20,18 @@ export class StepTry {
     public mayHaveSucceeded: boolean,
   ) {}
 
-  begin(): void {
+  /** Throws if the function must not run. `earlier` is the final failure of an earlier run. */
+  begin(earlier: DeferredFailure | undefined): void {
+    if (earlier !== undefined) {
+      const { name, message, mayHaveSucceeded, finality } = earlier;
+      [this.attempt, this.mayHaveSucceeded] = [Infinity, mayHaveSucceeded];
+      const error = finality === "exhausted" ? new Error(message) : new PermanentError(message);
+      throw Object.assign(error, { name, stack: `${name}: ${message}` });
+    }
+    if (this.job.isDraining) {
+      this.requeue = this.job.requeueOf("release", {});
+      throw endedError();
+    }
     this.attempt = this.job.attempt;
   }
 

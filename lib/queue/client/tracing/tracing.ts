@@ -53,7 +53,9 @@ export class Tracing {
   /** Runs the handler of a job in a new span. */
   process(job: Job, group: string, handle: () => unknown): unknown {
     const trace = new AttemptTrace(this.spans, job, group);
-    if (job.steps !== null) (job.steps as { trace: AttemptTrace | null }).trace = trace;
+    if (job.steps !== null) {
+      (job.steps as { hooks: { trace: AttemptTrace | null } }).hooks.trace = trace;
+    }
     return trace.within(handle);
   }
 

@@ -52,14 +52,6 @@ class Advice:
                 "client.workflow, an id lasts until its job has finished",
             )
 
-    def retried_after_failure(self, step: str) -> None:
-        self.once(
-            "overtaken step",
-            f"retries step {step!r}, although its handler has gone on from the failure of a "
-            "parallel step. If it has compensated for both, this one takes effect after its "
-            "compensation. Wait for all parallel steps first, or use gather or a TaskGroup",
-        )
-
     def ignored_retries(self, step: str) -> None:
         reason = f"only a workflow retries single steps. Use {self._declaration}"
         if self._queue.is_workflow:

@@ -2,12 +2,12 @@
 
 import asyncio
 import threading
-from collections.abc import Callable
 from dataclasses import dataclass
 
 from .._errors import Retry, StepError
 from .._options import Fields
 from .._verdicts import Verdict
+from .deferred_failures import DeferredFailures
 
 #: A server stores twice as many units of UTF-16, so it never shortens these texts further.
 _MAX_NAME_CHARACTERS = 64
@@ -52,30 +52,18 @@ class FailedStep:
     verdict: Verdict
     is_final: bool
     failure: Fields
-    is_abandoned: Callable[[], bool]
-    #: Whether the handler has received a `StepError` since this step failed.
-    follows_failure: bool = False
-    #: Whether the handler has then made another call, which may be a compensation for this step.
-    is_overtaken: bool = False
     #: The exception that the handler has received.
     raised: StepError | None = None
     #: Whether the handler has gone on, so that the failure is stored or is about to be.
     is_passed: bool = False
 
-    @property
-    def must_be_raised(self) -> bool:
-        return self.is_final or self.is_unneeded
-
-    @property
-    def is_unneeded(self) -> bool:
-        return self.follows_failure and self.is_abandoned()
-
 
 class FailedSteps:
     """The threads of a handler share it."""
 
-    def __init__(self) -> None:
+    def __init__(self, deferred: DeferredFailures) -> None:
         self._lock = threading.RLock()
+        self.deferred = deferred
         #: The steps whose callers are waiting for the run to become idle, oldest first.
         self._pending: dict[str, FailedStep] = {}
         #: The final failures that are stored if the handler goes on.
@@ -88,26 +76,22 @@ class FailedSteps:
 
     def add(self, step: FailedStep) -> None:
         with self._lock:
+            step.is_passed = self.deferred.is_settled(step.name)
             self._pending[step.name] = step
-
-    def note_step_error(self) -> None:
-        with self._lock:
-            for step in self._pending.values():
-                step.follows_failure = True
 
     @property
     def next_to_raise(self) -> str | None:
+        """The earliest final failure, unless a step awaits a retry."""
         with self._lock:
-            return next((one.name for one in self._pending.values() if one.must_be_raised), None)
+            are_final = all(step.is_final for step in self._pending.values())
+            return next(iter(self._pending), None) if are_final else None
 
     def error_to_raise(self, name: str) -> StepError:
         with self._lock:
-            step = self._pending.pop(name)
-            error = step_error_of(name, step.failure)
-            if step.raised is None:
-                self._unstored[name], step.raised = step, error
-                error._awaits_repair = step.verdict.route != "reject"
-        return error
+            step = self._unstored[name] = self._pending.pop(name)
+            step.raised = step_error_of(name, step.failure)
+            step.raised._awaits_repair = step.verdict.route != "reject" and not step.is_passed
+        return step.raised
 
     def cancel(self, name: str) -> bool:
         """Is called if the task of a step is cancelled. Returns whether the step may run again.
@@ -117,18 +101,15 @@ class FailedSteps:
         """
         with self._lock:
             step = self._pending.pop(name, None)
-            if step is None or not (step.is_final or step.follows_failure):
+            if step is None or not step.is_final:
                 self._cancelled[name] = False
                 return True
-            if step.raised is None:
-                self._unstored[name] = step
+            self._unstored[name] = step
             return False
 
     def overtake(self, name: str) -> list[str]:
         """Precedes the handler's call `name`, and returns the cancelled steps that it gives up."""
         with self._lock:
-            for step in self._pending.values():
-                step.is_overtaken = step.follows_failure
             self._cancelled = {other: True for other in self._cancelled if other != name}
             return list(self._cancelled)
 
@@ -142,22 +123,45 @@ class FailedSteps:
             for step in self._unstored.values():
                 step.is_passed = True
 
-    def to_store(self, *, with_pending: bool = False) -> list[tuple[str, Fields]]:
-        """Returns the raised failures, and those that the handler no longer awaits."""
+    @property
+    def has_gone_on(self) -> bool:
+        """Whether a raised failure or a step that the handler has given up is not stored yet."""
         with self._lock:
-            for step in self._pending.values():
-                is_unneeded = step.is_unneeded or (with_pending and step.is_final)
-                if step.raised is None and is_unneeded:
-                    step.is_final, step.raised = True, step_error_of(step.name, step.failure)
-                    self._unstored[step.name] = step
-            self.go_on()
-            failures = [(name, step.failure) for name, step in self._unstored.items()]
+            is_raised = any(step.raised for step in self._unstored.values())
+            return is_raised or any(self._cancelled.values())
+
+    def to_store(self, *, with_pending: bool = False) -> list[tuple[str, Fields]]:
+        """Returns the raised failures, and those that the handler no longer awaits.
+
+        A compensation for one failure may cover the others, so it settles them all.
+        """
+        with self._lock:
+            finals = [step for step in self._pending.values() if step.is_final]
+            stored = [*self._unstored.values(), *(finals if with_pending else ())]
             given_up = [name for name, is_passed in self._cancelled.items() if is_passed]
+            self.go_on()
+            is_raised = any(step.raised for step in self._unstored.values())
+            if is_raised and len(finals) + len(self._unstored) > 1:
+                for step in (*finals, *self._unstored.values()):
+                    step.is_passed = True
+                    self.deferred.add(step.name, step.failure, "settled")
+            failures = [(step.name, step.failure) for step in stored]
             return failures + [(name, _CANCELLATION) for name in given_up]
+
+    def defer(self) -> None:
+        """Keeps the final failures that are not stored for the next run."""
+        with self._lock:
+            for step in (*self._pending.values(), *self._unstored.values()):
+                if step.is_final:
+                    is_permanent = step.verdict.route == "reject"
+                    self.deferred.add(
+                        step.name, step.failure, "permanent" if is_permanent else "exhausted"
+                    )
 
     def mark_stored(self, name: str) -> None:
         with self._lock:
             self._cancelled.pop(name, None)
+            self.deferred.note_stored(name)
             if (step := self._unstored.pop(name, None)) is not None and step.raised is not None:
                 # No retry can change it any more.
                 step.raised._awaits_repair = False

@@ -83,5 +83,9 @@ class Names:
         self._used.add(name)
         self._failed.add(name)
 
+    def value_of_cursor(self, name: str) -> object:
+        ended = self._ended.get(name)
+        return ended.value if ended is not None and ended.kind == "cursor" else None
+
     def set_cursor(self, name: str, value: object) -> None:
         self._ended[name] = Ended("cursor", value, self.count)

@@ -23,8 +23,8 @@ from .._logs import escaped
 from .._options import Fields
 from .._records import NewMessage, Step
 from .._requests import Operation
-from .._verdicts import chain_of, verdict_of
-from . import input_defaults, transactions
+from .._verdicts import chain_of, is_final_failure, verdict_of
+from . import deferred_failures, input_defaults, transactions
 from .advice import Advice
 from .failed_steps import replayed_error_of
 from .failures import Failures
@@ -72,7 +72,10 @@ class Steps:
         self._caught_steps: set[str] = set()
         #: The steps that the handler has cancelled since it last started one.
         self._cancelled_steps: set[str] = set()
-        self.workflow = WorkflowRun(attempt) if attempt.queue.is_workflow else None
+        self.workflow: WorkflowRun | None = None
+        if attempt.queue.is_workflow:
+            cursor = self.names.value_of_cursor(deferred_failures.CURSOR)
+            self.workflow = WorkflowRun(attempt, deferred_failures.DeferredFailures(cursor))
         self._advice = Advice(attempt)
         self._data: object = None
         self._defaults_cursor: object = None
@@ -127,7 +130,7 @@ class Steps:
                 # Nothing more is stored, so that a retry of the dead job runs its steps again.
                 self._attempt.has_unstored_failure = self._is_over = True
                 workflow.failed.reveal_causes()
-            workflow.may_raise &= self._phase == "failed" and not self._is_over
+            workflow.may_raise = False
         if isinstance(error, asyncio.CancelledError) and end_reason is not None:
             # No step can be stored any more, and a task that stayed would look like a hung handler.
             return 0
@@ -149,26 +152,50 @@ class Steps:
 
     @property
     def has_failures(self) -> bool:
-        return self.workflow is not None and bool(self.workflow.failed)
+        workflow = self.workflow
+        return workflow is not None and bool(workflow.failed or workflow.failed.deferred)
 
     def store_failures(self, *, with_pending: bool = False) -> Operation[None]:
         """Is called before anything else when the handler goes on from a `StepError`."""
-
-        def store(name: str, failure: Fields) -> Operation[None]:
+        if self.workflow is None:
+            return
+        failed = self.workflow.failed
+        failures = failed.to_store(with_pending=with_pending)
+        if failures and not with_pending:
+            yield from self._save_deferred(failed.deferred)
+        for name, failure in failures:
             yield from self.store("step", name, {"error": failure})
+            failed.mark_stored(name)
             reason = escaped(f"{failure['name']}: {failure['message']}")
             self._warn(f"goes on without step {name!r}, which will not be retried: {reason}")
 
-        if self.workflow is not None:
-            yield from self.workflow.store_failures(store, with_pending=with_pending)
-
     def store_last_failures(self, error: BaseException | None) -> Operation[None]:
-        """A job that is done stores them for its history."""
+        """A job that is done stores them for its history, and a retried one for its next run."""
         assert self.workflow is not None
-        if self._is_over or self._is_ending or self._attempt.end_reason is not None:
+        workflow, failed = self.workflow, self.workflow.failed
+        error = self._mistake or workflow.ending or error
+        if self._attempt.end_reason is not None or self._may_mistake_be_in_step:
             return
-        if self.workflow.goes_on_after(self._mistake or error) and not self._may_mistake_be_in_step:
+        if error is None:
             yield from self.store_failures(with_pending=True)
+            return
+        if not isinstance(error, Exception):
+            return
+        if self._is_over or is_final_failure(self._attempt, error):
+            failed.deferred.drop_unsettled()
+        else:
+            if failed.has_gone_on and not self._is_ending:
+                yield from self.store_failures()
+            failed.defer()
+        yield from self._save_deferred(failed.deferred)
+
+    def _save_deferred(self, deferred: deferred_failures.DeferredFailures) -> Operation[None]:
+        """A job that dies still updates this cursor, although its run is over."""
+        if (value := deferred.to_save()) is not None:
+            self._attempt.require_running()
+            fields = {"value": value, "sequence": next(self._save_numbers)}
+            yield from write(self._attempt, "save", deferred_failures.CURSOR, fields)
+            deferred.mark_saved()
 
     def end_run(self, error: BaseException | None) -> None:
         """Raises what fails the attempt. The handler must have nothing left to start."""
@@ -253,8 +280,6 @@ class Steps:
         self.names.note_failure(name)
         if self.open_wait is not None and not self._attempt.is_waiting:
             self.open_wait.follows_failure = True
-        if self.workflow is not None:
-            self.workflow.failed.note_step_error()
 
     def converted(self, name: str, value: object, kind: Any) -> Any:
         """In a workflow, a type that a deployment has changed must not look like a failed step."""

@@ -7,12 +7,9 @@ from contextvars import ContextVar
 from typing import NoReturn
 
 from .._attempt import Attempt
-from .._errors import Release, Retry, Suspended
-from .._options import Fields
-from .._requests import Operation
-from .._verdicts import is_final_failure, verdict_of
-from .advice import Advice
-from .branches import watch_branch
+from .._errors import Release, Retry, StepError, Suspended
+from .._verdicts import Verdict, verdict_of
+from .deferred_failures import DeferredFailures
 from .failed_steps import FailedStep, FailedSteps, failure_of
 
 #: Identifies the run in which this branch has received a result that no interrupted run had.
@@ -20,10 +17,10 @@ _past_interruption: ContextVar[object] = ContextVar("trilog_past_interruption", 
 
 
 class WorkflowRun:
-    def __init__(self, attempt: Attempt) -> None:
+    def __init__(self, attempt: Attempt, deferred: DeferredFailures) -> None:
         self._attempt = attempt
         self._identity = object()
-        self.failed = FailedSteps()
+        self.failed = FailedSteps(deferred)
         #: The error of the step for which the run has ended, so that the step is repeated.
         self.ending: BaseException | None = None
         #: Whether the handler can still react to a `StepError`.
@@ -38,13 +35,15 @@ class WorkflowRun:
     def catching(self, name: str, retries: float) -> Iterator[Callable[[], None]]:
         """Sets the failure of a step aside. The block announces when the step's function begins."""
         self.failed.go_on()
-        attempt, is_last = self._attempt, False
+        attempt, is_last, earlier = self._attempt, False, self.failed.deferred.get(name)
         may_have_run = "interrupted_after" in attempt.job and (
             _past_interruption.get() is not self._identity
         )
 
         def begin() -> None:
             nonlocal is_last
+            if earlier is not None:
+                raise StepError(name, earlier.name, earlier.message)
             if attempt.reporter.is_draining():
                 raise Release(delay=0)
             # A sibling that is stored meanwhile makes the attempts start again.
@@ -59,8 +58,11 @@ class WorkflowRun:
                 attempt.unstored_steps.add(name)
             is_final = verdict.route == "reject" or (verdict.route == "retry" and is_last)
             may_have_run |= name in attempt.unstored_steps
+            if earlier is not None and isinstance(error, StepError):
+                verdict = Verdict("retry" if earlier.finality == "exhausted" else "reject", error)
+                may_have_run, is_final = earlier.may_have_succeeded, True
             failure = failure_of(verdict.cause, may_have_succeeded=may_have_run)
-            self.failed.add(FailedStep(name, verdict, is_final, failure, watch_branch()))
+            self.failed.add(FailedStep(name, verdict, is_final, failure))
             del verdict  # The traceback of its error holds this frame.
 
     def is_behind(self, name: str | None = None) -> bool:
@@ -74,20 +76,11 @@ class WorkflowRun:
     def _is_raising(self) -> bool:
         return self.may_raise and self.ending is None and self._attempt.end_reason is None
 
-    def store_failures(
-        self, store: Callable[[str, Fields], Operation[object]], *, with_pending: bool = False
-    ) -> Operation[None]:
-        for name, failure in self.failed.to_store(with_pending=with_pending):
-            yield from store(name, failure)
-            self.failed.mark_stored(name)
-
     def end_for_retry(self) -> NoReturn:
         """Ends an idle run. Its worker reports the error once the handler has unwound."""
         if self.ending is None:
             step = self.failed.to_repeat
             self.ending = Release(delay=0) if step is None else step.verdict.cause
-            if step is not None and step.is_overtaken:
-                Advice(self._attempt).retried_after_failure(step.name)
             del step
         raise Suspended
 
@@ -96,9 +89,3 @@ class WorkflowRun:
         if not isinstance(error, Exception) or not self.failed.has_unpassed:
             return False
         return not isinstance(verdict_of(self._attempt, error).cause, Retry | Release)
-
-    def goes_on_after(self, error: BaseException | None) -> bool:
-        """Whether the job has a future in which its failures count. A dead one is repaired."""
-        if error is None:
-            return True
-        return isinstance(error, Exception) and not is_final_failure(self._attempt, error)

@@ -20,7 +20,7 @@ from .._errors import TrilogError, awaiting_repair, invalid
 from .._json import convert, dumps
 from .._options import Fields
 from .._requests import Operation, Pause, Request
-from .._steps import input_defaults, step_key
+from .._steps import deferred_failures, input_defaults, step_key
 from .._steps.failed_steps import step_error_of
 from .._steps.messages import SENT_HEADER
 from .._worker.wrappers import Handler
@@ -169,7 +169,7 @@ class LocalJob:
         self._ended[name] = {"name": name, "kind": kind, "value": value}
         if kind in ("step", "cursor"):
             self._sizes[name] = _size_of(value)
-            if name != input_defaults.CURSOR:
+            if name not in (input_defaults.CURSOR, deferred_failures.CURSOR):
                 self.run.steps[name] = value
 
     def store_failure(self, name: str, failure: Fields) -> None:

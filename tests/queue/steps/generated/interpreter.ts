@@ -10,6 +10,15 @@ import { flattened, type Part, type Program } from "./programs.ts";
 export const TOPIC = "sent";
 const withoutContext = AsyncLocalStorage.snapshot();
 
+const WRAPPERS = {
+  async: async (step) => await step,
+  then: (step) => step.then((value) => value),
+  all: (step) => Promise.all([step]).then(([value]) => value),
+  timer: (step) => Promise.race([step, new Promise(() => {})]),
+};
+/** No result arrives at the same virtual time, which would hide what has woken the handler. */
+const TIMER_MS = 13.37;
+
 /** A failure that the test has caused, which no `try` of a program catches. */
 class Injected extends Error {}
 class Rejected extends PermanentError {}
@@ -35,6 +44,8 @@ export class Interpreter {
   private readonly returns = new Map<string, number>();
   /** The steps that must not run any more, because the handler has reacted to a failure. */
   private readonly compensated = new Set<string>();
+  /** The steps that join those when this run begins its next step. */
+  private covered: string[] = [];
   private readonly limited: (() => Promise<unknown>)[] = [];
   private readonly startMs: number;
   private hasInterrupted = false;
@@ -57,6 +68,7 @@ export class Interpreter {
   handle(job): Promise<unknown> {
     const { busyMs, body } = this.program;
     this.siblings = [];
+    this.covered = [];
     this.running.clear();
     if (busyMs > 0) withoutContext(() => this.limit(() => this.pause(busyMs)));
     return this.run(job, body, "");
@@ -146,8 +158,8 @@ export class Interpreter {
   /** A step that is a whole branch goes to `Promise.race` itself, as it does in applications. */
   private branches(job, { kind, parts }, round: string): Promise<unknown>[] {
     return parts.map((part) =>
-      part.isWrapped
-        ? (async () => await this.step(job, part, round))()
+      part.wrapper
+        ? WRAPPERS[part.wrapper](this.step(job, part, round))
         : part.kind === "step"
         ? this.step(job, part, round, kind !== "later")
         : this.run(job, part, round)
@@ -164,8 +176,11 @@ export class Interpreter {
     if (!(thrown instanceof StepError) || thrown.message !== "declined") throw thrown;
     const seen = `${thrown.name} ${thrown.mayHaveSucceeded}`;
     this.caught[thrown.step] = [...new Set(this.caught[thrown.step]).add(seen)];
-    for (const { id, isDoomed, isWrapped } of flattened(body)) {
-      if (isDoomed && !isWrapped) this.compensated.add(id + round);
+    for (const { id, isDoomed, ending } of flattened(body)) {
+      if (!isDoomed) continue;
+      // A step that has declined may run again if its worker stops before the handler goes on.
+      if (ending === "declines") this.covered.push(id + round);
+      else this.compensated.add(id + round);
     }
   }
 
@@ -181,9 +196,19 @@ export class Interpreter {
           values.push(await this.run(job, first, `${round}.${at}`));
         }
         return values;
-      case "later":
-        for (const step of this.branches(job, part, round)) values.push(await step);
+      case "later": {
+        const branches = this.branches(job, part, round);
+        // The library can mark only its own promises as handled.
+        const isOwn = ({ kind, wrapper }) => kind === "step" && !wrapper;
+        void Promise.allSettled(branches.filter((_, at) => !isOwn(part.parts[at])));
+        for (const branch of branches) values.push(await branch);
         return values;
+      }
+      case "beaten": {
+        const value = await Promise.race([this.step(job, first, round), this.pause(TIMER_MS)]);
+        if (!value) await job.step(`${name} undo`, () => this.reactions.push("compensated"));
+        return [name, value];
+      }
       case "limit":
         return [name, await this.limit(() => this.step(job, first, round))];
       case "try":
@@ -272,6 +297,7 @@ export class Interpreter {
         this.reactions.push("started");
       }
       if (this.compensated.has(name)) this.reactions.push("overtook");
+      for (const covered of this.covered.splice(0)) this.compensated.add(covered);
       this.running.add(name);
       if (part.ending === "hangs") await new Promise(() => {});
       if (part.hasInnerStep) await job.step(`${name} inner`, () => this.ended(`${name} inner`, 1));

@@ -4,6 +4,7 @@
  */
 
 import { equal } from "@std/assert";
+import { FAILURES_CURSOR } from "../../../../lib/queue/client/steps/deferred_failures.ts";
 import type { Mistake } from "./mistakes.ts";
 import { flattened, isParallel, isRace, type Part, partsOf, type Program } from "./programs.ts";
 
@@ -32,7 +33,8 @@ export interface Outcome {
   /**
    * What the handler has done after a refused call (`caught`, or even `refunded`), after a
    * cancellation (`started` a step), or after a sibling's failure (`rejected` its job). A workflow's
-   * handler `saw` an error that a retry would have cured, or a step `overtook` its compensation.
+   * handler `saw` an error that a retry would have cured, or a step `overtook` its compensation, or the
+   * handler `compensated` for a step that a timer had beaten.
    */
   readonly reactions: string[];
   /** How often each step has declined. */
@@ -63,7 +65,7 @@ const REFUSALS = {
 };
 
 class Declined {
-  constructor(readonly step: string) {}
+  constructor(readonly steps: readonly string[]) {}
 }
 
 /** Evaluates a program as if nothing could interrupt it, with the winners of an outcome. */
@@ -76,7 +78,6 @@ class Expectation {
 
   constructor(
     private readonly program: Program,
-    private readonly interruption: Interruption | null,
     private readonly outcome: Outcome,
   ) {}
 
@@ -99,8 +100,7 @@ class Expectation {
     const inner = (one: Part) => this.of(one, round, isParallel(part) || part.kind === "limit");
     switch (part.kind) {
       case "step":
-        if (part.ending === "declines") throw new Declined(name);
-        if (part.isDoomed && this.hasMissedRetry(name)) return null;
+        if (part.ending === "declines") throw new Declined([name]);
         if (part.hasInnerStep) this.steps[`${name} inner`] = 1;
         if (part.send !== null) this.messages.push(name);
         return this.steps[name] = [name, part.send !== null];
@@ -145,10 +145,13 @@ class Expectation {
         return [name, hasFailed ? recovery : value];
       }
       case "all":
+      case "later":
       case "settled": {
         const values = part.parts.map((one) => this.settled(() => inner(one)));
         const failures = values.filter((value) => value instanceof Declined);
-        if (failures.length > 0 && part.kind === "all") throw failures[0];
+        if (failures.length > 0 && part.kind !== "settled") {
+          throw new Declined(failures.flatMap(({ steps }) => steps));
+        }
         for (const failure of failures) this.store(failure);
         return [name, ...values.map((value) => value instanceof Declined ? "declined" : value)];
       }
@@ -169,16 +172,13 @@ class Expectation {
     }
   }
 
-  private store({ step }: Declined): void {
-    if (this.program.isWorkflow) this.steps[step] = FAILED;
-  }
-
-  /** A step that fails beside a final failure is given up, or is no longer needed. */
-  private hasMissedRetry(name: string): boolean {
-    const stored = this.outcome.steps[name];
-    if (this.interruption?.point !== `in ${name}` || Array.isArray(stored)) return false;
-    if (stored === FAILED) this.steps[name] = FAILED;
-    return true;
+  /** A job may die of one failure before its record has the others that it has compensated for. */
+  private store({ steps }: Declined): void {
+    const stored = steps.filter((step) => this.outcome.steps[step] === FAILED);
+    const isPartial = this.outcome.state === "dead" && stored.length > 0;
+    for (const step of !this.program.isWorkflow ? [] : isPartial ? stored : steps) {
+      this.steps[step] = FAILED;
+    }
   }
 
   private ofRace(race: Part, round: string): unknown {
@@ -250,6 +250,7 @@ function problemOfFailures(
 ): string | null {
   if (reactions.includes("saw")) return "a catch block has run before the step's retry";
   if (reactions.includes("overtook")) return "a step has run after its compensation";
+  if (reactions.includes("compensated")) return "a step that has succeeded is compensated";
   const isStopped = interruption?.kind === "stop";
   for (const [name, errors] of Object.entries(caught)) {
     const step = flattened(body).find(({ id }) => id === name.split(".")[0]);
@@ -315,7 +316,7 @@ export function problemOf(
   const mustDelay = (kind === "retry" || kind === "release") && !hasRivals &&
     Object.keys(winners).length === 0;
   if (mustDelay && `${delays}` !== `${kind} ${CHOSEN_DELAY_MS}`) return `it reports [${delays}]`;
-  const expectation = new Expectation(program, interruption, outcome);
+  const expectation = new Expectation(program, outcome);
   const result = expectation.ofProgram();
   const dies = result instanceof Declined;
   if (dies ? state !== "dead" || error !== "declined" : state !== "done") {
@@ -324,7 +325,7 @@ export function problemOf(
   const changed = Object.entries(winners).find(([, { length }]) => length > 1);
   if (changed) return `race ${changed[0]} was won by ${changed[1].join(" and by ")}`;
   if (repeated.length > 0 && kind !== "stop") return `step ${repeated} ran twice`;
-  const { [INSERTED_WAIT]: _, ...steps } = outcome.steps;
+  const { [INSERTED_WAIT]: _, [FAILURES_CURSOR]: _cursor, ...steps } = outcome.steps;
   const mayLackPages = mistakes.includes("sendInCursorLoop") &&
     warnings.some((line) => line.includes("between two saves"));
   const compared = (all: string[]) =>

@@ -19,6 +19,9 @@ export const REFUSED_CALLS = [
 /** Besides failures, stops and waits, each program meets one of these. `judge.ts` describes them. */
 export const TROUBLES = ["cancel", "retry", "release", "permanent"] as const;
 
+/** A `timer` is a race with one that never fires. */
+const WRAPPERS = ["async", "then", "all", "timer"] as const;
+
 export interface StepFields {
   kind: "step";
   ms: number;
@@ -30,10 +33,10 @@ export interface StepFields {
   isPermanent?: boolean;
   /** The option of a workflow's step that declines. */
   retries?: number;
-  /** Whether it runs in one `all` with a step that declines, and so may not get its retries. */
+  /** Whether it runs in parallel with a step that declines, so that one compensation covers both. */
   isDoomed?: boolean;
-  /** Whether an async function hides it from that `all`, so that it may follow the compensation. */
-  isWrapped?: boolean;
+  /** What hides it from the `Promise.all` around it. In Python, each is another `gather`. */
+  wrapper?: typeof WRAPPERS[number];
   hasInnerStep: boolean;
   /** The wait whose signal the function sends. */
   answers: string | null;
@@ -50,6 +53,8 @@ type Fields =
   | { kind: "children"; count: number }
   /** A step that hangs, in a race with a timer. It is the last thing that its handler does. */
   | { kind: "timeout" }
+  /** A workflow's step that a timer beats, after which the handler would compensate for it. */
+  | { kind: "beaten"; parts: Part[] }
   /** A call that the library must refuse, inside a `try` whose `catch` would make a refund. */
   | { kind: "refused"; call: typeof REFUSED_CALLS[number] }
   | { kind: "loop"; times: number; parts: Part[] }
@@ -113,7 +118,7 @@ export function isRace({ kind }: Part): boolean {
 }
 
 export function isParallel(part: Part): boolean {
-  return isRace(part) || ["all", "group", "later", "settled"].includes(part.kind);
+  return isRace(part) || ["all", "group", "later", "settled", "beaten"].includes(part.kind);
 }
 
 interface Place {
@@ -234,7 +239,11 @@ class Author {
   /** A part of a workflow that deals with failed steps, and then returns. */
   private handling(place: Place): Part {
     const { random } = this;
-    const kind = random.pick(["try", "try", "try", "finally", "settled"] as const);
+    const kind = random.pick(["try", "try", "try", "try", "finally", "settled", "beaten"] as const);
+    if (kind === "beaten") {
+      const step = this.step({ ...place, isParallel: true }, { ms: 50, detour: null });
+      return this.part({ kind, parts: [step] });
+    }
     if (kind === "finally") return this.part({ kind, parts: [this.any(place), this.step(place)] });
     if (kind === "try") {
       const body = random.chance(0.8) ? this.failing(place) : this.any(place);
@@ -258,7 +267,7 @@ class Author {
     const { random } = this;
     const place = { ...outer, depth: outer.depth + 1 };
     if (place.depth > 3 || random.chance(0.3)) return this.fails(place);
-    const kind = random.pick(["sequence", "compensate", "finally", "all"] as const);
+    const kind = random.pick(["sequence", "compensate", "finally", "all", "all", "later"] as const);
     switch (kind) {
       case "sequence":
         return this.part({ kind, parts: [this.any(place), this.failing(place)] });
@@ -266,13 +275,24 @@ class Author {
         return this.part({ kind, parts: [this.failing(place), this.recovery(place)] });
       case "finally":
         return this.part({ kind, parts: [this.failing(place), this.step(place)] });
-      case "all": {
-        const inner = { ...place, isParallel: true };
-        const fields = { isDoomed: true, isWrapped: random.chance(0.3), hasInnerStep: false };
-        const parts = [this.fails(inner), this.step(inner, fields)];
-        return this.part({ kind, parts: random.shuffled(parts) });
-      }
+      default:
+        return this.part({ kind, parts: this.doomed({ ...place, isParallel: true }) });
     }
+  }
+
+  /** Parallel branches, of which at least one is a step that declines. */
+  private doomed(place: Place): Part[] {
+    const { random } = this;
+    const step = () => this.step(place, { hasInnerStep: false });
+    const sibling = () =>
+      random.chance(0.25) ? this.part({ kind: "sequence", parts: [step(), step()] }) : step();
+    const parts = [this.fails(place), sibling(), ...random.chance(0.3) ? [this.fails(place)] : []];
+    for (const part of parts.flatMap(flattened)) {
+      if (part.kind !== "step") continue;
+      part.isDoomed = true;
+      if (random.chance(0.6)) part.wrapper = random.pick(WRAPPERS);
+    }
+    return random.shuffled(parts);
   }
 
   private fails(place: Place): Part {
@@ -345,12 +365,14 @@ class Author {
 }
 
 function markPlacesForWaits(part: Part, mayWait: boolean): void {
-  part.mayWait = mayWait;
+  // A wait does not defer a failure, so the steps behind it would never run.
+  part.mayWait = mayWait && !part.isDoomed;
   const excludesWaits = (other: Part) =>
     flattened(other).some((one) => isWait(one) || one.kind === "limit");
   for (const inner of partsOf(part)) {
     const beside = isParallel(part) ? partsOf(part).filter((other) => other !== inner) : [];
-    const isFree = !isRace(part) && part.kind !== "limit" && !beside.some(excludesWaits);
+    const isFree = !isRace(part) && !["limit", "beaten"].includes(part.kind) &&
+      !beside.some(excludesWaits);
     markPlacesForWaits(inner, mayWait && isFree);
   }
 }

@@ -26,6 +26,8 @@ const options = parseArgs(Deno.args, {
   default: { count: "5000", seed: "1" },
   unknown: (word) => refuse(`${word} is unknown; see tests/queue/steps/generated/run.ts`),
 });
+// Formatting stacks would take a third of the time, and the library needs only their second frame.
+Error.stackTraceLimit = 2;
 const [seed, count] = ["seed", "count"].map((name) => positiveNumber(name, options[name]));
 const SWEEPS = {
   typescript: (isWorkflow) => sweep(inTypeScript, seed, count, 1, isWorkflow),
