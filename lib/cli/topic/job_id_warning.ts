@@ -38,7 +38,7 @@ export function jobIdWarning(
     }
     return `warning: topic ${topic} remembers job ids, and an id may now select another partition. ` +
       "Until the current ids expire, a job that is enqueued again may not be recognised as a " +
-      "duplicate. In a workflow, they expire only after their jobs have finished";
+      "duplicate";
   }).catch((thrown) => uncheckedWarning(topic, thrown));
 }
 

@@ -4,9 +4,12 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { levelOf, WORKFLOWS_LEVEL } from "../../base/levels.ts";
+import { argumentWord } from "../../base/text/shell_words.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
 import { alterTopicMethod, createTopicMethod, deleteTopicMethod } from "../protocol/metadata.ts";
 import { votersOf } from "../protocol/cluster/voters.ts";
+import { holdsIds } from "../protocol/topics/topic_options.ts";
 import { change } from "./command.ts";
 import { replicationFactorOf } from "./replication_factor.ts";
 import {
@@ -59,7 +62,7 @@ export const alterTopic = change({
   name: "topics.alter",
   audit: ({ name }) => `alter topic ${name}`,
   fields: alterTopicMethod.fields,
-  apply(state, fields) {
+  apply(state, fields, context) {
     const topic = existingTopic(state, "alter", fields.name);
     const action = `alter topic ${topic.name}`;
     const currentCount = topic.partitions.length;
@@ -72,7 +75,10 @@ export const alterTopic = change({
     }
     refusePartitionCount(action, newCount);
     refuseTooManyPartitions(action, state, newCount - currentCount, limits.partitions);
-    if (newCount > currentCount) refuseTooFewBrokers(action, state);
+    if (newCount > currentCount) {
+      refuseTooFewBrokers(action, state);
+      if (levelOf(context) >= WORKFLOWS_LEVEL) refuseMovingHeldIds(state, topic.name);
+    }
     const settings = {
       retentionBytes: fields.retentionBytes ?? topic.settings.retentionBytes,
       retentionMs: fields.retentionMs ?? topic.settings.retentionMs,
@@ -83,6 +89,16 @@ export const alterTopic = change({
     setFirstOffsets(state, topic.name, currentCount);
   },
 });
+
+/** Each partition checks only its own ids, and the number of partitions decides which has an id. */
+function refuseMovingHeldIds(state: MetadataState, name: string): void {
+  if (!holdsIds(state.topicOptions.get(name) ?? [])) return;
+  const command = `trilog topic alter ${argumentWord(name)} --hold-ids`;
+  const reason = "it holds the ids of a workflow's jobs, and each of those could then start a " +
+    `second job. When no repeated id is expected, run \`${command} off\`, add the partitions, ` +
+    `and run \`${command} on\``;
+  throw new TrilogError("invalid_argument", `Cannot add partitions to topic ${name}: ${reason}`);
+}
 
 /**
  * Deletes a topic, and creates a tombstone (an instruction to delete a replica) for every broker

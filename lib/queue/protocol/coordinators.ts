@@ -149,11 +149,14 @@ export const finishedInQueueMethod: typeof finishedRangesMethod = {
   later: HELD_IDS,
 };
 
-/** Returns the ids that have an unfinished rerun in a queue, as hashes. Only servers may call it. */
+/**
+ * Returns the ids that have an unfinished rerun in a queue, as hashes. With `isBehind`, the rerun of
+ * a cancelled job may be missing, because the scan has not reached it. Only servers may call it.
+ */
 export const rerunIdsMethod = readMethod(
   "groups.rerun_ids",
   { ...partitionFields, group: t.name, from: t.whole },
-  { idHashes: t.binary, next: t.nullable(t.whole) },
+  { idHashes: t.binary, next: t.nullable(t.whole), isBehind: t.flag },
   HELD_IDS,
 );
 

@@ -2,9 +2,10 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
+import { sleep } from "../../../lib/base/time/clock.ts";
 import { heldExpiry, IdTable, keyOf } from "../../../lib/queue/partition/id_table.ts";
 import { idHashOf } from "../../../lib/queue/client/jobs/job_ids.ts";
-import { appendUniqueMethod } from "../../../lib/queue/protocol/mod.ts";
+import { appendUniqueMethod, backupIdsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { beforeRequests, World } from "../../cli/backup/world.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 
@@ -152,6 +153,63 @@ Deno.test("a backup keeps held ids", async () => {
   assertEquals(await restored.settle(after.isNew("a")), true);
   await restored.settle(after[Symbol.asyncDispose]());
 });
+
+Deno.test("a job that finishes during a backup keeps its id in that backup", async () => {
+  const world = await World.start(1, { managers: 1, brokers: 1 });
+  const before = await world.settle(hooks(world.client));
+  await world.settle(world.client.alterTopic("hooks", { untilDone: false }));
+  await world.settle(before.isNew("a"));
+  await world.cluster.run(LIFETIME_MS);
+  const backup = world.startBackup();
+  beforeRequests(backup, async (method) => {
+    if (method !== backupIdsMethod.name) return;
+    await before.queue.job({ id: "a" }).signal("go");
+    await sleep(world.client.clock, 2 * LIFETIME_MS);
+  });
+  await world.settle(backup.done);
+  await world.cluster.run(2 * LIFETIME_MS);
+  assertEquals(await world.settle(before.isNew("a")), true);
+  await world.settle(before[Symbol.asyncDispose]());
+  const restored = await World.restored(backup.file);
+  await restored.cluster.run(2 * LIFETIME_MS);
+  const { duplicate } = await restored.settle(restored.client.queue("hooks").add(1, { id: "a" }));
+  assertEquals(duplicate, true);
+});
+
+Deno.test("an id stays held while its rerun is behind more jobs than the table has room for", () =>
+  scenario(
+    async ({ world, client, wait }) => {
+      await using app = await hooks(client);
+      await app.isNew("a", "bad");
+      await wait(LIFETIME_MS);
+      const later = (_, at) => ({ data: "ok", delayMs: 3_600_000 * (1 + at % 2) + at });
+      await app.queue.addMany(Array.from({ length: 40 }, later));
+      assertEquals((await app.queue.rerun({ state: "dead" })).retired, 1);
+      const [server] = world.cluster.deployment.brokers;
+      for (const restarts of [false, true]) {
+        if (restarts) [server.stop("kill"), server.start()];
+        await wait(3 * LIFETIME_MS);
+        assertEquals(await app.isNew("a"), false);
+      }
+      while (await app.queue.cancel({ state: "delayed" }) > 0) await wait(1_000);
+      await wait(LIFETIME_MS);
+      await app.queue.job({ id: "a" }).signal("go");
+      await wait(2 * LIFETIME_MS);
+      assertEquals(await app.isNew("a"), true);
+    },
+    undefined,
+    { managers: 1, brokers: 1, limits: { tableSpans: 16 } },
+  ));
+
+Deno.test("a topic gets no further partitions while it holds ids", () =>
+  smallScenario(async ({ client }) => {
+    await client.workflow("hooks").add(1, { id: "a" });
+    const grow = () => client.alterTopic("hooks", { partitions: 3 });
+    await failure(grow(), "invalid_argument", "`trilog topic alter hooks --hold-ids off`");
+    await client.alterTopic("hooks", { partitions: 1, retentionMs: 1e9 });
+    await client.alterTopic("hooks", { holdIds: false });
+    assertEquals((await grow()).partitions, 3);
+  }));
 
 Deno.test("a cluster below level 7 refuses to hold ids", () =>
   scenario(

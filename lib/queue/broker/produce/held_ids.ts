@@ -22,6 +22,7 @@ import { finishedInQueueMethod, rerunIdsMethod } from "../../protocol/mod.ts";
 import { partitionRefOf } from "../../replica/served_replica.ts";
 import { requireLevel } from "../feature_level.ts";
 import type { CoordinatorLink } from "../links/coordinator_link.ts";
+import { isPinned } from "../recovery/backup_pins.ts";
 import { proposeBoundsCommand, type ServedPartition } from "../served_partition.ts";
 
 /** Polls prolong a lifetime by at most this part of it, and by at most the longest interval. */
@@ -69,7 +70,7 @@ export class HeldIds {
     await requireLevel(partition, WORKFLOWS_LEVEL, this.coordinators, "hold job ids in");
     const known = await this.finishedOffsets(partition, endOffset);
     // An original is cancelled only after the scan of its rerun, so the reruns are read second.
-    const rerunKeys = await this.keysWithReruns(partition.topic);
+    const { rerunKeys, isBehind } = await this.keysWithReruns(partition.topic);
     // Without a queue, a job is over only when retention has deleted its message.
     const finished = known ?? new OffsetRanges().append(0, partition.startOffset);
     const nowMs = replica.logTimeMs();
@@ -84,7 +85,8 @@ export class HeldIds {
       const idHashes = hashesOf(some.map(({ key }) => key));
       await proposeBoundsCommand(partition, { kind: "hold_ids", idHashes });
     }
-    await release(partition, ended);
+    // A backup may have saved these jobs as unfinished, and reads their ids later.
+    if (!isBehind && !isPinned(partition)) await release(partition, ended);
     this.lastPolls.set(partition, started);
   }
 
@@ -109,16 +111,18 @@ export class HeldIds {
     }
   }
 
-  private async keysWithReruns(group: string): Promise<Set<string>> {
+  private async keysWithReruns(group: string) {
     const coordinator = coordinatorPartitionOf(group);
-    const keys = new Set<string>();
+    const found = { rerunKeys: new Set<string>(), isBehind: false };
     for (let from = 0;;) {
-      const { idHashes, next } = await this.coordinators.call(coordinator, rerunIdsMethod, {
-        group,
-        from,
-      });
-      for (const key of keysOf(idHashes)) keys.add(key);
-      if (next === null) return keys;
+      const { idHashes, next, isBehind } = await this.coordinators.call(
+        coordinator,
+        rerunIdsMethod,
+        { group, from },
+      );
+      for (const key of keysOf(idHashes)) found.rerunKeys.add(key);
+      found.isBehind ||= isBehind;
+      if (next === null) return found;
       from = next;
     }
   }

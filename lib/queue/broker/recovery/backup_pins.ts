@@ -1,6 +1,7 @@
 /**
  * This module checks whether a backup has pinned a partition. A pin prevents compaction and the
- * topic option `--until-done` from deleting messages that the backup still needs.
+ * topic option `--until-done` from deleting messages that the backup still needs. It also keeps held
+ * job ids from being released.
  */
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";

@@ -2,7 +2,7 @@
  * This module serves the backup and restore requests that are sent to a partition's leader. A
  * backup first takes a "cut", which records the partition's offset range and open transactions. It
  * also "pins" the partition if compaction or `--until-done` could otherwise delete messages that
- * the backup needs. `../../protocol/backups/backups.ts` describes the protocol.
+ * the backup needs, or if it holds job ids. `../../protocol/backups/backups.ts` describes the protocol.
  */
 
 import { TrilogError } from "../../../base/errors.ts";
@@ -86,7 +86,7 @@ export class PartitionBackups {
   ): Promise<PartitionCut> {
     partition.requireLeader("back up");
     const { machine, replica } = partition;
-    const isPinned = this.needsPin(partition);
+    const isPinned = this.needsPin(partition) || partition.holdsIds();
     if (isPinned && !machine.backups.hasPin(backupId)) {
       await this.pin(partition, { backupId, pinMs, isRenewal: false });
     }

@@ -16,6 +16,7 @@ import {
 } from "../../protocol/mod.ts";
 import { finishedRangesPage } from "./finished_ranges.ts";
 import type { GroupCall, JobServiceOptions } from "./group_call.ts";
+import { isBehindReruns } from "./rerun_horizons.ts";
 import { idHashOf } from "../../client/jobs/job_ids.ts";
 
 /** Hashing the ids of a page takes a few milliseconds. */
@@ -30,11 +31,12 @@ export function serveHeldIds({ handle, coordinatorOf }: JobServiceOptions): void
     return finishedRangesPage(readers, from, to, machine.limits.pageSpans);
   }, "peers");
   handle(rerunIdsMethod, async (partition, { group, from }) => {
-    await coordinatorOf(partition);
+    const coordinator = await coordinatorOf(partition);
+    const isBehind = await isBehindReruns(coordinator, partition.machine, group);
     const stems = partition.machine.results.of(group)?.stemsOfOpenReruns()
       .drop(from).take(PAGE_STEMS).toArray() ?? [];
     const next = stems.length < PAGE_STEMS ? null : from + PAGE_STEMS;
-    return { idHashes: concatBytes(stems.flatMap(idHashesOfStem)), next };
+    return { idHashes: concatBytes(stems.flatMap(idHashesOfStem)), next, isBehind };
   }, "peers");
 }
 

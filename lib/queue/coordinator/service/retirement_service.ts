@@ -18,6 +18,7 @@ import type { JobChanges } from "../work_groups/table/changes.ts";
 import { readChildStates } from "./child_states.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 import { WORKFLOWS_LEVEL } from "../../../base/levels.ts";
+import { forgetHorizon } from "./rerun_horizons.ts";
 import { rerunOf } from "./rerun_lookup.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 
@@ -37,6 +38,7 @@ export function serveRetirements(options: JobServiceOptions): void {
     const cancelsAll = always || machine.group(name)!.settings.workflow;
     // The reruns must be in the tables, where they get the signals and keep their ids held.
     if (cancelsAll && !await coordinator.catchUp(name)) requireScannedReruns(group, jobs);
+    forgetHorizon(coordinator, name);
     const ownerOf = (job: DeadJob) => machine.group(name)?.sharePartitions.get(job.partitionId);
     const children = jobs.map((job) =>
       cancelsAll ? [] : affectedChildren(machine, ownerOf(job), job.offset)

@@ -2,7 +2,7 @@
 
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration, formatSize } from "../../../../base/text/units.ts";
-import { deleteTopicMethod } from "../../../../queue/protocol/mod.ts";
+import { deleteTopicMethod, holdsIds } from "../../../../queue/protocol/mod.ts";
 import type { Call } from "../history.ts";
 import type { Setting, TopicPlan } from "../plan.ts";
 import { sharedAction } from "../workload.ts";
@@ -81,7 +81,8 @@ const grow = sharedAction({
   describe: ({ topic }) => `the operator adds a partition to ${topic}`,
   run({ topic }, { deployment, operator }) {
     const count = deployment.metadata?.topics.get(topic)?.partitions.length ?? MAX_PARTITIONS;
-    if (count >= MAX_PARTITIONS) return false;
+    const options = deployment.metadata?.topicOptions.get(topic) ?? [];
+    if (count >= MAX_PARTITIONS || holdsIds(options)) return false;
     const alter = () => operator.client.alterTopic(topic, { partitions: count + 1 });
     return operator.call({ kind: "add_partition", subject: topic }, alter);
   },
