@@ -30,6 +30,8 @@ interface FlagBase {
   readonly completion?: Completion;
   /** The flag's name in earlier releases. That name is still accepted, but it is not documented. */
   readonly former?: FormerFlag;
+  /** A flag of similar commands that this one lacks. The error about that flag suggests this one. */
+  readonly insteadOf?: string;
 }
 
 interface FormerFlag {

@@ -179,7 +179,7 @@ function checkFlags(
     const name = word.startsWith("--") ? byName.get(typedName) ?? renamedFlag : undefined;
     if (name === undefined) {
       const isArgument = trailingArgs.length > 0 || (allowsDashes && !word.startsWith("--"));
-      if (!isArgument) throw unknownFlag(word, byName.keys(), args.length < required);
+      if (!isArgument) throw unknownFlag(word, declared, args.length < required);
       others.push(word);
       continue;
     }
@@ -207,15 +207,22 @@ function formerName({ former: renamedFlag }: Flag): string | undefined {
 
 function unknownFlag(
   word: string,
-  declaredNames: Iterable<string>,
+  declared: Readonly<Record<string, Flag>>,
   mayBeName: boolean,
 ): TrilogError {
-  const flags = [...declaredNames].map((name) => `--${name}`);
+  const flags = Object.keys(declared).map((name) => `--${flagName(name)}`);
   const typedName = word.split("=")[0];
   const escapeHint = mayBeName && !word.startsWith("--")
     ? ", or put -- before it if it is a name"
     : "";
-  const hint = suggestion(typedName, flags) || `; see --help${escapeHint}`;
+  const substitute = flags[
+    Object.values(declared).findIndex(({ insteadOf }) =>
+      insteadOf !== undefined && `--${flagName(insteadOf)}` === typedName
+    )
+  ];
+  const hint = substitute !== undefined
+    ? `; use ${substitute}`
+    : suggestion(typedName, flags) || `; see --help${escapeHint}`;
   return usageError(`Cannot use ${typedName}: there is no such flag${hint}`);
 }
 

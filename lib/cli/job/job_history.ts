@@ -67,7 +67,11 @@ export function historyLines(history: StoredHistory, maxWidth: number): string[]
     parent: parent && `${formatJobAddress(parent)} of ${groupLabel(parent.group, [parent.topic])}`,
   };
   return [
-    ...resultLines({ ...statusOf(history), error: null }, fields),
+    ...resultLines(
+      { ...statusOf(history), error: null },
+      fields,
+      timeline.steps.length > 0 ? errors.length : 0,
+    ),
     "",
     ...input === "kept" && value === null ? ["the value is null"] : [INPUT_TITLES[input]],
     ...value === null ? [] : indented(displayText(value)),

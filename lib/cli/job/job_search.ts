@@ -27,6 +27,7 @@ export const conditionFlags = {
   text: {
     type: "string",
     help: "only jobs with this text in their id, key, input, result or errors, ignoring case",
+    insteadOf: "error",
   },
   since: { type: "string", placeholder: "TIME", help: "only jobs since a time, or a duration ago" },
   until: { type: "string", placeholder: "TIME", help: "only jobs until a time, or a duration ago" },

@@ -54,13 +54,27 @@ export function jobTable(rows: readonly (string | number)[][], maxWidth: number)
 
 const isDueLater = (state: JobDetails["state"]) => state === "delayed" || state === "suspended";
 
+/** Each stored step starts the count again, so a job with steps may list more errors than that. */
+function attemptsText(
+  { state, attempts }: { readonly state: string; readonly attempts: number },
+  listedErrors: number,
+): string {
+  const text = counted(attempts, "attempt");
+  const isLastUnfailed = state === "running" || state === "done";
+  if (listedErrors <= Math.max(0, attempts - Number(isLastUnfailed))) return text;
+  return `${text} since its last step, with ${
+    counted(listedErrors, "failed attempt")
+  } listed below`;
+}
+
 /** Returns the description of one job, with its value, its timeline and its failed attempts. */
 export function jobLines(
   job: JobDetails,
   parent: GroupJob | null = null,
   timeline: readonly string[] = [],
+  hasSteps = false,
 ): string[] {
-  const { address, state, attempts, key, value, timestampMs, errors } = job;
+  const { address, state, key, value, timestampMs, errors } = job;
   const fields: [string, string | null][] = [
     ["id", job.id],
     [
@@ -86,7 +100,7 @@ export function jobLines(
     ? "the message has been deleted"
     : "the value is null";
   return [
-    `job ${address} is ${state}: ${counted(attempts, "attempt")}${copyText}`,
+    `job ${address} is ${state}: ${attemptsText(job, hasSteps ? errors.length : 0)}${copyText}`,
     ...fields.flatMap(([name, text]) => text === null ? [] : printable(name.padEnd(10) + text)),
     "",
     ...value === null ? [noValue] : ["value:", ...indented(displayText(value))],
@@ -119,8 +133,9 @@ export function statusObject(job: WireJobStatus): object {
 export function resultLines(
   job: WireJobStatus,
   more: Readonly<Record<string, string | null>> = {},
+  listedErrors = 0,
 ): string[] {
-  const { state, attempts, runMs, error } = job;
+  const { state, runMs, error } = job;
   const fields = Object.entries({
     id: job.id,
     ...more,
@@ -130,7 +145,7 @@ export function resultLines(
     ran: runMs === null ? null : formatDuration(runMs),
   });
   const detail = job.successor === null
-    ? counted(attempts, "attempt")
+    ? attemptsText({ state, attempts: job.attempts }, listedErrors)
     : "a newer job has superseded it";
   const value = job.value === null ? undefined : JSON.parse(job.value);
   const text = typeof value === "string" ? value : indentedJson(job.value ?? "");

@@ -206,7 +206,11 @@ async function printJob(
   const width = output.terminal.stdoutIsTerminal ? output.terminal.columns() : Infinity;
   const drawn = timelineLines(job, timeline, client.clock.wallMs(), width);
   const object = { ...jobObject(job), timeline: timelineObject(timeline) };
-  await printResult(output, object, jobLines(job, timeline.parent, drawn));
+  await printResult(
+    output,
+    object,
+    jobLines(job, timeline.parent, drawn, timeline.steps.length > 0),
+  );
 }
 
 /** Returns null if the job does not exist, or if the cluster cannot keep results. */
@@ -244,16 +248,22 @@ function periodOf(times: TimeFlags, nowMs: number): JobRetryFilter {
   return Object.fromEntries(conditions.filter(([, time]) => time !== undefined));
 }
 
-/** A rollback leaves the jobs in the waits of the bad release, which a repair of dead jobs misses. */
-async function printSuspendedHint(client: Client, group: string, terminal: Invocation["terminal"]) {
-  const { suspended } = await client.jobs(group).counts();
-  if (suspended === 0) return;
-  printError(
-    terminal,
-    `note: ${counted(suspended, "job")} ${suspended === 1 ? "is" : "are"} suspended. If a ` +
-      "deployment has removed a wait, run " +
-      `trilog job retry ${argumentWord(group)} --state suspended`,
-  );
+/** A repair of dead jobs misses those that a bad release has left in a backoff or in one of its waits. */
+async function printWaitingHints(client: Client, group: string, terminal: Invocation["terminal"]) {
+  const counts = await client.jobs(group).counts();
+  const conditions = {
+    delayed: "To end the backoffs of failed jobs, and all other delays too",
+    suspended: "If a deployment has removed a wait",
+  } as const;
+  for (const state of ["delayed", "suspended"] as const) {
+    const count = counts[state];
+    if (count === 0) continue;
+    printError(
+      terminal,
+      `note: ${counted(count, "job")} ${count === 1 ? "is" : "are"} ${state}. ` +
+        `${conditions[state]}, run trilog job retry ${argumentWord(group)} --state ${state}`,
+    );
+  }
 }
 
 export function cancelJobs(
@@ -324,7 +334,7 @@ function changeJobs(
       printError(output.terminal, `warning: ${warning}${advice}`);
     }
     if (action === "retry" && reference === null && (state ?? "dead") === "dead") {
-      await printSuspendedHint(client, group, output.terminal).catch((thrown) =>
+      await printWaitingHints(client, group, output.terminal).catch((thrown) =>
         printError(output.terminal, `warning: ${toTrilogError(thrown).message}`)
       );
     }

@@ -191,3 +191,32 @@ Deno.test("a user who may only produce cannot hide a dead job from a repair", as
   assertEquals([added, retired], [1, 1]);
   await world.settle(worker.stop());
 });
+
+Deno.test("the commands on jobs name earlier failures, delayed jobs and the flag for errors", () =>
+  smallScenario(async ({ world, client, wait }) => {
+    const orders = client.workflow("orders", { backoffMs: 10 });
+    const worker = orders.process(async (job) => {
+      await job.step("ship", () => job.attempt > 3 || Promise.reject(new Error("busy")));
+      await job.waitFor("closed");
+    }, { ...QUIET, stopOnSignal: false });
+    const job = await orders.add(1, { id: "a" });
+    await orders.add(2, { delayMs: 3_600_000 });
+    await wait(5_000);
+    const attempts = "since its last step, with 3 failed attempts listed below";
+    assertMatch(
+      await run(world, "job show orders --id a"),
+      new RegExp(`suspended: 0 attempts ${attempts}`),
+    );
+    assertMatch(
+      await run(world, "job retry orders --state dead"),
+      /1 job is delayed.*--state delayed\n.*1 job is suspended.*--state suspended/,
+    );
+    await job.signal("closed");
+    await wait(5_000);
+    assertMatch(
+      await run(world, "job show orders --id a"),
+      new RegExp(`done: 1 attempt ${attempts}`),
+    );
+    await worker.stop();
+    await failure(run(world, "job search --error busy"), "usage", "no such flag; use --text");
+  }));
