@@ -7,6 +7,7 @@ import { BackgroundTasks } from "../../base/async/background_tasks.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";
+import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { workGroups } from "../../queue/client/jobs/work_groups.ts";
 import type { JsonFields } from "../../queue/http/message.ts";
@@ -89,6 +90,7 @@ export class Observer {
     string,
     string
   >();
+  private featureLevel: number | undefined;
   private historyReadMs = -Infinity;
   private readonly endOffsets = new Map<
     string,
@@ -130,6 +132,7 @@ export class Observer {
     return {
       evidence,
       atMs,
+      featureLevel: this.featureLevel,
       responsesMs: this.responsesMs,
       groups,
       work,
@@ -168,8 +171,16 @@ export class Observer {
       for (const [id, directory] of history.directories) this.directories.set(id, directory);
       for (const [id, http] of history.pages) this.pages.set(id, http);
       for (const [id, flags] of history.flags) this.flags.set(id, flags);
+      if (!stale) this.polls.start(() => this.pollLevel(), this);
     }
     this.stuck = stale ? new Map() : await readStuck(status, client.askServer.bind(client));
+  }
+
+  private async pollLevel(): Promise<void> {
+    const request = { raise: false, deadlineMs: POLL_INTERVAL_MS };
+    const { managers } = this.options.client;
+    this.featureLevel = (await managers.request(levelMethod, request, POLL_INTERVAL_MS)).level;
+    this.hasUpdate = true;
   }
 
   /** Discards the samples of servers that are no longer members. */

@@ -2,7 +2,7 @@
 // returns the message that tells the user what happened.
 
 import { html, useRef } from "../preact.js";
-import { callApi } from "../store.js";
+import { callApi, store } from "../store.js";
 import { formatInteger, linkTo, options } from "../shared/parts.js";
 import { Dialog, Field } from "../shared/dialog.js";
 import { jsonError, parseHeaders, parseSeconds, printable } from "./job_text.js";
@@ -34,6 +34,10 @@ function Choice({ name, isChosen = false, children }) {
 const SKIP_REPORTED = "skip reported";
 
 export function SkipReportedChoice() {
+  if (store.entries.get("cluster")?.cannotSkipReported) {
+    return html`<p>This includes children whose parents have been told of their deaths, and may have
+      compensated for them. Leaving them out needs feature level 7.</p>`;
+  }
   return html`
     <${Choice} name=${SKIP_REPORTED}
       isChosen>Leave out the children whose parents have been told of their deaths.<//>
