@@ -49,6 +49,15 @@ def test_a_starting_workflow_keeps_the_history_that_exists(client, name, work):
     assert queue.describe()["settings"]["history"]["topic"] == f"{name}-old"
 
 
+def test_a_starting_workflow_resets_an_omitted_timeout_and_says_so(client, name, work, caplog):
+    client.workflow(name, timeout=300).add(None)
+    queue = client.workflow(name)
+    queue.handler(lambda job: None)
+    work(queue)
+    eventually(lambda: "has reset an omitted setting: timeout 5m" in caplog.text)
+    assert queue.describe()["settings"]["timeout_seconds"] == 3_600
+
+
 def test_a_subscription_can_be_a_workflow(client, name, work):
     event = client.event(name)
     subscription = event.workflow("mail", backoff=0.01)

@@ -20,6 +20,8 @@ from ._workflow import as_workflow
 
 
 class _BaseClient:
+    _transport: Transport | AsyncTransport
+
     def __init__(self) -> None:
         self._middleware: list[Middleware] = []
         self._declarations = Declarations()
@@ -27,6 +29,33 @@ class _BaseClient:
     def middleware(self, function: DeclaredMiddleware, /) -> DeclaredMiddleware:
         """Like `Queue.middleware`, for all queues of this client. It encloses their own."""
         return declare_middleware(self._middleware, function)
+
+    def _declare_queue(
+        self,
+        name: str,
+        input: Any,
+        output: Any,
+        invalid_input_grace: Duration | None,
+        partitions: int,
+        strict_values: bool,
+        settings: Settings,
+    ) -> Definition:
+        connection, fields = self._transport.connection, fields_of(settings, Settings)
+        definition = Definition(connection, name, input, output, partitions, fields)
+        definition.client_middleware = self._middleware
+        definition.set_grace(invalid_input_grace)
+        definition.strict_values = strict_values
+        self._declarations.add_queue(definition)
+        return definition
+
+    def _declare_event(
+        self, name: str, input: Any, partitions: int, strict_values: bool
+    ) -> EventDefinition:
+        definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
+        self._declarations.add_event(definition)
+        definition.client_middleware = self._middleware
+        definition.strict_values = strict_values
+        return definition
 
 
 class Client(_BaseClient):
@@ -42,7 +71,7 @@ class Client(_BaseClient):
         self, bootstrap: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]
     ) -> None:
         super().__init__()
-        self._transport = Transport(connection_of(bootstrap, options))
+        self._transport: Transport = Transport(connection_of(bootstrap, options))
 
     @overload
     def queue(
@@ -90,12 +119,9 @@ class Client(_BaseClient):
         fit, so that a worker of another release can run it. Afterwards the job becomes dead. By
         default, a queue has no such grace.
         """
-        connection, fields = self._transport.connection, fields_of(settings, Settings)
-        definition = Definition(connection, name, input, output, partitions, fields)
-        definition.client_middleware = self._middleware
-        definition.set_grace(invalid_input_grace)
-        definition.strict_values = strict_values
-        self._declarations.add_queue(definition)
+        definition = self._declare_queue(
+            name, input, output, invalid_input_grace, partitions, strict_values, settings
+        )
         return Queue(self._transport, definition)
 
     @overload
@@ -174,10 +200,7 @@ class Client(_BaseClient):
         self, name: str, *, input: Any = None, partitions: int = 1, strict_values: bool = False
     ) -> Event[Any]:
         """Declares an event. Each of its subscriptions gets a job with data of type `input`."""
-        definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
-        self._declarations.add_event(definition)
-        definition.client_middleware = self._middleware
-        definition.strict_values = strict_values
+        definition = self._declare_event(name, input, partitions, strict_values)
         return Event(self._transport, definition)
 
     def search_jobs(
@@ -224,7 +247,7 @@ class AsyncClient(_BaseClient):
         self, bootstrap: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]
     ) -> None:
         super().__init__()
-        self._transport = AsyncTransport(connection_of(bootstrap, options))
+        self._transport: AsyncTransport = AsyncTransport(connection_of(bootstrap, options))
 
     @overload
     def queue(
@@ -262,12 +285,9 @@ class AsyncClient(_BaseClient):
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Any, Any]:
         """See `Client.queue`."""
-        connection, fields = self._transport.connection, fields_of(settings, Settings)
-        definition = Definition(connection, name, input, output, partitions, fields)
-        definition.client_middleware = self._middleware
-        definition.set_grace(invalid_input_grace)
-        definition.strict_values = strict_values
-        self._declarations.add_queue(definition)
+        definition = self._declare_queue(
+            name, input, output, invalid_input_grace, partitions, strict_values, settings
+        )
         return AsyncQueue(self._transport, definition)
 
     @overload
@@ -339,10 +359,7 @@ class AsyncClient(_BaseClient):
         self, name: str, *, input: Any = None, partitions: int = 1, strict_values: bool = False
     ) -> AsyncEvent[Any]:
         """See `Client.event`."""
-        definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
-        self._declarations.add_event(definition)
-        definition.client_middleware = self._middleware
-        definition.strict_values = strict_values
+        definition = self._declare_event(name, input, partitions, strict_values)
         return AsyncEvent(self._transport, definition)
 
     async def search_jobs(

@@ -268,10 +268,6 @@ class Definition:
         response = yield from self._configure(current, if_missing=False)
         lines = list(response.get("warnings", []))
         omitted, who = response.get("omitted_settings", []), f"The {subject} of {self.label}"
-        timeout = current.get("timeout_seconds", 0)
-        if self.settings.get("reset_omitted") and "timeout_seconds" not in self.settings:
-            # The server has received the default of a workflow as a declared setting.
-            omitted += [f"timeout {timeout:g}s"] * (timeout not in (0, _workflow.HOUR_SECONDS))
         if self.settings.get("reset_omitted"):
             lines += [f"{who} has reset an omitted setting: {text}" for text in omitted]
         elif omitted:

@@ -30,7 +30,8 @@ def with_defaults(settings: Fields) -> Fields:
 def stored_defaults(settings: Fields, current: Fields) -> Fields:
     """Returns the defaults of a workflow that replace its `current` settings, which may be none."""
     defaults: Fields = {} if current.get("history") else {"history": {}}
-    if settings["reset_omitted"] or not current.get("timeout_seconds"):
+    # With `reset_omitted`, the server sets this default itself, and reports what it has replaced.
+    if not current.get("timeout_seconds"):
         defaults["timeout_seconds"] = HOUR_SECONDS
     return {name: value for name, value in defaults.items() if name not in settings}
 

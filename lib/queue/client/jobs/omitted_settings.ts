@@ -7,6 +7,8 @@ import { formatDuration } from "../../../base/text/units.ts";
 import { ATTEMPT_DEFAULTS, type WorkSettings } from "../../protocol/jobs/work.ts";
 import type { JobGroupOptions, JobRate } from "./job_types.ts";
 
+export const WORKFLOW_TIMEOUT_MS = 3_600_000;
+
 /** Returns the options with the defaults that `resetOmitted` stands for, if they have it. */
 export function withResets(
   options: JobGroupOptions,
@@ -27,7 +29,6 @@ export function withResets(
 export function omittedSettings(
   options: JobGroupOptions,
   current: WorkSettings | null,
-  defaultTimeoutMs = 0,
 ): string[] {
   if (current === null) return [];
   // A longer first backoff raises the longest one, with or without a reset.
@@ -35,7 +36,7 @@ export function omittedSettings(
   const settings = describedSettings({ ...current, longestBackoffMs });
   return omittedDefaults(options, current)
     .filter(([name, value]) => settings[name].value !== value)
-    .filter(([name]) => name !== "timeoutMs" || current.timeoutMs !== defaultTimeoutMs)
+    .filter(([name]) => name !== "timeoutMs" || current.timeoutMs !== 0)
     .map(([name]) => settings[name].text);
 }
 
@@ -57,7 +58,7 @@ function omittedDefaults(options: JobGroupOptions, current: WorkSettings | null)
   const defaults: Required<Pick<JobGroupOptions, ResettableName>> = {
     ...ATTEMPT_DEFAULTS,
     longestBackoffMs: Math.max(ATTEMPT_DEFAULTS.longestBackoffMs, options.backoffMs ?? 0),
-    timeoutMs: 0,
+    timeoutMs: options.workflow ? WORKFLOW_TIMEOUT_MS : 0,
     rate: null,
     // A concurrency of 0 is a pause, which a deployment must not end.
     concurrency: current !== null && concurrencyOf(current) ? null : undefined,

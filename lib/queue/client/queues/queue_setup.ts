@@ -176,7 +176,7 @@ export class QueueSetup {
         const current = await this.requireOwnGroup();
         const defaults = storedWorkflowDefaults(settings, current);
         // A request whose response was lost may have reset the settings already.
-        if (omitted.length === 0) omitted = omittedSettings(settings, current, defaults.timeoutMs);
+        if (omitted.length === 0) omitted = omittedSettings(settings, current);
         await this.createTopic().catch((thrown) => {
           if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
           const { message } = missingTopicError(this.label, this.topic, thrown);

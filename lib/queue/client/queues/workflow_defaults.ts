@@ -2,10 +2,11 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import type { WorkSettings } from "../../protocol/mod.ts";
+import { WORKFLOW_TIMEOUT_MS } from "../jobs/omitted_settings.ts";
 import { requireKnownOptions } from "../options.ts";
 import type { QueueSettings } from "./queue_types.ts";
 
-const HOUR_MS = 3_600_000;
+const INPUT_GRACE_MS = 3_600_000;
 
 type Options = QueueSettings & { readonly invalidInputGraceMs?: number | undefined };
 
@@ -20,7 +21,7 @@ export function asWorkflow<Given extends Options>(options: Given): Given {
 export function withWorkflowDefaults<Given extends Options>(options: Given): Given {
   if (options.workflow !== true) return options;
   if (options.steps === false) throw refusal("steps");
-  const { steps = true, resetOmitted = true, invalidInputGraceMs = HOUR_MS } = options;
+  const { steps = true, resetOmitted = true, invalidInputGraceMs = INPUT_GRACE_MS } = options;
   return { ...options, steps, resetOmitted, invalidInputGraceMs };
 }
 
@@ -30,9 +31,10 @@ export function storedWorkflowDefaults(
   current: WorkSettings | null,
 ): Pick<QueueSettings, "timeoutMs" | "history"> {
   if (workflow !== true) return {};
-  const keepsTimeout = !resetOmitted && ![undefined, 0, HOUR_MS].includes(current?.timeoutMs);
+  const keepsTimeout = !resetOmitted &&
+    ![undefined, 0, WORKFLOW_TIMEOUT_MS].includes(current?.timeoutMs);
   return {
-    ...timeoutMs === undefined && !keepsTimeout && { timeoutMs: HOUR_MS },
+    ...timeoutMs === undefined && !keepsTimeout && { timeoutMs: WORKFLOW_TIMEOUT_MS },
     ...history === undefined && !current?.history && { history: true },
   };
 }

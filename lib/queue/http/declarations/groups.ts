@@ -284,7 +284,8 @@ export const GROUP_ROUTES = {
       ...allOptional(settings),
       reset_omitted: optional(
         flag,
-        "If true, omitted settings return to their defaults. A pause stays, and so do `steps`, " +
+        "If true, omitted settings return to their defaults, and with `workflow` the timeout to an " +
+          "hour. A pause stays, and so do `steps`, " +
           "`workflow`, `history`, `outcomes`, `dead_letters`, `keep_results_seconds` and `keep_dead_seconds`.",
       ),
       if_missing: optional(flag, "If true, the settings of an existing group do not change."),
