@@ -151,6 +151,7 @@ declare module "@std/streams" {
 
 declare module "@std/html/entities" {
   export function escape(text: string): string;
+  export function unescape(text: string): string;
 }
 
 declare module "@std/text/levenshtein-distance" {

@@ -5,8 +5,9 @@
 
 import { assertEquals } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
-import { basename, dirname, join } from "node:path/posix";
+import { basename, join } from "node:path/posix";
 import { patternOfOutput } from "../clients/docs/expected_output.ts";
+import { isBroken, linksOf } from "../clients/docs/links.ts";
 import { allPages, isExempt, partsOf, proseOf, readPage, ROOT } from "../clients/docs/page.ts";
 import { PROGRAMS } from "../clients/docs/script.ts";
 import { repositoryPath } from "../runner/durations.ts";
@@ -42,21 +43,6 @@ function untestedBlocksOf(page: string, markdown: string): string[] {
   });
 }
 
-function anchorsOf(page: string): string[] {
-  return (proseOf(readPage(page)).match(/(?<=^#+ ).*|(?<=<a id=")[^"]+/gm) ?? []).map((heading) =>
-    heading.toLowerCase().replaceAll(/[^\p{L}\d_\- ]/gu, "").replaceAll(" ", "-")
-  );
-}
-
-/** Returns the links of a page that stay within the repository. */
-function linksOf(page: string): { readonly path: string; readonly anchor?: string }[] {
-  const prose = proseOf(readPage(page)).replaceAll(/`[^`\n]*`/g, "");
-  return [...prose.matchAll(/(?:\]\(|\bsrc(?:set)?=")(?!\w+:)([^)"\s]+)/g)].map(([, link]) => {
-    const [path, anchor] = link.split("#");
-    return { path: path === "" ? page : join(dirname(page), path), anchor };
-  });
-}
-
 Deno.test("every code block of the manual is run by a test, or says why it is not", () => {
   assertEquals(allPages().flatMap((page) => untestedBlocksOf(page, readPage(page))), []);
 });
@@ -82,10 +68,7 @@ Deno.test("every link in a Markdown file leads to a file and a heading that exis
     ...walkSync(join(ROOT, folder), { exts: [".md"], skip: [/node_modules|vendor/] }),
   ]).map(({ path }) => repositoryPath(path));
   const broken = [...allPages(), "DESIGN.md", ...others].flatMap((page) =>
-    linksOf(page).filter(({ path, anchor }) =>
-      !existsSync(join(ROOT, path)) ||
-      (anchor !== undefined && path.endsWith(".md") && !anchorsOf(path).includes(anchor))
-    ).map(({ path, anchor = "" }) => `${page}: ${path}#${anchor}`)
+    linksOf(page).filter(isBroken).map(({ path, anchor = "" }) => `${page}: ${path}#${anchor}`)
   );
   assertEquals(broken, []);
 });
@@ -106,8 +89,6 @@ Deno.test("every page and section that the source names exists", () => {
     .flatMap((
       { path },
     ) => [...Deno.readTextFileSync(path).matchAll(/see (docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)])
-    .filter(([, page, anchor]) =>
-      !existsSync(join(ROOT, page)) || (anchor && !anchorsOf(page).includes(anchor))
-    );
+    .filter(([, path, anchor]) => isBroken({ path, anchor }));
   assertEquals(broken.map(([link]) => link), []);
 });

@@ -1,0 +1,27 @@
+/** This module extends VitePress's default theme. */
+
+import { inBrowser, onContentUpdated, type Theme } from "vitepress";
+import DefaultTheme from "vitepress/theme";
+import { Diagram } from "./diagram.ts";
+import { LabButton } from "./lab_button.ts";
+import { listenToTabs, markSelectedTabs } from "./tabs.ts";
+import "./style.css";
+
+/** The anchor of a heading that has moved stands directly before the link to its new place. */
+function followMovedAnchor(): void {
+  const anchor = document.getElementById(location.hash.slice(1));
+  const link = anchor?.matches("a:empty") ? anchor.nextElementSibling : null;
+  if (link instanceof HTMLAnchorElement) location.replace(link.href);
+}
+
+export default {
+  extends: DefaultTheme,
+  enhanceApp({ app }) {
+    app.component("Diagram", Diagram).component("LabButton", LabButton);
+    if (inBrowser) listenToTabs();
+  },
+  setup() {
+    onContentUpdated(markSelectedTabs);
+    onContentUpdated(followMovedAnchor);
+  },
+} satisfies Theme;
