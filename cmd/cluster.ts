@@ -7,6 +7,7 @@ import { printAddressHints } from "../lib/cli/cluster/address_hints.ts";
 import { drainBroker, rebalanceBrokers, removeBroker } from "../lib/cli/cluster/brokers.ts";
 import { showLevel } from "../lib/cli/cluster/level.ts";
 import { runAddManager, runRemoveManager, runReplaceManager } from "../lib/cli/cluster/managers.ts";
+import { showReplicas } from "../lib/cli/cluster/replicas.ts";
 import { movePartition, showStatus } from "../lib/cli/cluster/status.ts";
 import { showAudit } from "../lib/cli/user/users.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
@@ -87,7 +88,10 @@ const drain = managersCommand({
   summary: "move all partition leaders, and then all replicas, off a broker",
   details: "Waits until the broker holds no replicas. Ctrl-C stops waiting but does not\n" +
     "cancel the drain. Run the same command again to resume waiting. A drained broker\n" +
-    "is assigned no replicas until you run this command with --cancel.",
+    "is assigned no replicas until you run this command with --cancel.\n" +
+    "\n" +
+    "A server also gives its vote among the managers to one that has none. If the\n" +
+    "other disks lack room for its replicas, the command says how much, and waits.",
   examples: ["trilog cluster drain b1", "trilog cluster drain b1 --cancel"],
   interruption: "graceful",
   positionals: brokerArgument,
@@ -120,6 +124,28 @@ const rebalance = managersCommand({
   examples: ["trilog cluster rebalance", "trilog cluster rebalance --json"],
   interruption: "graceful",
   run: rebalanceBrokers,
+});
+
+const replicas = managersCommand({
+  name: "replicas",
+  summary: "show or set the number of replicas of every partition",
+  details: "With 3 replicas, the default, any one server may fail. With 5, any two may fail.\n" +
+    "That needs five running servers. The managers of `trilog server` get as many\n" +
+    "voters. Applications keep running during the change.\n" +
+    "\n" +
+    "Waits until the number holds. Ctrl-C stops waiting but does not cancel the\n" +
+    "change. Run the same command again to resume waiting. A backup does not contain\n" +
+    "the number, so set it again after a restore.",
+  examples: [
+    "trilog cluster replicas",
+    "trilog cluster replicas 5",
+    "trilog cluster replicas 3 --json",
+  ],
+  interruption: "graceful",
+  positionals: {
+    count: { help: "the new number of replicas", choices: ["3", "5"], optional: true },
+  },
+  run: showReplicas,
 });
 
 const newManagerArgument = {
@@ -395,6 +421,7 @@ export const command = defineCommand({
     drain,
     remove,
     rebalance,
+    replicas,
     move,
     addManager,
     replaceManager,

@@ -21,8 +21,8 @@ const create = managersCommand({
   name: "create",
   summary: "create a topic",
   details: "Each partition has three replicas on three different brokers, and needs two of\n" +
-    "them to be running. A cluster of one or two servers keeps one replica per\n" +
-    "server, and adds replicas when more servers join.",
+    "them to be running (see `trilog cluster replicas` for five). A cluster of one or\n" +
+    "two servers keeps one replica per server, and adds more when servers join.",
   examples: [
     "trilog topic create logs",
     "trilog topic create orders --partitions 12 --retention-time 7d --retention-bytes 10GiB",

@@ -97,8 +97,8 @@ groups:
         annotations:
           summary: "Partitions of {{ $labels.job }} lack a replica"
           description: >-
-            Some partitions have a replica that is quarantined or on a dead broker. Run `trilog
-            explain`, and start the broker that it names, or add another one.
+            Some partitions have too few replicas, or one that is quarantined or on a dead broker.
+            Run `trilog explain`, and start the broker that it names, or add another one.
 
       - alert: TrilogDiskIsNearlyFull
         expr: |

@@ -223,6 +223,10 @@ export const CREATION_RECORDS_LEVEL = SEVENTH_LEVEL;
 export const WORKFLOWS_LEVEL = SEVENTH_LEVEL;
 /** A list of jobs says since when each running one has been with its worker. */
 export const START_TIMES_LEVEL = SEVENTH_LEVEL;
+/** A cluster may keep five replicas, and an unfinished move may return to its voters. */
+export const REPLICA_COUNT_LEVEL = SEVENTH_LEVEL;
+/** Heartbeats and the status carry the used and the free bytes of each broker's disk. */
+export const DISK_USAGE_LEVEL = SEVENTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 7;

@@ -233,8 +233,14 @@ export const limits = {
    * partitions in a minute.
    */
   defaultPartitions: 10_000,
-  /** The number of replicas of each partition, each on a different broker. */
+  /** The default number of replicas of each partition, each on a different server. */
   partitionReplicas: 3,
+  /** The only other number of replicas that `trilog cluster replicas` accepts. */
+  maxPartitionReplicas: 5,
+  /** A disk is nearly full from this share on. The managers plan no copy that would reach it. */
+  nearlyFullDiskRatio: 0.85,
+  /** The share of a disk at which the managers cancel the unfinished copies to it. */
+  criticalDiskRatio: 0.95,
   /**
    * The number of responses that the managers keep to deduplicate retries. A response is kept for
    * `requestMemoryMs`, or only for `minRequestMemoryMs` if this limit is exceeded.

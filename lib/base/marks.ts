@@ -58,6 +58,7 @@ export const MARKS = {
   denials_unrecorded: "Denied requests could not be written to the audit log.",
   broker_declared_dead: "The managers declared a broker dead.",
   replicas_moved: "The managers began to move replicas on their own.",
+  move_postponed: "The managers postponed a move because no disk had room for the copy.",
 } as const;
 
 export type Mark = keyof typeof MARKS;

@@ -149,7 +149,7 @@ const CLUSTER_METRICS = {
   trilog_partitions: gauge("Partitions of all topics, excluding the internal topic."),
   trilog_partitions_leaderless: gauge("Partitions without a live leader or without a majority."),
   trilog_partitions_underreplicated: gauge(
-    "Partitions with a replica that is quarantined or on a dead broker.",
+    "Partitions with too few replicas, or with one that is quarantined or on a dead broker.",
   ),
   trilog_internal_partitions: gauge(
     "Internal partitions that store the state of groups and transactions.",
@@ -160,6 +160,7 @@ const CLUSTER_METRICS = {
   trilog_internal_partitions_underreplicated: gauge(
     "Internal partitions with a replica that is quarantined or on a dead broker.",
   ),
+  trilog_cluster_replicas: gauge("The number of replicas that `trilog cluster replicas` has set."),
   trilog_tombstones: gauge("Replicas that brokers still have to delete."),
   trilog_cluster_closed: gauge(
     "1 while a cluster that was founded with --start-closed refuses applications.",

@@ -12,6 +12,7 @@ import type { ProcessOptions } from "../consensus/multiraft/process.ts";
 import { isWildcard } from "../consensus/net/address.ts";
 import type { Call, RpcServer } from "../consensus/net/rpc.ts";
 import { HELLO_METHOD } from "../consensus/node/bootstrap.ts";
+import type { Growth } from "../consensus/node/member_plan.ts";
 import type { Node, NodeOptions } from "../consensus/node/node.ts";
 import { raftViewMethod } from "../consensus/node/raft_view.ts";
 import { errorInDirectory, inDirectory } from "../consensus/storage/corrupt_file.ts";
@@ -80,9 +81,16 @@ export function startServer(options: ServerOptions): StartedServer {
   const access = new Access(false);
   const peers = join.map((address) => ({ name: nameOfAddress(address), address }));
   const mayBootstrap = !hasLostItsManager(options);
-  // The manager and the broker of a server have the same name.
-  const rackOf = (id: string): string | undefined => manager.machine.state.brokers.get(id)?.rack;
-  const growth = { replaceAfterMs: settings.maintenance.replaceAfterMs, mayBootstrap, rackOf };
+  const growth: Growth = {
+    replaceAfterMs: settings.maintenance.replaceAfterMs,
+    mayBootstrap,
+    // The manager and the broker of a server have the same name.
+    rackOf: (id) => manager.machine.state.brokers.get(id)?.rack,
+    isDraining: (id) => manager.machine.state.draining.has(id),
+    // A new leader may not have applied the latest choice yet.
+    chosenVoters: () =>
+      manager.manager.leadership.term === null ? null : manager.machine.state.chosenReplicas,
+  };
   const managerSide = { ...common, ...disks.manager, peers, growth };
   const manager = inDirectory(
     "manager",

@@ -125,9 +125,16 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Replicas of a partition",
-      count(limits.partitionReplicas),
+      `${limits.partitionReplicas}, or ${limits.maxPartitionReplicas} with \`cluster replicas\``,
       "Further brokers hold other partitions. A cluster of one or two servers keeps one " +
       "replica on each.",
+    ],
+    [
+      "Share of a disk that automatic moves may fill",
+      `${100 * limits.nearlyFullDiskRatio} %`,
+      `The move waits. At ${
+        100 * limits.criticalDiskRatio
+      } %, any unfinished move to that disk is cancelled.`,
     ],
     [
       "Stored settings of a topic, other than retention",

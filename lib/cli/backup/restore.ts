@@ -36,6 +36,10 @@ import { pausedGroupsOf, selectForCluster } from "./restore_only.ts";
 import { selectTopics } from "./restore_selection.ts";
 import { RESTORE_CLIENT_NAME } from "../../queue/protocol/backups/closed_cluster.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
+import { limits } from "../../base/limits.ts";
+import { metadataMethod } from "../../queue/protocol/mod.ts";
+
+const METADATA_MS = 10_000;
 
 type RestoreFlags = QueueFlags & {
   readonly check: boolean;
@@ -88,6 +92,7 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
   const { terminal, json } = output;
   const progress = new Progress({ terminal, clock: systemClock, verb: "restored", silent: json });
   const level = await clusterLevel(client.managers);
+  if (!backup.only) await reportDefaultReplicas(client, output);
   const resumable = level < RESUMABLE_RESTORES_LEVEL
     ? null
     : new ResumableRestore(client, backup, progress);
@@ -105,6 +110,24 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
     ),
   ]);
   await resumable?.endRestore();
+}
+
+/** A cluster with enough servers for five replicas may replace one that had five. */
+async function reportDefaultReplicas(
+  client: Client,
+  { terminal, json }: ResultOutput,
+): Promise<void> {
+  const { partitionReplicas, maxPartitionReplicas: max } = limits;
+  const request = { topics: [], consistency: "stale" } as const;
+  const { brokers, replicationFactor } = await client.managers.request(
+    metadataMethod,
+    request,
+    METADATA_MS,
+  );
+  if (brokers.length < max || replicationFactor !== partitionReplicas) return;
+  const notice = `a backup does not contain the number of replicas, and this cluster keeps ` +
+    `${partitionReplicas}. For ${max}, run \`trilog cluster replicas ${max}\``;
+  printError(terminal, warningLine(notice, json));
 }
 
 async function reportCheck(backup: CheckedBackup, output: ResultOutput): Promise<void> {

@@ -1,7 +1,12 @@
 /** This module implements the commands that drain, remove and rebalance brokers. */
 
 import { TrilogError } from "../../base/errors.ts";
+import { REPLICA_COUNT_LEVEL } from "../../base/levels.ts";
+import { isOutOfContact } from "../../monitor/explain/cluster_state.ts";
+import { isPartOfServer, votingManagers } from "../../monitor/explain/growth.ts";
+import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import {
+  type ClusterStatus,
   drainBrokerMethod,
   rebalanceMethod,
   removeBrokerMethod,
@@ -11,12 +16,14 @@ import { waitUntilDone } from "../../terminal/progress.ts";
 import { printResult, type ResultOutput } from "../../terminal/terminal.ts";
 import { counted } from "../../base/text/units.ts";
 import { type ManagerCall, newRequestId, readCurrentStatus } from "../shared/managers_client.ts";
+import { roomAdviser } from "./room_advice.ts";
 
 /**
  * The deadline for removing a broker. It allows time for a newly drained broker to delete its
  * former replicas.
  */
 const REMOVE_DEADLINE_MS = 15_000;
+const LEVEL_DEADLINE_MS = 4_000;
 
 function printState(output: ResultOutput, broker: string, state: string): Promise<void> {
   return printResult(output, { broker, state }, `${broker} is ${state}`);
@@ -32,10 +39,10 @@ export async function drainBroker(
   const draining = !flags.cancel;
   await callManager(drainBrokerMethod, { requestId: newRequestId(), broker, draining });
   if (!draining) return await printState(output, broker, "in use");
+  const advise = roomAdviser(output.terminal);
   const poll = async () => {
-    const brokerStatus = (await readCurrentStatus(callManager)).brokers.find(({ id }) =>
-      id === broker
-    );
+    const status = await readCurrentStatus(callManager);
+    const brokerStatus = status.brokers.find(({ id }) => id === broker);
     if (brokerStatus === undefined) {
       throw new TrilogError("no_such_broker", `Cannot drain broker ${broker}: it was removed`);
     }
@@ -55,9 +62,34 @@ export async function drainBroker(
     const text = `${broker} leads ${
       counted(brokerStatus.led, "partition")
     } and holds ${replicasText}`;
-    return { text, done: brokerStatus.held === 0 };
+    if (brokerStatus.held > 0) {
+      advise(status);
+      return { text, done: false };
+    }
+    const awaitsVote = mayGiveUpVote(broker, status) && await movesVotes(callManager);
+    return { text: `${text}; its vote is moving to another server`, done: !awaitsVote };
   };
   if (await waitUntilDone(output, poll)) await printState(output, broker, "empty");
+}
+
+/** Returns whether a server votes, although another could take over as `voter_plan.ts` requires. */
+export function mayGiveUpVote(server: string, status: ClusterStatus): boolean {
+  const isDrained = (name: string) =>
+    status.brokers.some(({ id, draining }) => id === name && draining);
+  const voters = votingManagers(status);
+  const hasSuccessor = status.managers.some((one) =>
+    one.role === "learner" && !isOutOfContact(one) && !isDrained(one.id)
+  );
+  return hasSuccessor && voters.length > 1 &&
+    voters.some((one) => one.id === server && isPartOfServer(one, status)) &&
+    voters.every((one) => isDrained(one.id) || !isOutOfContact(one));
+}
+
+/** Below this feature level, the leader may run a release that leaves votes where they are. */
+async function movesVotes(callManager: ManagerCall): Promise<boolean> {
+  const request = { raise: false, deadlineMs: LEVEL_DEADLINE_MS };
+  const { level } = await callManager(levelMethod, request, LEVEL_DEADLINE_MS, LEVEL_DEADLINE_MS);
+  return level >= REPLICA_COUNT_LEVEL;
 }
 
 export async function removeBroker(

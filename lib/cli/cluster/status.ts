@@ -107,7 +107,13 @@ export async function movePartition(
   await callManager(movePartitionMethod, { requestId, topic, partition, brokers: flags.to });
   const poll = async () => {
     const { row, brokers } = await readPartition(callManager, topic, partition);
-    const { state, voters } = row;
+    const { state, voters, replicas } = row;
+    if (!flags.to.every((id) => replicas.includes(id))) {
+      const reason =
+        `it is now assigned to ${replicas.join(", ")}. Another command has moved it, ` +
+        "or a broker has failed or lacks disk space. Run `trilog explain`";
+      throw new TrilogError("superseded", `Cannot move partition ${args.partition}: ${reason}`);
+    }
     const dead = flags.to.filter((id) =>
       brokers.some((broker) => broker.id === id && !broker.alive)
     );

@@ -1,7 +1,6 @@
 /**
- * This module decides a leader's next membership step: for a node's join request, for an operator's
- * command, and for choosing the voters among interchangeable servers (see `bootstrap.ts`). It is
- * pure, so that every case can be tested.
+ * This module decides a leader's next membership step: for a node's join request, and for an
+ * operator's command. It is pure, so that every case can be tested.
  *
  * A node name can temporarily have several identities: the voter that holds the name, and empty
  * nodes that request it, of which at most one is a learner. Names are unique in a membership, so
@@ -47,7 +46,7 @@ import type { JoinRequest, MemberChange, MemberState } from "./protocol.ts";
 
 /**
  * The settings for interchangeable servers, whose group grows as servers are added. Every server
- * that asks is admitted, and {@link planVoters} chooses the voters.
+ * that asks is admitted, and `voter_plan.ts` chooses the voters.
  */
 export interface Growth {
   /** The time without contact after which a voter counts as permanently lost. */
@@ -59,6 +58,10 @@ export interface Growth {
   readonly mayBootstrap: boolean;
   /** Returns the rack of a server, which is empty if it has none, and undefined if it is unknown. */
   readonly rackOf?: (name: string) => string | undefined;
+  /** Returns whether a server is being drained, so that it should not vote. */
+  readonly isDraining?: (name: string) => boolean;
+  /** Returns the number of voters that an operator has chosen, or null if there is no such choice. */
+  readonly chosenVoters?: () => number | null;
 }
 
 export interface MemberRules {
@@ -120,7 +123,7 @@ const ALIVE_TIMEOUTS = 2;
 const LIVENESS_TIMEOUT_MS = 1_500;
 /** An invitation that expires sooner than this is renewed. */
 const RENEW_MS = 5 * 60_000;
-const MAX_VOTERS = 3;
+export const DEFAULT_VOTERS = 3;
 /**
  * The separator between a name and the id prefix of its former holder. It occurs in no valid name.
  */
@@ -128,7 +131,7 @@ const FORMER_SEPARATOR = "~";
 const ID_PREFIX_LENGTH = 8;
 
 /** Returns a member's name without the suffix of a former holder. */
-function plainName(name: string): string {
+export function plainName(name: string): string {
   const at = name.indexOf(FORMER_SEPARATOR);
   return at < 0 ? name : name.slice(0, at);
 }
@@ -241,83 +244,11 @@ function refuseUninvited({ name, address }: JoinRequest, invited: string | undef
 }
 
 /**
- * Returns the number of voters for this many interchangeable servers. It is never two, because the
+ * Returns the default number of voters for this many interchangeable servers. It is never two, because the
  * loss of either would stop the group.
  */
 export function votersAmong(servers: number): number {
-  return servers < MAX_VOTERS ? 1 : MAX_VOTERS;
-}
-
-/**
- * Chooses the voters among interchangeable servers: either one, or three so that any one may fail.
- * The other servers are learners, and one of them replaces a voter that is permanently lost or that
- * shares its rack with another. Returns null if no change is needed.
- */
-export function planVoters(view: MemberView): Change | null {
-  const { status, growth } = view;
-  if (growth === undefined || !isMembershipStable(status)) return null;
-  const { voters, learners, nodes } = status.membership;
-  const changeVoters = (newVoters: readonly ReplicaId[], newLearners: readonly ReplicaId[]) => {
-    const next = [...voters.filter((id) => !newLearners.includes(id)), ...newVoters];
-    const names = next.map((id) => nodes[id].name).sort().join(",");
-    return change(view, names, "these servers are now the voters", { newVoters, newLearners });
-  };
-  const ready = learners.filter((id) =>
-    hasCaughtUp(id, view) && isAlive(id, view) &&
-    identitiesOf({ nodes }, nodes[id].name).length === 1
-  );
-  const rackOf = (id: ReplicaId) => growth.rackOf?.(plainName(nodes[id].name));
-  const vacancies = MAX_VOTERS - voters.length;
-  if (vacancies > 0 && ready.length >= vacancies) {
-    return changeVoters(additionalVoters(voters, ready, rackOf), []);
-  }
-  const others = voters.filter((id) => id !== status.id);
-  // One of three voters was removed, and no learner can replace it.
-  if (voters.length === 2) return changeVoters([], others);
-  const lostVoter = others.find((id) => msSinceLastContact(id, view) >= growth.replaceAfterMs);
-  if (vacancies > 0 || ready.length === 0) return null;
-  if (lostVoter !== undefined) {
-    const remaining = voters.filter((id) => id !== lostVoter);
-    return changeVoters([inLeastUsedRack(remaining, ready, rackOf)], [lostVoter]);
-  }
-  // A swap is optional, so it must not make the joint majority depend on a member that may be down.
-  const isFit = (id: ReplicaId) => hasCaughtUp(id, view) && hasJustResponded(id, view);
-  const leaving = others.find((id) => countInRackOf(id, voters, rackOf) > 1);
-  if (vacancies < 0 || leaving === undefined || !others.every(isFit)) return null;
-  const joining = ready.find((id) =>
-    isFit(id) && rackOf(id) !== undefined && countInRackOf(id, voters, rackOf) === 0
-  );
-  return joining === undefined ? null : changeVoters([joining], [leaving]);
-}
-
-type RackOf = (id: ReplicaId) => string | undefined;
-
-/** Returns the learners that fill all vacancies, from as many racks as possible. */
-function additionalVoters(
-  voters: readonly ReplicaId[],
-  learners: readonly ReplicaId[],
-  rackOf: RackOf,
-): ReplicaId[] {
-  const next = [...voters];
-  while (next.length < MAX_VOTERS) {
-    next.push(inLeastUsedRack(next, learners.filter((id) => !next.includes(id)), rackOf));
-  }
-  return next.slice(voters.length);
-}
-
-function inLeastUsedRack(
-  voters: readonly ReplicaId[],
-  learners: readonly ReplicaId[],
-  rackOf: RackOf,
-): ReplicaId {
-  const costOf = (id: ReplicaId) => countInRackOf(id, voters, rackOf);
-  return learners.reduce((best, id) => costOf(id) < costOf(best) ? id : best);
-}
-
-/** A server without a rack shares none, as in the placement of partitions. */
-function countInRackOf(id: ReplicaId, members: readonly ReplicaId[], rackOf: RackOf): number {
-  const rack = rackOf(id);
-  return rack ? members.filter((member) => rackOf(member) === rack).length : 0;
+  return servers < DEFAULT_VOTERS ? 1 : DEFAULT_VOTERS;
 }
 
 /**
@@ -398,7 +329,7 @@ function canReplace(
   { status }: MemberView,
 ): boolean {
   const { voters } = status.membership;
-  const hasSpareVoter = voters.length > MAX_VOTERS && voters.length % 2 === 0;
+  const hasSpareVoter = voters.length > DEFAULT_VOTERS && voters.length % 2 === 0;
   return !voters.includes(id) || hasSpareVoter ||
     !replacedIds.some((candidate) => voters.includes(candidate));
 }
@@ -475,7 +406,12 @@ interface MembershipEdit {
   readonly nodes?: Membership["nodes"];
 }
 
-function change({ status }: MemberView, node: string, why: string, edit: MembershipEdit): Change {
+export function change(
+  { status }: MemberView,
+  node: string,
+  why: string,
+  edit: MembershipEdit,
+): Change {
   const { voters, learners, nodes } = status.membership;
   const { newVoters = [], newLearners = [], removedIds = [] } = edit;
   const stays = (id: ReplicaId) => ![...newVoters, ...newLearners, ...removedIds].includes(id);
@@ -496,22 +432,22 @@ function progressOf(id: ReplicaId, { status }: MemberView) {
  * counted. Neither is time before the group last stopped being quiescent (idle), because members of
  * a quiescent group send nothing.
  */
-function msSinceLastContact(id: ReplicaId, view: MemberView): number {
+export function msSinceLastContact(id: ReplicaId, view: MemberView): number {
   const { lastHeardMs, sinceMs = 0 } = progressOf(id, view) ?? {};
   return view.nowMs - Math.max(lastHeardMs ?? 0, sinceMs, view.awakeSinceMs);
 }
 
-function isAlive(id: ReplicaId, view: MemberView): boolean {
+export function isAlive(id: ReplicaId, view: MemberView): boolean {
   return id === view.status.id ||
     msSinceLastContact(id, view) < ALIVE_TIMEOUTS * view.electionTimeoutMs;
 }
 
 /** Unlike {@link isAlive}, it gives no grace period after an election or a pause. */
-function hasJustResponded(id: ReplicaId, view: MemberView): boolean {
+export function hasJustResponded(id: ReplicaId, view: MemberView): boolean {
   return view.nowMs - (progressOf(id, view)?.lastHeardMs ?? -Infinity) < view.electionTimeoutMs;
 }
 
-function hasCaughtUp(id: ReplicaId, view: MemberView): boolean {
+export function hasCaughtUp(id: ReplicaId, view: MemberView): boolean {
   const { state, match = 0 } = progressOf(id, view) ?? {};
   return state === "replicate" && view.status.last.index - match <= CAUGHT_UP_ENTRIES;
 }

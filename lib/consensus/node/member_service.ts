@@ -1,5 +1,5 @@
 /**
- * This module executes the decisions of `member_plan.ts`, one membership change at a time. Nodes
+ * This module executes the decisions of `member_plan.ts` and `voter_plan.ts`, one membership change at a time. Nodes
  * send join requests to the leader. Any node accepts a command to add, replace or remove a member
  * and forwards it to the leader.
  */
@@ -25,6 +25,7 @@ import {
   memberStateCodec,
 } from "./protocol.ts";
 import { invitationCommand } from "./sessions.ts";
+import { isChangeRequested, planVoters } from "./voter_plan.ts";
 
 export interface MemberServiceOptions extends NodeContext {
   readonly rules: plan.MemberRules;
@@ -105,8 +106,18 @@ export class MemberService {
       if (step.kind === "change") this.begin(step, replica);
       else if (step.kind !== "wait") this.joinRequests.delete(name);
     }
-    const step = replica.quiescent ? null : plan.planVoters(this.view(replica));
-    if (step !== null) this.begin(step, replica);
+    if (this.options.rules.growth !== undefined) this.chooseVoters(replica);
+  }
+
+  private chooseVoters(replica: Replica): void {
+    const view = this.view(replica);
+    if (view.isQuiescent) {
+      if (isChangeRequested(view)) wake(replica);
+      return;
+    }
+    const step = planVoters(view);
+    if (step?.kind === "change") this.begin(step, replica);
+    else if (step !== null) this.options.transferLeadership();
   }
 
   /** Serves {@link MEMBER_METHOD}. */

@@ -111,7 +111,7 @@ export class Broker {
   readonly metrics: BrokerMetrics;
   private readonly maintenance: Maintenance;
   private readonly jobIds: JobIds;
-  private readonly space: DiskSpace;
+  readonly space: DiskSpace;
   private readonly memory: BrokerMemory;
   private readonly clock: Clock;
   private readonly syncs: DeferredSyncs;
@@ -506,6 +506,7 @@ export class Broker {
       replicaId: this.process.directory.replicaId,
       assignmentVersion: this.assignments.version,
       commitMs: this.metrics.takeCommitMs(),
+      ...this.space.usage(),
       ...this.reports.lists(),
     };
   }

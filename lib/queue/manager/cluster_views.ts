@@ -7,6 +7,7 @@ import type { Call } from "../../consensus/net/rpc.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
 import { requireClusterId } from "../metadata/brokers.ts";
 import { replicationFactorOf } from "../metadata/replication_factor.ts";
+import { replicaCountOf } from "../metadata/replica_count.ts";
 import { brokerStatuses, brokersView, partitionStatuses, topicsView } from "../metadata/views.ts";
 import type * as protocol from "../protocol/mod.ts";
 import type { BrokerService } from "./broker_service.ts";
@@ -117,6 +118,7 @@ export class ClusterViews {
         return heardMs === null ? null : Math.max(0, Math.round(clock.monotonicMs() - heardMs));
       },
       commitMs: (replicaId: string) => heartbeats.commitMs(replicaId),
+      disk: (replicaId: string) => heartbeats.disk(replicaId),
       led: (raftGroupId: string) => heartbeats.led(raftGroupId),
       repairing: () => heartbeats.repairing(),
       leaders: () => heartbeats.leaders(),
@@ -132,6 +134,7 @@ export class ClusterViews {
       heartbeatIntervalMs: this.options.liveness.settings.intervalMs,
       closedTopics: [...state.restoredTopics.values()].filter(({ isOpen }) => !isOpen).length,
       isClosed: state.isClosed,
+      replicaCount: replicaCountOf(state),
     };
   }
 }

@@ -1,4 +1,7 @@
-/** This module asks brokers whether their disks are full, which their heartbeats do not say. */
+/**
+ * This module asks brokers whether their disks are full. Any manager may need that, and only the
+ * leader receives their heartbeats.
+ */
 
 import type { MetricFamily } from "../../base/metrics.ts";
 import type { Client } from "../client/client.ts";

@@ -25,6 +25,7 @@ import { drain, removeBroker } from "../metadata/drains.ts";
 import type { MetadataMachine } from "../metadata/machine.ts";
 import { movePartition } from "../metadata/moves.ts";
 import { recover, withNewEpochOffset } from "../metadata/recoveries.ts";
+import { setReplicaCount } from "../metadata/replica_count.ts";
 import { storeSilences } from "../metadata/silences.ts";
 import * as protocol from "../protocol/mod.ts";
 import { serve } from "../protocol/calls.ts";
@@ -133,7 +134,7 @@ export class Manager {
     this.maintenance = new ReplicaMover({
       ...context,
       settings: options.maintenance ?? NO_REPLICA_MOVES,
-      sizeOf: (raftGroupId) => this.brokers.heartbeats.led(raftGroupId)?.sizeBytes ?? 0,
+      heartbeats: this.brokers.heartbeats,
     });
     this.defaultRetention = new DefaultRetention(context, options.defaultRetentionMs ?? 0);
     this.views = new ClusterViews({
@@ -202,6 +203,7 @@ export class Manager {
     this.serveCommand(protocol.movePartitionMethod, movePartition, gate.cluster);
     this.serveCommand(protocol.drainBrokerMethod, drain, gate.cluster);
     this.serveCommand(protocol.removeBrokerMethod, removeBroker, gate.cluster);
+    this.serveCommand(protocol.setReplicaCountMethod, setReplicaCount, gate.cluster);
     serve(rpc, protocol.recoverPartitionMethod, async (request, call) => {
       await leadership.awaitCurrentUsers(call);
       gate.cluster(request, call);

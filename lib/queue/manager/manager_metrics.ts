@@ -7,6 +7,8 @@
 import { COORDINATOR_LEVEL } from "../../base/levels.ts";
 import { labelledMetric, metric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
+import { replicaCountOf } from "../metadata/replica_count.ts";
+import { replicationFactorOf } from "../metadata/replication_factor.ts";
 import { kindOf, type MetadataView, type Topic } from "../metadata/state.ts";
 import { COORDINATOR_PARTITIONS, type RoutineStatus } from "../protocol/mod.ts";
 import { routineStatusOf } from "./backup_routine_service.ts";
@@ -21,6 +23,7 @@ export function managerFamilies(state: MetadataView, leadership: Leadership): Me
     brokers.filter(({ alive }) => alive).map(({ replicaId }) => replicaId),
   );
   const isAlive = (replicaId: string) => liveBrokers.has(replicaId);
+  const replicationFactor = replicationFactorOf(state);
   const partitionGauges = (
     name: "trilog_partitions" | "trilog_internal_partitions",
     topics: readonly Topic[],
@@ -32,6 +35,7 @@ export function managerFamilies(state: MetadataView, leadership: Leadership): Me
       2 * voters.filter((id) => isAlive(id) && !quarantined.includes(id)).length <= voters.length
     );
     const underReplicated = partitions.filter(({ replicas, quarantined }) =>
+      replicas.length < replicationFactor ||
       !replicas.every((id) => isAlive(id) && !quarantined.includes(id))
     );
     return [
@@ -58,6 +62,7 @@ export function managerFamilies(state: MetadataView, leadership: Leadership): Me
     ),
     metric("trilog_registered_producers", state.producers.size),
     metric("trilog_registered_consumers", state.consumers.size),
+    metric("trilog_cluster_replicas", replicaCountOf(state)),
     metric("trilog_tombstones", state.tombstones.size),
     metric("trilog_cluster_closed", Number(state.isClosed)),
     ...backupFamilies(routineStatusOf(state, leadership)),

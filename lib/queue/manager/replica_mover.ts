@@ -7,6 +7,8 @@ import { BackgroundTasks } from "../../base/async/background_tasks.ts";
 import { RunningTime } from "../../base/time/running_time.ts";
 import type { RebalanceResponse } from "../protocol/mod.ts";
 import { applyPlannedMoves, type PlannedMove } from "../metadata/moves.ts";
+import { PendingCopies } from "../metadata/copy_room.ts";
+import type { Heartbeats } from "../metadata/heartbeats.ts";
 import type { ServiceContext } from "./leadership.ts";
 import {
   copyBytes,
@@ -26,8 +28,8 @@ export interface ReplicaMoveSettings {
 
 export interface ReplicaMoverOptions extends ServiceContext {
   readonly settings: ReplicaMoveSettings;
-  /** Returns the size of a partition in bytes, as last reported by its leader. */
-  readonly sizeOf: (raftGroupId: string) => number;
+  /** The source of the sizes of partitions and disks. */
+  readonly heartbeats: Pick<Heartbeats, "disk" | "led">;
 }
 
 /**
@@ -59,6 +61,7 @@ export class ReplicaMover {
   private readonly runningTime: RunningTime;
   private rebalanceUntilMs = -Infinity;
   private readonly moveTasks: BackgroundTasks;
+  private readonly copies: PendingCopies;
   private lastPlanMs = -Infinity;
   private lastMoveMs = -Infinity;
   /** A revision of the metadata that needs no move however much time passes, or null. */
@@ -72,7 +75,9 @@ export class ReplicaMover {
   constructor(private readonly options: ReplicaMoverOptions) {
     this.runningTime = new RunningTime(options.clock);
     this.moveTasks = new BackgroundTasks(options.logger, "cannot move replicas");
+    this.copies = new PendingCopies(options.heartbeats);
     options.leadership.onChange(() => {
+      this.copies.clear();
       this.deadSinceMs.clear();
       this.rebalanceUntilMs = -Infinity;
     });
@@ -87,13 +92,16 @@ export class ReplicaMover {
     const isRequested = nowMs < this.rebalanceUntilMs;
     if (revision === this.settledRevision && !isRequested) return;
     this.lastPlanMs = nowMs;
-    const moves = this.plan(MAX_CONCURRENT_MOVES);
-    const dependsOnTime = isRequested || this.deadSinceMs.size > 0 || this.copyBudget.bytes <= 0;
+    const { moves, hasPostponed } = this.plan(MAX_CONCURRENT_MOVES);
+    if (hasPostponed) this.options.marks?.reach("move_postponed");
+    // Disks fill up and become free without a change of the metadata.
+    const dependsOnTime = isRequested || this.deadSinceMs.size > 0 || this.copyBudget.bytes <= 0 ||
+      hasPostponed || !this.copies.isEmpty;
     this.settledRevision = moves.length === 0 && !dependsOnTime ? revision : null;
     if (moves.length === 0) return;
     this.lastMoveMs = nowMs;
     const { logger, leadership } = this.options;
-    this.chargeCopyBudget(moves);
+    this.recordCopies(moves);
     this.options.marks?.reach("replicas_moved");
     logger.info("moving replicas", {
       groups: moves.map(({ raftGroupId }) => raftGroupId).join(","),
@@ -118,32 +126,47 @@ export class ReplicaMover {
     this.rebalanceUntilMs = this.options.clock.monotonicMs() + REBALANCE_REQUEST_MS;
     this.check(term);
     const { state } = this.options.machine;
-    return { moving: movingPartitions(state).length, planned: this.plan(Infinity).length };
+    return { moving: movingPartitions(state).length, planned: this.plan(Infinity).moves.length };
   }
 
-  private chargeCopyBudget(moves: readonly PlannedMove[]): void {
-    const { machine: { state }, sizeOf } = this.options;
+  private recordCopies(moves: readonly PlannedMove[]): void {
     for (const { raftGroupId, replicas } of moves) {
-      const addsReplica = replicas.length > state.recordOf(raftGroupId)!.replicas.length;
-      if (addsReplica) this.copyBudget.bytes -= copyBytes(sizeOf(raftGroupId));
+      const before = this.options.machine.state.recordOf(raftGroupId)!;
+      const added = Math.max(0, replicas.length - before.replicas.length);
+      this.copyBudget.bytes -= added * copyBytes(this.sizeOf(raftGroupId));
+      for (const id of replicas) {
+        if (!before.replicas.includes(id) && !before.voters.includes(id)) {
+          this.copies.add(id, raftGroupId);
+        }
+      }
     }
   }
 
+  private sizeOf(raftGroupId: string): number {
+    return this.options.heartbeats.led(raftGroupId)?.sizeBytes ?? 0;
+  }
+
   private plan(maxConcurrentMoves: number) {
-    const { machine, clock, settings, sizeOf } = this.options;
+    const { machine, clock, settings, leadership } = this.options;
     const nowMs = clock.monotonicMs();
     const { bytes, atMs } = this.copyBudget;
     const refilled = bytes + (nowMs - atMs) * COPY_BYTES_PER_MS;
     this.copyBudget = { bytes: Math.min(COPY_BURST_BYTES, refilled), atMs: nowMs };
     const runningMs = this.runningTime.nowMs();
-    return planMoves(machine.state, {
-      sizeOf,
+    this.copies.update(machine.state);
+    let hasPostponed = false;
+    const moves = planMoves(machine.state, {
+      sizeOf: (raftGroupId) => this.sizeOf(raftGroupId),
+      room: this.copies.room(machine.state),
+      onPostponed: () => hasPostponed = true,
+      level: leadership.level,
       copyBudgetBytes: this.copyBudget.bytes,
       isDeadTooLong: (id) =>
         runningMs - (this.deadSinceMs.get(id) ?? runningMs) >= settings.replaceAfterMs,
       rebalancing: nowMs < this.rebalanceUntilMs ? "all" : settings.rebalancing,
       maxConcurrentMoves,
     });
+    return { moves, hasPostponed };
   }
 
   private trackDeadBrokers(): void {

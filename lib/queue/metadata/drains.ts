@@ -9,6 +9,7 @@ import { drainBrokerMethod, removeBrokerMethod } from "../protocol/cluster/maint
 import { change } from "./command.ts";
 import { assignReplicas } from "./moves.ts";
 import { cheapest, countServers } from "./placement.ts";
+import { hasRaisedReplicas, replicaCountOf } from "./replica_count.ts";
 import { type Broker, kindOf, type MetadataState, type MetadataView } from "./state.ts";
 import { usableLoads } from "./topics.ts";
 
@@ -44,6 +45,7 @@ export const removeBroker = change({
   apply(state, fields) {
     const broker = existingBroker(state, "remove", fields.broker);
     refuseUnlessEmpty(state, broker);
+    if (hasRaisedReplicas(state)) refuseTooFewRemaining(state, broker);
     state.touch(true);
     state.removeBroker(broker);
     for (const id of [...broker.superseded, broker.replicaId]) state.removed.add(id);
@@ -72,7 +74,7 @@ export function countHeldReplicas(state: MetadataView, replicaId: string): numbe
 }
 
 /**
- * Refuses a drain that would leave fewer than three other live servers, even if the broker is
+ * Refuses a drain that would leave fewer other live servers than replicas, even if the broker is
  * empty, because no partition could be placed afterwards. With only two servers, either may be
  * drained if the minimum replication factor is one. The refusal states how many other servers have
  * a live broker, and how many are needed.
@@ -82,13 +84,29 @@ function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
   const others = countServers(
     brokers.filter((other) => other !== broker && other.alive && !state.draining.has(other.id)),
   );
-  const { partitionReplicas } = limits;
-  const needed = countServers(brokers) < partitionReplicas ? state.minReplicas : partitionReplicas;
+  const isSmall = countServers(brokers) < limits.partitionReplicas;
+  const needed = isSmall ? state.minReplicas : replicaCountOf(state);
   if (others >= needed) return;
   throw new TrilogError(
     "not_enough_brokers",
     `Cannot drain broker ${broker.id}: other brokers alive: ${others}; ` +
       `${needed} are needed for the replicas of a partition`,
+  );
+}
+
+/** A broker can be empty without a drain, for example before the first topic exists. */
+function refuseTooFewRemaining(state: MetadataView, broker: Broker): void {
+  const remaining = countServers(
+    [...state.brokers.values()].filter((other) =>
+      other !== broker && !state.draining.has(other.id)
+    ),
+  );
+  const count = replicaCountOf(state);
+  if (remaining >= count) return;
+  throw new TrilogError(
+    "not_enough_brokers",
+    `Cannot remove broker ${broker.id}: ${count} replicas need ${count} servers, and ${remaining} ` +
+      `would remain. Add a server, or run \`trilog cluster replicas ${limits.partitionReplicas}\``,
   );
 }
 

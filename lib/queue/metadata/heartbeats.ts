@@ -19,6 +19,7 @@ import {
   withReplicaReport,
 } from "./reports.ts";
 import type { HeartbeatBrokerRequest, LedPartition } from "../protocol/cluster/membership.ts";
+import { type DiskUsage, UNKNOWN_USAGE } from "../protocol/cluster/disk_room.ts";
 import { existingTopics, type MetadataView, type Partition, type Topic } from "./state.ts";
 
 /** A broker that reported in its last heartbeat that it leads a partition. */
@@ -28,7 +29,13 @@ export interface Leader extends Pick<LedPartition, "epoch" | "term"> {
 
 type Heartbeat =
   & Pick<HeartbeatBrokerRequest, "assignmentVersion" | "led" | "hosted" | "commitMs">
-  & Partial<Pick<HeartbeatBrokerRequest, "updates">>;
+  & Partial<Pick<HeartbeatBrokerRequest, "updates" | "usedBytes" | "freeBytes">>;
+
+/** The disk of a broker according to its last heartbeat. */
+export interface DiskReading extends DiskUsage {
+  /** The number of the broker's heartbeats that this leader has received. */
+  readonly number: number;
+}
 
 /**
  * The state of one broker, accumulated from its last full heartbeat and the incremental ones since.
@@ -37,6 +44,7 @@ class BrokerReport {
   number = 0;
   assignmentVersion = 0;
   commitMs: number | null = null;
+  disk: DiskReading = { ...UNKNOWN_USAGE, number: 0 };
   readonly led = new Map<string, LedPartition>();
   readonly hosted = new Map<string, Heartbeat["hosted"][number]>();
   /** The Raft group ids whose entries in `led` and `hosted` may differ from the stored metadata. */
@@ -106,6 +114,8 @@ export class Heartbeats {
       led.length + hosted.length + updates.gone.length + updates.noLongerLed.length > 0;
     if (hasChanges) this.upToDateVersion = null;
     Object.assign(broker, { assignmentVersion, commitMs, number: updates?.number ?? 0 });
+    const { usedBytes = null, freeBytes = null } = heartbeat;
+    broker.disk = { usedBytes, freeBytes, number: (before?.disk.number ?? 0) + 1 };
     for (const raftGroupId of updates?.gone ?? []) broker.hosted.delete(raftGroupId);
     for (const raftGroupId of updates?.noLongerLed ?? []) broker.led.delete(raftGroupId);
     for (const replica of hosted) {
@@ -168,6 +178,11 @@ export class Heartbeats {
       }
     }
     return leaders;
+  }
+
+  /** Returns undefined if this leader has received no heartbeat from the broker. */
+  disk(replicaId: string): DiskReading | undefined {
+    return this.brokers.get(replicaId)?.disk;
   }
 
   /** Returns the commit latency that a broker last reported, or null if it has reported none. */

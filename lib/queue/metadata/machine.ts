@@ -35,6 +35,7 @@ import {
   encodeSuccess,
 } from "./command.ts";
 import { setMinReplicas } from "./replication_factor.ts";
+import { setReplicaCount } from "./replica_count.ts";
 import { setDefaultRetention } from "./default_retention.ts";
 import { addAssignedPartitions, createAssignedTopic } from "./replica_assignments.ts";
 import { drain, removeBroker } from "./drains.ts";
@@ -100,6 +101,7 @@ const commandList: readonly AnyCommand[] = [
   skipVersions,
   numberNodes,
   setMinReplicas,
+  setReplicaCount,
   setDefaultRetention,
   addUser,
   setPassword,
@@ -212,6 +214,7 @@ export class MetadataMachine implements StateMachine {
     if (topicOrigins.size > 0) sizes.push(topicOrigins.size);
     if (offsetRange > 0) sizes.push(offsetRange, firstOffsets.size);
     if (this.current.isClosed) sizes.push(1);
+    if (this.current.chosenReplicas !== null) sizes.push(this.current.chosenReplicas);
     const routine = backupRoutine ? [backupRoutine.everyMs, backupRoutine.storedAtMs ?? 0] : [];
     return mixOf(version, placementVersion, ...numbers, ...sizes, ...routine);
   }

@@ -10,12 +10,18 @@
  * or two replicas, no replica leaves its server for balancing, because such a partition has only
  * one voter, and one server must hold the voters of all such partitions. Preferred leaders are
  * balanced when no replica is moving. Changing a preferred leader copies no data.
+ *
+ * A move that copies data is planned only if the copy leaves room on its disk (`copy_room.ts`).
  */
 
+import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { hasDesiredVoters } from "../protocol/cluster/voters.ts";
 import { replicationFactorOf } from "./replication_factor.ts";
-import { mayHold, type PlannedMove, sharesServer } from "./moves.ts";
+import type { CopyRoom } from "./copy_room.ts";
+import { hasRaisedReplicas, replicaCountOf } from "./replica_count.ts";
+import { replicasWithoutCriticalCopy, replicasWithoutSurplus } from "./shrinking_moves.ts";
+import { isValidMove, mayHold, type PlannedMove, sharesServer } from "./moves.ts";
 import { cheapest, type Load, sharedRacks } from "./placement.ts";
 import { lostMajority } from "./recoveries.ts";
 import { kindOf, type MetadataView, type Partition, type PartitionKind } from "./state.ts";
@@ -46,14 +52,24 @@ export interface MovePlanOptions {
   readonly copyBudgetBytes?: number;
   /** Returns the size of a partition in bytes. */
   readonly sizeOf?: (raftGroupId: string) => number;
+  /** The room on the brokers' disks, which the plan uses up. By default every copy fits. */
+  readonly room?: Room;
+  /** Called for each copy that is left out because it does not fit, or is not known to. */
+  readonly onPostponed?: () => void;
+  /** The cluster's feature level. The default is the highest. */
+  readonly level?: number;
 }
+
+type Room = Pick<CopyRoom, "fits" | "reserve" | "isCritical">;
+
+const UNLIMITED_ROOM: Room = { fits: () => true, reserve() {}, isCritical: () => false };
 
 /** The minimum cost of a new replica. Even an empty replica needs files and elections. */
 const MIN_COPY_BYTES = 2 ** 20;
 
 /**
- * The order in which the kinds of partitions are planned. User partitions (`messages`) come before
- * coordinator partitions (`homes`), because users are waiting for them.
+ * The order in which the kinds of partitions are balanced. User partitions (`messages`) come before
+ * coordinator partitions (`homes`), because they cause most of the load.
  */
 const KINDS: readonly PartitionKind[] = ["messages", "homes"];
 
@@ -84,21 +100,32 @@ export function movingPartitions(state: MetadataView): Partition[] {
 
 /** Returns the moves to start now. */
 export function planMoves(state: MetadataView, options: MovePlanOptions): PlannedMove[] {
-  const moving = movingPartitions(state).length;
+  const allMoving = movingPartitions(state);
+  const moving = allMoving.length;
+  const raising = allMoving.filter(isBeingRaised).length;
   const { maxConcurrentMoves, copyBudgetBytes = Infinity } = options;
   const budget = {
     moving,
-    remainingMoves: Math.max(0, maxConcurrentMoves - moving),
+    remainingMoves: Math.max(0, maxConcurrentMoves - moving + raising),
     copyBudgetBytes,
   };
   const planners = KINDS.map((kind) => new Planner(state, options, kind, budget));
-  for (const planner of planners) planner.restoreReplication();
+  for (const planner of planners) planner.shrink();
+  // Coordinator partitions get the room first, because every queue needs them.
+  for (const planner of planners.toReversed()) planner.replaceLostReplicas();
+  for (const planner of planners.toReversed()) planner.addMissingReplicas();
+  // A rise to five replicas delays balancing, but not the replacement of lost replicas.
+  budget.remainingMoves = Math.max(0, budget.remainingMoves - raising);
   if (mayRebalance(state, options)) {
     // Every queue needs a coordinator partition, so their racks must not wait for any balancing.
     for (const planner of planners) planner.spreadOverRacks();
     for (const planner of planners) planner.balance();
   }
   return planners.flatMap((planner) => planner.moves());
+}
+
+function isBeingRaised({ replicas, voters }: Partition): boolean {
+  return replicas.length > limits.partitionReplicas && voters.length === limits.partitionReplicas;
 }
 
 function mayRebalance(state: MetadataView, { rebalancing }: MovePlanOptions): boolean {
@@ -136,6 +163,7 @@ class Planner {
   private movableOf: ReadonlyMap<string, readonly Partition[]> | null = null;
   private readonly partitions: readonly Partition[];
   private readonly replicationFactor: number;
+  private readonly room: Room;
 
   constructor(
     private readonly state: MetadataView,
@@ -148,11 +176,27 @@ class Planner {
     this.partitions = state.sortedTopics().filter((topic) => kindOf(topic) === kind)
       .flatMap((topic) => topic.partitions);
     this.replicationFactor = replicationFactorOf(state);
+    this.room = options.room ?? UNLIMITED_ROOM;
   }
 
-  restoreReplication(): void {
-    for (const partition of this.partitions) this.replaceLost(partition);
-    this.addMissingReplicas();
+  /** Plans the moves that copy nothing, and are therefore not limited. */
+  shrink(): void {
+    const { state, room, loadOf, options: { level = HIGHEST_LEVEL } } = this;
+    const mayLower = !hasRaisedReplicas(state);
+    for (const partition of this.partitions) {
+      if (partition.membershipIndex === 0) continue;
+      const kept = (mayLower ? replicasWithoutSurplus(state, partition, loadOf, room) : null) ??
+        replicasWithoutCriticalCopy(partition, room);
+      if (kept === null || lostMajority(state, partition)) continue;
+      const replicas = kept.length < limits.partitionReplicas ? kept : this.withLiveLeader(kept);
+      if (isValidMove(state, { ...partition, replicas }, level)) this.move(partition, replicas);
+    }
+  }
+
+  replaceLostReplicas(): void {
+    for (const partition of this.partitions) {
+      if (!this.moved.has(partition.raftGroupId)) this.replaceLost(partition);
+    }
   }
 
   balance(): void {
@@ -193,6 +237,8 @@ class Planner {
       this.isLost(id) || sharesServer(this.state, id, partition.replicas.slice(0, index))
     );
     if (lost.length === 0 || lostMajority(this.state, partition)) return;
+    // The surplus replicas leave first.
+    if (partition.replicas.length > replicaCountOf(this.state)) return;
     const isStable = hasStableMembership(partition);
     if (isStable && this.budget.remainingMoves === 0) return;
     let replicas = partition.replicas;
@@ -201,7 +247,7 @@ class Planner {
       // The new replica goes last, because a replica that already has the log is a better preferred
       // leader.
       if (target !== null) replicas = [...replicas.filter((other) => other !== id), target];
-      else if (replicas.length > this.replicationFactor) {
+      else if (replicas.length > this.replicationFactor && !hasRaisedReplicas(this.state)) {
         replicas = replicas.filter((other) => other !== id);
       }
     }
@@ -211,7 +257,7 @@ class Planner {
   }
 
   /** Adds replicas to under-replicated partitions as soon as there are brokers for them. */
-  private addMissingReplicas(): void {
+  addMissingReplicas(): void {
     for (const partition of this.partitions) {
       if (this.budget.copyBudgetBytes <= 0) return;
       const { raftGroupId } = partition;
@@ -226,9 +272,14 @@ class Planner {
         if (target === null) break;
         replicas = [...replicas, target];
       }
-      if (replicas.length === partition.replicas.length) continue;
+      // Four voters tolerate no more failures than three.
+      if (replicas.length < this.replicationFactor) {
+        replicas = replicas.slice(0, limits.partitionReplicas);
+      }
+      const added = replicas.length - partition.replicas.length;
+      if (added === 0) continue;
       this.move(partition, replicas);
-      this.budget.copyBudgetBytes -= copyBytes(this.options.sizeOf?.(raftGroupId));
+      this.budget.copyBudgetBytes -= added * copyBytes(this.options.sizeOf?.(raftGroupId));
     }
   }
 
@@ -246,7 +297,7 @@ class Planner {
     const others = replicas.filter((id) => id !== leaving);
     const candidates = this.loads.filter(({ replicaId }) =>
       !replicas.includes(replicaId) && mayHold(this.state, replicaId, partition.raftGroupId) &&
-      !sharesServer(this.state, replicaId, others)
+      !sharesServer(this.state, replicaId, others) && this.hasRoom(replicaId, partition)
     );
     if (candidates.length === 0) return null;
     const remainingLoads = this.remainingLoads(replicas, leaving);
@@ -255,6 +306,12 @@ class Planner {
       (load) => [sharedRacks(load, remainingLoads), load.replicas],
     );
     return target.replicaId;
+  }
+
+  private hasRoom(replicaId: string, partition: Partition): boolean {
+    const fits = this.room.fits(replicaId, partition);
+    if (!fits) this.options.onPostponed?.();
+    return fits;
   }
 
   /** Returns the loads of the usable brokers among `replicas`, except `leaving`. */
@@ -270,6 +327,7 @@ class Planner {
       load.replicas += Number(replicas.includes(replicaId)) - Number(before.includes(replicaId));
       load.leaders += Number(replicas[0] === replicaId) - Number(before[0] === replicaId);
     }
+    for (const id of replicas) if (!before.includes(id)) this.room.reserve(id, partition);
     this.moved.set(partition.raftGroupId, replicas);
   }
 
@@ -280,7 +338,7 @@ class Planner {
   }
 
   private isFullyReplicated({ replicas }: Partition): boolean {
-    return replicas.length === limits.partitionReplicas;
+    return replicas.length >= limits.partitionReplicas;
   }
 
   /** Moves replicas that share a rack to less used racks, at most one replica per partition. */
@@ -301,17 +359,16 @@ class Planner {
     }
   }
 
-  private targetInLessUsedRack(
-    { raftGroupId, replicas }: Partition,
-    leaving: string,
-  ): string | null {
+  private targetInLessUsedRack(partition: Partition, leaving: string): string | null {
+    const { raftGroupId, replicas } = partition;
     const remainingLoads = this.remainingLoads(replicas, leaving);
     const shared = sharedRacks(this.loadOf.get(leaving)!, remainingLoads);
     if (shared === 0) return null;
     const lessUsed = this.loads.filter((load) =>
       !replicas.includes(load.replicaId) && sharedRacks(load, remainingLoads) < shared &&
       mayHold(this.state, load.replicaId, raftGroupId) &&
-      remainingLoads.every(({ server }) => server !== load.server)
+      remainingLoads.every(({ server }) => server !== load.server) &&
+      this.hasRoom(load.replicaId, partition)
     );
     if (lessUsed.length === 0) return null;
     return cheapest(lessUsed, (load) => [sharedRacks(load, remainingLoads), load.replicas])
@@ -346,7 +403,9 @@ class Planner {
     const pair = `${source.replicaId} ${destination.replicaId}`;
     const remaining = this.candidates.get(pair) ?? this.candidatesFor(source, destination);
     this.candidates.set(pair, remaining);
-    while (remaining.length > 0 && this.moved.has(remaining.at(-1)!.raftGroupId)) remaining.pop();
+    const isMovable = (partition: Partition) =>
+      !this.moved.has(partition.raftGroupId) && this.hasRoom(destination.replicaId, partition);
+    while (remaining.length > 0 && !isMovable(remaining.at(-1)!)) remaining.pop();
     return remaining.at(-1);
   }
 

@@ -7,11 +7,13 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
+import { levelOf, MIN_REPLICAS_LEVEL, REPLICA_COUNT_LEVEL } from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import { movePartitionMethod } from "../protocol/metadata.ts";
+import { hasDesiredVoters } from "../protocol/cluster/voters.ts";
 import { change, leaderChange } from "./command.ts";
 import { replicationFactorOf } from "./replication_factor.ts";
+import { replicaCountOf } from "./replica_count.ts";
 import { serverOf } from "./placement.ts";
 import {
   type Broker,
@@ -60,28 +62,50 @@ export const applyPlannedMoves = leaderChange({
     const validMoves = moves.filter((move) => isValidMove(state, move, levelOf(context)));
     if (validMoves.length > 0) state.touch(true);
     for (const { raftGroupId, replicas } of validMoves) {
+      // A change between three and five replicas leaves a partition where its operator has put it.
+      const sizes = [replicas.length, state.recordOf(raftGroupId)!.replicas.length];
+      const isResized = sizes.includes(limits.partitionReplicas) &&
+        sizes.includes(limits.maxPartitionReplicas);
       assignReplicas(state, raftGroupId, replicas);
-      state.pinned.delete(raftGroupId);
+      if (!isResized) state.pinned.delete(raftGroupId);
     }
   },
 });
 
-function isValidMove(
-  state: MetadataState,
+export function isValidMove(
+  state: MetadataView,
   { raftGroupId, placedVersion, replicas }: PlannedMove,
   level: number,
 ): boolean {
   const before = state.recordOf(raftGroupId);
   if (before === undefined) return false;
-  const max = limits.partitionReplicas;
-  const min = level < MIN_REPLICAS_LEVEL
-    ? max
-    : Math.min(state.minReplicas, before.replicas.length);
-  const { size } = new Set(replicas);
-  const distinct = size === replicas.length && size >= min && size <= max;
+  const distinct = new Set(replicas).size === replicas.length &&
+    hasValidSize(state, before, replicas, level);
   return before.placedVersion === placedVersion && distinct &&
     replicas.every((id) => mayHold(state, id, raftGroupId)) &&
     replicas.every((id) => before.replicas.includes(id) || !sharesServer(state, id, replicas));
+}
+
+function hasValidSize(
+  state: MetadataView,
+  before: Partition,
+  replicas: readonly string[],
+  level: number,
+): boolean {
+  const { length } = replicas;
+  if (level < MIN_REPLICAS_LEVEL) return length === limits.partitionReplicas;
+  const count = replicaCountOf(state);
+  if (length > limits.partitionReplicas) {
+    return length === count || isReturn(before, replicas, level);
+  }
+  const floor = count > limits.partitionReplicas ? count : state.minReplicas;
+  return length >= Math.min(floor, before.replicas.length) || isReturn(before, replicas, level);
+}
+
+/** Returns whether a move leaves a partition with exactly the voters that it has. */
+function isReturn({ voters }: Partition, replicas: readonly string[], level: number): boolean {
+  return level >= REPLICA_COUNT_LEVEL && voters.length % 2 === 1 &&
+    hasDesiredVoters({ replicas, voters });
 }
 
 /** Returns whether a broker runs on the same server as another of the given replicas. */

@@ -1,6 +1,6 @@
 /**
  * MACHINE. This module determines the replication factor of partitions. It is normally three, so
- * that any one broker can be lost. A cluster with a single voting manager depends on one disk
+ * that any one broker can be lost, or five (`replica_count.ts`). A cluster with a single voting manager depends on one disk
  * anyway, so its partitions get one replica per server that has a broker, and gain replicas as
  * servers join.
  */
@@ -10,6 +10,7 @@ import { MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { leaderChange } from "./command.ts";
 import { countServers } from "./placement.ts";
+import { replicaCountOf } from "./replica_count.ts";
 import type { MetadataView } from "./state.ts";
 
 /**
@@ -42,13 +43,13 @@ export function requiredMinReplicas(
   return votingManagers === 1 || isGrowing ? 1 : partitionReplicas;
 }
 
-/** Returns the number of replicas that a partition should have. */
+/** Returns the number of replicas that a partition should have. It is never four. */
 export function replicationFactorOf(
-  { minReplicas, brokers, draining }: Pick<
-    MetadataView,
-    "minReplicas" | "brokers" | "draining"
-  >,
+  state: Pick<MetadataView, "minReplicas" | "chosenReplicas" | "brokers" | "draining">,
 ): number {
+  const { minReplicas, brokers, draining } = state;
   const usableServers = countServers([...brokers.values()].filter(({ id }) => !draining.has(id)));
+  const count = replicaCountOf(state);
+  if (usableServers >= count) return count;
   return Math.min(limits.partitionReplicas, Math.max(minReplicas, usableServers));
 }

@@ -118,6 +118,10 @@ export const sections: readonly Section[] = [
     all: ({ isClosed }) => isClosed ? [true] : [],
     add: (state, isClosed) => state.isClosed = isClosed,
   })),
+  optional(listSection("replica_count", t.whole, {
+    all: ({ chosenReplicas }) => chosenReplicas === null ? [] : [chosenReplicas],
+    add: (state, count) => state.chosenReplicas = count,
+  })),
   optional(listSection("history", historySample, {
     all: (state) => state.history.list,
     add: (state, sample) => state.history.add(sample),

@@ -270,6 +270,8 @@ export class MetadataState extends LevelOneGroupState {
   placementVersion = 0;
   /** The minimum replication factor; see `replication_factor.ts`. */
   minReplicas: number = limits.partitionReplicas;
+  /** The number of replicas that an operator has set, or null if none has; see `replica_count.ts`. */
+  chosenReplicas: number | null = null;
   /** The retention time for new topics, or 0 for no limit; see `default_retention.ts`. */
   defaultRetentionMs = 0;
   /** The next value of each counter, by name. Counters never decrease. */

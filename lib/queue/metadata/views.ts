@@ -7,6 +7,7 @@ import type {
   Assignments,
   BrokerMetadata,
   BrokerStatus,
+  DiskUsage,
   LedPartition,
   PartitionStatus,
   TopicMetadata,
@@ -150,6 +151,7 @@ export interface LeaderMemory {
   unresponsiveMs(replicaId: string): number | null;
   /** Returns a broker's commit latency in milliseconds, or null. */
   commitMs(replicaId: string): number | null;
+  disk(replicaId: string): DiskUsage | undefined;
   /** Returns, by Raft group id, the replica ids of the brokers that are repairing their replica. */
   repairing(): ReadonlyMap<string, readonly string[]>;
   /** Returns the last report from the leader of a partition. */
@@ -192,6 +194,8 @@ export function brokerStatuses(state: MetadataView, memory: LeaderMemory): Broke
     held: replicasWithData.get(broker.replicaId) ?? 0,
     draining: state.draining.has(broker.id),
     commitMs: memory.commitMs(broker.replicaId),
+    usedBytes: memory.disk(broker.replicaId)?.usedBytes ?? null,
+    freeBytes: memory.disk(broker.replicaId)?.freeBytes ?? null,
   }));
 }
 

@@ -51,5 +51,6 @@ export * from "./transactions.ts";
 export * from "./cluster/maintenance.ts";
 export * from "./users.ts";
 export * from "./cluster/voters.ts";
+export * from "./cluster/disk_room.ts";
 export * from "./jobs/work.ts";
 export * from "./jobs/work_features.ts";

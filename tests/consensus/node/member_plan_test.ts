@@ -7,6 +7,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { Invitations, inviteContent } from "../../../lib/consensus/node/invitations.ts";
 import * as plan from "../../../lib/consensus/node/member_plan.ts";
+import { planVoters } from "../../../lib/consensus/node/voter_plan.ts";
 import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 
 const NOW_MS = 100_000;
@@ -192,7 +193,7 @@ Deno.test("an interchangeable server that takes over a non-voter's name does not
 });
 
 function votes(members: string, setting: Setting = {}): string | null {
-  const step = plan.planVoters(viewOf(members, { growth, ...setting }));
+  const step = planVoters(viewOf(members, { growth, ...setting }));
   return step && textOf(step);
 }
 
@@ -268,4 +269,57 @@ Deno.test("a voter replaces a member only if that costs no fault tolerance", () 
   for (const members of ["a c d", "a b c d e"]) {
     assertMatch(replacement(members, false), /d is a member already/);
   }
+});
+
+/** `drained` lists the servers that are being drained. */
+function chosen(count: number | null, drained = "", racks = "", setting: Setting = {}): Setting {
+  const rackOf = (name: string) => racks["abcdefg".indexOf(name)];
+  const isDraining = (name: string) => drained.includes(name);
+  return { ...setting, growth: { ...growth, rackOf, isDraining, chosenVoters: () => count } };
+}
+
+Deno.test("a draining voter swaps with a learner, and a draining leader first transfers leadership", () => {
+  assertEquals(votes("a b c + d e", chosen(null, "bd")), "a c e + d b");
+  assertEquals(votes("a b c + d", chosen(null, "a")), "transfer_leadership");
+  assertEquals(votes("a b c + d", chosen(null, "b", "", { silent: { b: 900 } })), "a c d + b");
+});
+
+Deno.test("a draining voter stays without a fit successor, or while another voter is silent", () => {
+  assertEquals(votes("a b c", chosen(null, "ab")), null);
+  assertEquals(votes("a b c + d", chosen(null, "bd")), null);
+  assertEquals(votes("a b c + d", chosen(null, "b", "", { behind: "d" })), null);
+  assertEquals(votes("a b c + d", chosen(null, "b", "", { silent: { c: 300 } })), null);
+});
+
+Deno.test("a draining learner only replaces a lost voter, and only if no other can", () => {
+  const lost = { silent: { b: 1_000 } };
+  assertEquals(votes("a b c + d e", chosen(null, "d", "", lost)), "a c e + d b");
+  assertEquals(votes("a b c + d", chosen(null, "d", "", lost)), "a c d + b");
+  assertEquals(votes("a b c + d", chosen(null, "d", "1123")), null);
+  assertEquals(votes("a b c + d e", chosen(5, "d")), null);
+});
+
+Deno.test("the voters grow to five at once, or to three if five are not possible", () => {
+  assertEquals(votes("a b c + d e", chosen(5)), "a b c d e");
+  assertEquals(votes("a b c + d e", chosen(5, "", "", { behind: "e" })), null);
+  assertEquals(votes("a + b c", chosen(5)), "a b c");
+  assertEquals(votes("a b + c", chosen(5)), "a b c");
+  assertEquals(votes("a b c + d", chosen(5, "", "", { silent: { b: 1_000 } })), "a c d + b");
+});
+
+Deno.test("surplus voters are demoted only by choice, and the fit ones in most racks stay", () => {
+  assertEquals(votes("a b c d e", chosen(null)), null);
+  assertEquals(votes("a b c d e", chosen(3, "", "11223")), "a c e + b d");
+  assertEquals(
+    votes("a b c d e", chosen(3, "", "11223", { silent: { c: 300, e: 300 } })),
+    "a b d + c e",
+  );
+  assertEquals(votes("a b c d e", chosen(3, "", "", { behind: "bcd" })), null);
+  const invited = { name: "d", address: "d", replaced: ["c"] };
+  assertEquals(votes("a b c d", chosen(3, "", "", { invited })), null, "d is replacing c");
+});
+
+Deno.test("of five votes, a rack gives one only to a rack that has two fewer", () => {
+  assertEquals(votes("a b c d e + f", chosen(5, "", "111233")), "a c d e f + b");
+  assertEquals(votes("a b c d e + f", chosen(5, "", "112233")), null);
 });

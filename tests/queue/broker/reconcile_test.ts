@@ -112,7 +112,12 @@ Deno.test("a leader replaces a voter by adding a learner, waiting for it, and ma
 });
 
 Deno.test("surplus voters and unassigned learners are removed", () => {
-  for (const leading of [lead(["a", "b", "c", "d"]), lead(["a", "b", "c"], { learners: ["d"] })]) {
+  for (
+    const leading of [
+      lead(["a", "b", "c", "d"], { caughtUp: ["b", "c"] }),
+      lead(["a", "b", "c"], { learners: ["d"] }),
+    ]
+  ) {
     assertEquals(plan([want(["a", "b", "c"])], [host(leading)]), [change(["a", "b", "c"], [])]);
   }
 });
@@ -175,4 +180,18 @@ Deno.test("the second of two replicas is a learner, and a third replica makes th
   for (const [replicas, leading, actions] of steps) {
     assertEquals(plan([want([...replicas])], [host(leading)]), actions, replicas);
   }
+});
+
+Deno.test("five voters become three only when all three have caught up", () => {
+  const step = (caughtUp: string[]) =>
+    plan([want([..."abc"])], [host(lead([..."abcde"], { caughtUp }))]);
+  assertEquals(step([..."bde"]), []);
+  assertEquals(step([..."bc"]), [change([..."abc"], [])]);
+});
+
+Deno.test("of five replicas, one replacement votes without waiting for the other", () => {
+  const step = (caughtUp: string[]) =>
+    plan([want([..."abcfg"])], [host(lead([..."abcde"], { learners: [..."fg"], caughtUp }))]);
+  assertEquals(step([..."bcf"]), [change([..."abcef"], ["g"])]);
+  assertEquals(step([..."bcdef"]), [], "the departing voters still work");
 });

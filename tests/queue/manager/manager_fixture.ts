@@ -285,7 +285,15 @@ export function heartbeatRequest(
   more: Partial<HeartbeatBrokerRequest> = {},
 ): HeartbeatBrokerRequest {
   const nothing = { assignmentVersion: 0, led: [], hosted: [], maxWaitMs: 0, commitMs: null };
-  return { replicaId: `r-${id}`, ...nothing, updates: null, acceptsChanges: false, ...more };
+  return {
+    replicaId: `r-${id}`,
+    ...nothing,
+    updates: null,
+    acceptsChanges: false,
+    usedBytes: null,
+    freeBytes: null,
+    ...more,
+  };
 }
 
 /**

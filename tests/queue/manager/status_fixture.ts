@@ -14,7 +14,13 @@ export function manager(id: string, more: Partial<ManagerStatus> = {}): ManagerS
 
 export function broker(id: string, more: Partial<BrokerStatus> = {}): BrokerStatus {
   const base = { id, replicaId: `r-${id}`, address: `${id}:9101`, rack: "", alive: true };
-  const healthy = { lastHeartbeatMs: 400, commitMs: null, draining: false };
+  const healthy = {
+    lastHeartbeatMs: 400,
+    commitMs: null,
+    draining: false,
+    usedBytes: null,
+    freeBytes: null,
+  };
   return { ...base, ...healthy, led: 1, hosted: 2, held: more.hosted ?? 2, ...more };
 }
 
@@ -48,6 +54,7 @@ export function cluster(more: Partial<ClusterStatus> = {}): ClusterStatus {
     tombstones: 0,
     heartbeatIntervalMs: 1_000,
     closedTopics: 0,
+    replicaCount: 3,
     ...more,
   };
 }

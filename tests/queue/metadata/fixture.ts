@@ -173,6 +173,7 @@ export function led(more: Partial<LedPartition> = {}): LedPartition {
 export const emptyLeaderMemory = {
   unresponsiveMs: () => null,
   commitMs: () => null,
+  disk: () => undefined,
   repairing: () => new Map(),
   leaders: () => new Map(),
   led: () => undefined,

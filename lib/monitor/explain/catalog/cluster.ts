@@ -121,8 +121,8 @@ export const CLUSTER_FINDINGS = {
       duration: "5m",
       severity: "warning",
       summary: "Partitions of {{ $labels.job }} lack a replica",
-      description: "Some partitions have a replica that is quarantined or on a dead broker. Run " +
-        "`trilog explain`, and start the broker that it names, or add another one.",
+      description: "Some partitions have too few replicas, or one that is quarantined or on a " +
+        "dead broker. Run `trilog explain`, and start the broker that it names, or add another one.",
     },
   },
   partition_changing: {

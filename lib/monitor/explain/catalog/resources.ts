@@ -4,7 +4,7 @@ import { limits } from "../../../base/limits.ts";
 import type { AlertRule, FindingDefinitions } from "./definition.ts";
 
 const LOW_DISK_GIB = 1;
-const NEARLY_FULL_DISK_RATIO = 0.85;
+const NEARLY_FULL_DISK_RATIO = limits.nearlyFullDiskRatio;
 const FULL_DISK_MIB = 16;
 const NEARLY_FULL_STORE_RATIO = 0.9;
 const NEARLY_FULL_MEMORY_RATIO = 0.85;

@@ -9,6 +9,7 @@
  * merely because it is missing from the assignments, because its group may still need its vote.
  */
 
+import { limits } from "../../../base/limits.ts";
 import type { AssignedReplica, Assignments } from "../../protocol/cluster/membership.ts";
 import { votersOf } from "../../protocol/cluster/voters.ts";
 
@@ -162,8 +163,9 @@ function changeMembers(
   const desired = votersOf(replicas);
   const permanentLearners = replicas.filter((id) => !desired.includes(id)).sort();
   const missing = desired.filter((id) => !leaderView.voters.includes(id)).sort();
-  // A replica that will be the only voter must have caught up, even if it is already a voter.
-  const mustCatchUp = desired.length === 1 ? desired.filter((id) => id !== self) : missing;
+  // Fewer voters tolerate fewer failures, so those that stay must have caught up too.
+  const isShrinking = desired.length === 1 || desired.length < leaderView.voters.length;
+  const mustCatchUp = isShrinking ? desired.filter((id) => id !== self) : missing;
   if (mustCatchUp.every((id) => leaderView.caughtUp.includes(id))) {
     const voters = [...desired].sort();
     if (sameSet(voters, leaderView.voters) && sameSet(permanentLearners, leaderView.learners)) {
@@ -178,9 +180,36 @@ function changeMembers(
     ...permanentLearners.filter((id) => !leaderView.voters.includes(id)),
   ]
     .sort();
-  if (sameSet(learners, leaderView.learners)) return null;
+  if (sameSet(learners, leaderView.learners)) {
+    const mayReplaceSome = desired.length > limits.partitionReplicas;
+    return mayReplaceSome ? replaceSilentVoters(self, raftGroupId, desired, leaderView) : null;
+  }
   const voters = [...leaderView.voters].sort();
   return { kind: "change_members", raftGroupId, voters, learners };
+}
+
+/**
+ * Lets the learners that have caught up replace departing voters that do not respond. With five
+ * replicas, two may be lost at once, and one replacement must not wait for the other.
+ */
+function replaceSilentVoters(
+  self: string,
+  raftGroupId: string,
+  desired: readonly string[],
+  { voters, learners, caughtUp }: LeaderView,
+): Action | null {
+  const silent = voters.filter((id) =>
+    id !== self && !desired.includes(id) && !caughtUp.includes(id)
+  );
+  const joining = learners.filter((id) => caughtUp.includes(id)).sort().slice(0, silent.length);
+  if (joining.length === 0) return null;
+  const leaving = silent.sort().slice(0, joining.length);
+  return {
+    kind: "change_members",
+    raftGroupId,
+    voters: [...voters.filter((id) => !leaving.includes(id)), ...joining].sort(),
+    learners: learners.filter((id) => !joining.includes(id)).sort(),
+  };
 }
 
 function moveLeadership(

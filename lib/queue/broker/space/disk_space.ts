@@ -12,6 +12,7 @@ import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import type { DiskReport } from "../../../consensus/net/disk_report.ts";
 import type { Disk } from "../../../consensus/storage/disk.ts";
 import { SpareDisk } from "../../../consensus/storage/spare_disk.ts";
+import { type DiskUsage, UNKNOWN_USAGE } from "../../protocol/cluster/disk_room.ts";
 import type { Marks } from "../../../base/marks.ts";
 
 const MIB = 1024 * 1024;
@@ -134,6 +135,13 @@ export class DiskSpace {
     // Under a quota, the file system reports space that the spare file could not get.
     const freeBytes = this.disk.isSpent ? 0 : this.freeBytes();
     return { isFull: this.isFull, roomBytes: freeBytes + this.disk.sizeBytes };
+  }
+
+  /** Everything written since the last measurement counts as stored, so the result errs on the high side. */
+  usage(): DiskUsage {
+    const freeBytes = this.disk.isSpent ? 0 : this.disk.freeBytes();
+    if (freeBytes === null) return UNKNOWN_USAGE;
+    return { usedBytes: this.storedBytes + this.writtenBytes + this.disk.sizeBytes, freeBytes };
   }
 
   /** Returns the room that {@link report} shows, without a system call for each of many steps. */

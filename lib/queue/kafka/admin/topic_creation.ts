@@ -149,11 +149,11 @@ function validateTopic(
     return { name, partitions: assignments.length, config, assignments };
   }
   const partitions = numPartitions === USE_DEFAULT ? DEFAULT_PARTITIONS : numPartitions;
-  const { partitionReplicas } = limits;
+  const maxFactor = Math.max(limits.partitionReplicas, defaults.replicationFactor);
   // Kafka notices that a factor is too high only when it places the partitions.
-  if (replicationFactor > partitionReplicas) requirePartitionCount(action, partitions, 1);
-  // Any factor up to three is accepted, but the topic gets the cluster's number of replicas.
-  const isSupported = replicationFactor >= 1 && replicationFactor <= partitionReplicas;
+  if (replicationFactor > maxFactor) requirePartitionCount(action, partitions, 1);
+  // Any smaller factor is accepted, but the topic gets the cluster's number of replicas.
+  const isSupported = replicationFactor >= 1 && replicationFactor <= maxFactor;
   if (replicationFactor !== USE_DEFAULT && !isSupported) {
     const reason =
       `each partition has ${defaults.replicationFactor} replicas, not ${replicationFactor}`;

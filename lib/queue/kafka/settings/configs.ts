@@ -87,7 +87,7 @@ export function changedConfig(
   const configured = explicitSettings(current);
   for (const { name, value } of changes) {
     if (value === null) configured.delete(name);
-    else configured.set(name, validValue(name, value));
+    else configured.set(name, validValue(name, value, current));
   }
   if (changes.some(({ name }) => name.endsWith(".compaction.lag.ms"))) requireLagOrder(configured);
   const unrelatedOptions = [...current.options].filter(([name]) => settingOf(name) === undefined);
@@ -108,11 +108,15 @@ export function changedConfig(
 }
 
 /** Returns a value in its canonical form, or throws if the setting does not accept it. */
-function validValue(name: string, given: string): string {
+function validValue(name: string, given: string, defaults: TopicDefaults): string {
   const setting = settingOf(name);
   if (setting === undefined) throw invalidConfigError(name, "there is no such setting");
   const value = canonicalValue(setting.type, given);
-  if (value.length <= limits.optionCharacters && setting.accepts(value)) return value;
+  const maxInSync = Math.ceil(Math.max(limits.partitionReplicas, defaults.replicationFactor) / 2);
+  const isUnreachable = name === "min.insync.replicas" && Number(value) > maxInSync;
+  if (value.length <= limits.optionCharacters && setting.accepts(value) && !isUnreachable) {
+    return value;
+  }
   const reason = `the value ${JSON.stringify(given.slice(0, 100))} is not supported`;
   throw invalidConfigError(name, reason);
 }

@@ -207,10 +207,10 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
       "supersede.",
   ),
   // The effective value depends on the number of replicas; see `configs.ts`.
-  "min.insync.replicas": int(1, 2)(
+  "min.insync.replicas": int(1, 3)(
     "2",
-    "Every message is on two of three replicas before it is acknowledged. A cluster of one or " +
-      "two servers needs only one replica.",
+    "Every message is on two of three replicas, or on three of five, before it is acknowledged. " +
+      "A cluster of one or two servers needs only one replica.",
   ),
   "preallocate": flag("false", NO_EFFECT_DOC),
   "remote.copy.lag.bytes": long(-1)("-1", NO_REMOTE_STORAGE_DOC),

@@ -1,10 +1,10 @@
 /**
  * PURE. This module declares the maintenance methods, with which operators drain and remove
- * brokers, rebalance the load and recover lost partitions.
+ * brokers, set the number of replicas, rebalance the load and recover lost partitions.
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { COMPACTION_LEVEL, SALVAGE_LEVEL } from "../../../base/levels.ts";
+import { COMPACTION_LEVEL, REPLICA_COUNT_LEVEL, SALVAGE_LEVEL } from "../../../base/levels.ts";
 import {
   changed,
   commandMethod,
@@ -27,6 +27,14 @@ export const removeBrokerMethod = commandMethod(
   "manager.remove_broker",
   { broker: t.text },
   changed,
+);
+
+/** Sets the number of replicas of all partitions. They are added or removed in the background. */
+export const setReplicaCountMethod = commandMethod(
+  "manager.set_replica_count",
+  { count: t.whole },
+  changed,
+  { since: REPLICA_COUNT_LEVEL, act: "set the number of replicas" },
 );
 
 export const rebalanceMethod = method("manager.rebalance", t.nullable(t.flag) as t.Codec<null>, {

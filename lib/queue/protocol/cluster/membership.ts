@@ -21,6 +21,7 @@ import {
 } from "../../../base/levels.ts";
 import {
   method,
+  omittingLaterFields,
   partitionFields,
   readMethod,
   type RequestOf,
@@ -28,6 +29,7 @@ import {
   serverFields,
   withConclusive,
 } from "../method.ts";
+import { diskUsageFields } from "./disk_room.ts";
 import { compactionSettings } from "../topics/compaction.ts";
 import { changedTopics, topicSettings } from "../metadata.ts";
 import { topicOptions } from "../topics/topic_options.ts";
@@ -187,7 +189,7 @@ const heartbeatDelta = t.record({
   noLongerLed: t.list(t.token),
 });
 
-export const heartbeatBrokerMethod = withConclusive(
+export const heartbeatBrokerMethod = omittingLaterFields(withConclusive(
   "all",
   method("manager.heartbeat_broker", {
     replicaId: t.token,
@@ -216,6 +218,7 @@ export const heartbeatBrokerMethod = withConclusive(
     updates: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.nullable(heartbeatDelta), null),
     /** Whether the assignments may be limited to the changes since `assignmentVersion`. */
     acceptsChanges: t.since(CHANGED_TOPICS_LEVEL, t.flag, false),
+    ...diskUsageFields,
   }, {
     intervalMs: t.whole,
     /** The new assignments, or null if the broker already has the latest. */
@@ -228,7 +231,7 @@ export const heartbeatBrokerMethod = withConclusive(
      */
     resend: t.since(INCREMENTAL_HEARTBEATS_LEVEL, t.flag, false),
   }),
-);
+));
 export type HeartbeatBrokerRequest = RequestOf<typeof heartbeatBrokerMethod>;
 export type HeartbeatBrokerResponse = ResponseOf<typeof heartbeatBrokerMethod>;
 

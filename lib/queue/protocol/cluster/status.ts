@@ -4,7 +4,13 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { CLOSED_CLUSTERS_LEVEL, RESUMABLE_RESTORES_LEVEL } from "../../../base/levels.ts";
+import {
+  CLOSED_CLUSTERS_LEVEL,
+  REPLICA_COUNT_LEVEL,
+  RESUMABLE_RESTORES_LEVEL,
+} from "../../../base/levels.ts";
+import { limits } from "../../../base/limits.ts";
+import { diskUsageFields } from "./disk_room.ts";
 import { queryMethod } from "../metadata.ts";
 import { partitionFields, type ResponseOf, serverFields } from "../method.ts";
 
@@ -46,6 +52,7 @@ const brokerStatus = t.record({
   draining: t.flag,
   /** The commit latency (see `HeartbeatBrokerRequest`), or null if it is unknown. */
   commitMs: t.nullable(t.whole),
+  ...diskUsageFields,
 });
 export type BrokerStatus = t.Decoded<typeof brokerStatus>;
 
@@ -101,5 +108,7 @@ export const clusterStatusMethod = queryMethod("manager.cluster_status", {
   closedTopics: t.since(RESUMABLE_RESTORES_LEVEL, t.whole, 0),
   /** Whether the cluster refuses applications; see `closed_cluster.ts`. */
   isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
+  /** The number of replicas that `trilog cluster replicas` has set. A small cluster has fewer. */
+  replicaCount: t.since(REPLICA_COUNT_LEVEL, t.whole, limits.partitionReplicas),
 });
 export type ClusterStatus = ResponseOf<typeof clusterStatusMethod>;
