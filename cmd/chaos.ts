@@ -37,10 +37,14 @@ export const command = defineCommand({
     "  slow-disk:  every disk sync of a server is delayed\n" +
     "  io-error:   a disk read, write or sync fails\n" +
     "  clock:      the clocks of a server jump\n" +
-    "  disk-full:  the disk of a server runs out of space\n" + "\n" +
+    "  disk-full:  the disk of a server runs out of space\n" +
+    "  kill-two:   two servers are killed, and the others must keep working (--replicas 5)\n" +
+    "  replicas:   the number of replicas changes while a server fails (--nodes 5)\n" +
+    "  disk-low:   a broker dies, and must not be rebuilt on nearly full disks (--nodes 4)\n" +
+    "\n" +
     "The faults `kill`, `pause`, `partition` and `one-way` are always available. The faults\n" +
     "`power`, `slow-disk`, `io-error` and `clock` need Linux and permission to run a C compiler.",
-    "`disk-full` needs Linux and permission to mount. In a source checkout, `deno " +
+    "`disk-full` and `disk-low` need Linux and permission to mount. In a source checkout, `deno " +
     "task chaos`",
     "takes the same flags and has these permissions. A fault that is not available is " + "skipped",
     "with a notice.",
@@ -60,6 +64,7 @@ export const command = defineCommand({
     "trilog chaos",
     "trilog chaos --workload bank,register,queue --duration 1m --nodes 5",
     "trilog chaos --chaos kill,pause --seed 7 --html run.html",
+    "trilog chaos --workload steps --replicas 5 --chaos kill-two,replicas",
     "trilog chaos --app 'node worker.js'",
   ],
   interruption: "graceful",
@@ -82,6 +87,12 @@ export const command = defineCommand({
       max: 9,
       default: "3",
       help: "number of bank nodes, key-value nodes, brokers or servers",
+    },
+    replicas: {
+      type: "choice",
+      choices: ["3", "5"],
+      default: "3",
+      help: "number of replicas of each partition; there are at least as many nodes",
     },
     app: {
       type: "string",

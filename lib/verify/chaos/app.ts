@@ -5,6 +5,7 @@
  * end, each order must have been processed exactly once.
  */
 
+import { limits } from "../../base/limits.ts";
 import { TextLineStream } from "@std/streams";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { unlessAborted } from "../../base/async/abort.ts";
@@ -114,7 +115,12 @@ class AppRun {
 
   async run(): Promise<AppVerdict> {
     const { fleet, random, settings: { orders } } = this;
-    const servers = await QueueServers.start({ fleet, random: random.fork(), nodes: BROKERS });
+    const servers = await QueueServers.start({
+      fleet,
+      random: random.fork(),
+      nodes: BROKERS,
+      replicas: limits.partitionReplicas,
+    });
     try {
       await servers.createTopic(TOPIC, PARTITIONS);
       const producer = servers.client.producer();

@@ -11,7 +11,7 @@ import type { Prng } from "../../base/prng.ts";
 import { withTimeout } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Fleet, Server } from "./fleet.ts";
-import type { FaultName } from "./settings.ts";
+import type { ClusterFaultName, FaultName } from "./settings.ts";
 import type { ControlField, ShimControl } from "./shim.ts";
 
 /** A fault that has begun and not yet ended. */
@@ -44,7 +44,7 @@ type BeginFault = (
   victim: Server,
 ) => Promise<ActiveFault> | ActiveFault;
 
-export const FAULTS: Readonly<Record<FaultName, BeginFault>> = {
+export const FAULTS: Readonly<Record<Exclude<FaultName, ClusterFaultName>, BeginFault>> = {
   kill,
   power,
   pause,
@@ -317,6 +317,6 @@ function shimOf({ name, shim }: Server): ShimControl {
   return shim;
 }
 
-function namesOf(servers: readonly Server[]): string {
+export function namesOf(servers: readonly Server[]): string {
   return servers.map(({ name }) => name).join(",");
 }

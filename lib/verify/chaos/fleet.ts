@@ -54,6 +54,7 @@ export interface Server extends ServerLocation {
  * snapshots.
  */
 export const SEGMENT_BYTES = "256KiB";
+const SMALL_DISK_FAULTS: readonly FaultName[] = ["disk-full", "disk-low"];
 const SHIM_FAULTS: readonly FaultName[] = ["slow-disk", "io-error", "clock", "power"];
 /** The time that a server may take to shut down cleanly. */
 const STOP_TIMEOUT_MS = 30_000;
@@ -273,10 +274,11 @@ export class Fleet {
   }
 
   private async smallDisk(directory: string): Promise<SmallDisk | null> {
-    if (!this.available.includes("disk-full")) return null;
+    const faults = this.available.filter((fault) => SMALL_DISK_FAULTS.includes(fault));
+    if (faults.length === 0) return null;
     const disk = await SmallDisk.mount(directory);
     if (typeof disk !== "string") return disk;
-    this.skipped.set("disk-full", disk);
+    for (const fault of faults) this.skipped.set(fault, disk);
     return null;
   }
 }

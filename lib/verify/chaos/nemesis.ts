@@ -8,6 +8,7 @@
 import { sleep } from "../../base/time/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
+import { CLUSTER_FAULTS, isClusterFault } from "./cluster_faults.ts";
 import { FAULTS } from "./faults.ts";
 import type { Fleet, Server } from "./fleet.ts";
 import type { FaultSpan } from "./report.ts";
@@ -46,7 +47,7 @@ export interface NemesisOptions {
   readonly durationMs: number;
   /** Returns the names of the servers that currently lead a Raft group. */
   readonly leaders: () => readonly string[];
-  readonly workload: Pick<Workload, "waitUntilHealthy" | "check">;
+  readonly workload: Pick<Workload, "waitUntilHealthy" | "check" | "cluster">;
   /** Receives a line whenever a fault begins or ends. */
   readonly report: (line: string) => void;
 }
@@ -108,9 +109,13 @@ export class Nemesis {
     const { fleet, random } = this.options;
     const [pendingFault] = this.elapsedMs < this.options.durationMs ? [] : this.pendingFaults();
     const first = pendingFault ?? this.draw([])!;
+    if (isClusterFault(first)) return await this.runAlone(first);
     const firstFault = await this.begin(first);
     await this.waitDuringFault();
-    const excludedFaults = NETWORK_FAULTS.includes(first) ? NETWORK_FAULTS : [first];
+    const excludedFaults = [
+      ...NETWORK_FAULTS.includes(first) ? NETWORK_FAULTS : [first],
+      ...fleet.available.filter(isClusterFault),
+    ];
     const overlaps = fleet.unreserved.length > 0 && random.chance(OVERLAP_PROBABILITY);
     const second = overlaps ? this.draw(excludedFaults) : null;
     const secondFault = second === null ? null : await this.begin(second);
@@ -125,6 +130,15 @@ export class Nemesis {
     await this.options.workload.waitUntilHealthy();
   }
 
+  private async runAlone(fault: FaultName): Promise<void> {
+    const { workload } = this.options;
+    await workload.waitUntilHealthy();
+    const started = await this.begin(fault);
+    await this.waitDuringFault();
+    await started.end();
+    await workload.waitUntilHealthy();
+  }
+
   /** Draws the next fault that is not in `except`. Returns null if there is none. */
   private draw(except: readonly FaultName[]): FaultName | null {
     const { fleet, random } = this.options;
@@ -137,9 +151,12 @@ export class Nemesis {
   }
 
   private async begin(fault: FaultName): Promise<StartedFault> {
-    const { fleet, random } = this.options;
+    const { fleet, random, workload: { cluster } } = this.options;
     const fromMs = this.elapsedMs;
-    const active = await FAULTS[fault](fleet, random, this.victim());
+    const victim = this.victim();
+    const active = isClusterFault(fault)
+      ? await CLUSTER_FAULTS[fault]({ fleet, cluster: cluster!, random, victim })
+      : await FAULTS[fault](fleet, random, victim);
     const { description, servers, cutOff } = active;
     for (const server of servers) server.isReserved = true;
     this.report(`${fault}: ${description}`);

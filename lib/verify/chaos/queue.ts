@@ -52,6 +52,7 @@ export async function startQueue(context: RunContext): Promise<Workload> {
   readers.start(() => random.pick(partitions).readBack(random.between(200, 1_000)));
   return {
     leaders: () => servers.leaders(),
+    cluster: servers,
     waitUntilHealthy: () => servers.waitUntilHealthy(),
     check() {
       producers.check();

@@ -1,18 +1,23 @@
 /** This module starts the managers and brokers of one run and creates its topic. */
 
+import { limits } from "../../base/limits.ts";
+import { replicaProgressOf } from "../../monitor/explain/replica_progress.ts";
 import { Client } from "../../queue/client/client.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
   createTopicMethod,
   isStorePartition,
+  setReplicaCountMethod,
 } from "../../queue/protocol/mod.ts";
 import { partitionRows } from "../../monitor/explain/cluster_state.ts";
 import { clientAccess } from "../../cli/credentials/caller.ts";
 import { type Fleet, SEGMENT_BYTES } from "./fleet.ts";
-import type { RunContext } from "./workload.ts";
+import type { ClusterControl, RunContext } from "./workload.ts";
 
-const MANAGERS = 3;
+/** The number of servers that bootstrap a cluster of `trilog server`. */
+const FOUNDERS = 3;
+const FAST_REPLACEMENT_ARGS = ["--time-to-dead", "2s", "--replace-after", "1s"];
 /**
  * The timeout for finding the leaders. Faults prefer to target leaders. If the request times out,
  * they choose among all servers equally.
@@ -23,24 +28,26 @@ const CREATE_TIMEOUT_MS = 30_000;
 /** The timeout for recovery. It is long because replicas may have to be rebuilt from scratch. */
 const RECOVERY_TIMEOUT_MS = 90_000;
 
-export class QueueServers {
+export class QueueServers implements ClusterControl {
   readonly client: Client;
+  private newTopics = 0;
 
   private constructor(
     private readonly fleet: Fleet,
     private readonly brokers: number,
+    readonly replicas: number,
     private readonly bootstrap: readonly string[],
   ) {
     this.client = this.newClient();
   }
 
-  static async start({ fleet, random, nodes }: Omit<RunContext, "history">): Promise<QueueServers> {
+  static async start(
+    { fleet, random, nodes, replicas }: Omit<RunContext, "history">,
+  ): Promise<QueueServers> {
     // In half of the runs, the replicas of an unavailable broker are quickly rebuilt on other
     // brokers.
-    const fastReplacementArgs = random.chance(0.5)
-      ? ["--time-to-dead", "2s", "--replace-after", "1s"]
-      : [];
-    const managers = await fleet.launchPeers("manager", MANAGERS, fastReplacementArgs);
+    const managerArgs = random.chance(0.5) ? FAST_REPLACEMENT_ARGS : replacementArgsOf(fleet);
+    const managers = await fleet.launchPeers("manager", replicas, managerArgs);
     const managerAddresses = managers.map(({ advertised }) => advertised).join(",");
     for (let at = 1; at <= nodes; at += 1) {
       const location = fleet.allocate(`b${at}`);
@@ -52,22 +59,44 @@ export class QueueServers {
       ]);
     }
     await fleet.listening();
-    const servers = new QueueServers(fleet, nodes, managers.map(({ address }) => address));
-    await servers.waitUntilHealthy();
-    return servers;
+    return await new QueueServers(fleet, nodes, replicas, managers.map(({ address }) => address))
+      .setUp();
   }
 
   /** Starts `trilog server` processes, each of which is a manager and a broker. */
-  static async startCombined({ fleet, nodes }: RunContext): Promise<QueueServers> {
+  static async startCombined({ fleet, nodes, replicas }: RunContext): Promise<QueueServers> {
     const locations = Array.from({ length: nodes }, (_, at) => fleet.allocate(`s${at + 1}`));
-    const join = locations.slice(0, MANAGERS).map(({ advertised }) => advertised).join(",");
+    const join = locations.slice(0, FOUNDERS).map(({ advertised }) => advertised).join(",");
     for (const location of locations) {
-      await fleet.launch(location, "server", ["--join", join, "--segment-bytes", SEGMENT_BYTES]);
+      await fleet.launch(location, "server", [
+        "--join",
+        join,
+        "--segment-bytes",
+        SEGMENT_BYTES,
+        ...replacementArgsOf(fleet),
+      ]);
     }
     await fleet.listening();
-    const servers = new QueueServers(fleet, nodes, locations.map(({ address }) => address));
-    await servers.waitUntilHealthy();
-    return servers;
+    return await new QueueServers(fleet, nodes, replicas, locations.map(({ address }) => address))
+      .setUp();
+  }
+
+  private async setUp(): Promise<this> {
+    await this.waitUntil(() => null);
+    if (this.replicas !== limits.partitionReplicas) await this.setReplicas(this.replicas);
+    await this.waitUntilHealthy();
+    return this;
+  }
+
+  async setReplicas(count: number): Promise<void> {
+    const request = { requestId: this.client.newRequestId(), count };
+    await this.client.managers.request(setReplicaCountMethod, request, CREATE_TIMEOUT_MS);
+  }
+
+  async writeToNewTopic(): Promise<void> {
+    const name = `new-${this.newTopics += 1}`;
+    await this.client.createTopic(name, { partitions: 1 });
+    await this.client.enqueue(name, name);
   }
 
   /** Returns a client with an empty metadata cache. The caller must close it. */
@@ -86,13 +115,23 @@ export class QueueServers {
    * Waits until all brokers are alive and every partition has all its replicas, with none
    * quarantined.
    */
-  async waitUntilHealthy(): Promise<void> {
+  waitUntilHealthy(): Promise<void> {
+    return this.waitUntil((status) => {
+      const { summary, text } = replicaProgressOf(status);
+      return summary.complete ? null : text;
+    });
+  }
+
+  /** Waits until all brokers and partitions work, and `unmetCondition` returns null. */
+  private async waitUntil(unmetCondition: (status: ClusterStatus) => string | null): Promise<void> {
     await this.fleet.waitUntil("a healthy cluster", RECOVERY_TIMEOUT_MS, async () => {
-      const status = await this.status(STATUS_TIMEOUT_MS);
+      const status = await this.status();
       const alive = status.brokers.filter((broker) => broker.alive).length;
       const states = partitionRows(status).map(({ state }) => state);
       const isHealthy = alive === this.brokers && states.every((state) => state === "ok");
-      return isHealthy ? null : `${alive} brokers are alive, and the partitions are ${states}`;
+      return isHealthy
+        ? unmetCondition(status)
+        : `${alive} brokers are alive, and the partitions are ${states}`;
     });
   }
 
@@ -115,8 +154,13 @@ export class QueueServers {
     return new Map(leader === null ? [] : [["store", leader]]);
   }
 
-  private status(deadlineMs: number): Promise<ClusterStatus> {
+  status(deadlineMs: number = STATUS_TIMEOUT_MS): Promise<ClusterStatus> {
     const request = { consistency: "linearizable" } as const;
     return this.client.managers.request(clusterStatusMethod, request, deadlineMs);
   }
+}
+
+/** The fault `disk-low` needs managers that replace a broker within seconds. */
+function replacementArgsOf({ available }: Fleet): readonly string[] {
+  return available.includes("disk-low") ? FAST_REPLACEMENT_ARGS : [];
 }

@@ -19,6 +19,7 @@ import { counted } from "../../base/text/units.ts";
 import { checkHistoryAsync } from "../check/history_check.ts";
 import type { Failure } from "../failure/failure.ts";
 import { startBank } from "./bank.ts";
+import { obstacleTo } from "./cluster_faults.ts";
 import { Fleet } from "./fleet.ts";
 import { Nemesis } from "./nemesis.ts";
 import { type Outcome, outcomeOf } from "./outcome.ts";
@@ -62,6 +63,10 @@ export async function runWorkload(
   signal: AbortSignal,
 ): Promise<RunReport | null> {
   const fleet = await Fleet.prepare(name, settings.basePort, settings.faults);
+  for (const fault of settings.faults) {
+    const obstacle = obstacleTo(fault, name, settings);
+    if (obstacle !== null) fleet.skipped.set(fault, obstacle);
+  }
   const run = new Run(name, settings, fleet, report);
   const result = await unlessAborted(run.execute(), signal);
   // Any work that is still waiting for the servers ends when this process exits.
@@ -141,8 +146,14 @@ class Run {
   }
 
   private async runAndVerify(): Promise<RunSummary> {
-    const { fleet, history, random, report, settings: { nodes } } = this;
-    const workload = await WORKLOADS[this.name]({ fleet, random: random.fork(), nodes, history });
+    const { fleet, history, random, report, settings: { nodes, replicas } } = this;
+    const workload = await WORKLOADS[this.name]({
+      fleet,
+      random: random.fork(),
+      nodes,
+      replicas,
+      history,
+    });
     try {
       for (const [fault, reason] of fleet.skipped) report(`${fault} is skipped: ${reason}`);
       const seconds = await this.injectFaults(workload);

@@ -70,7 +70,14 @@ function serverRow(name: string, at: number, { faults, leaders }: RunReport, x: 
     [...faultBars, ...leaderBars].join("");
 }
 
-const DOWN: ReadonlySet<string> = new Set(["kill", "power", "io-error"]);
+const DOWN: ReadonlySet<string> = new Set([
+  "kill",
+  "power",
+  "io-error",
+  "kill-two",
+  "replicas",
+  "disk-low",
+]);
 
 /** The operations that completed in one interval of the run. */
 interface Bucket {

@@ -3,6 +3,7 @@
  * writes the HTML page.
  */
 
+import { limits } from "../../base/limits.ts";
 import { systemRandom } from "../../base/system_random.ts";
 import type { OutputContext } from "../../terminal/command.ts";
 import { writeTextFile } from "../../terminal/deno_text_file.ts";
@@ -17,6 +18,7 @@ import { runWorkload } from "./run.ts";
 import { FAULT_NAMES, MAX_SEED, parseNames, type Settings, WORKLOAD_NAMES } from "./settings.ts";
 
 export interface ChaosOptions extends Pick<Settings, "nodes" | "basePort"> {
+  readonly replicas: string;
   readonly workload: readonly string[];
   readonly chaos: readonly string[];
   /** The duration of each workload in milliseconds. */
@@ -32,13 +34,16 @@ export async function runChaos(
   options: ChaosOptions,
   { json, terminal, signal }: OutputContext,
 ): Promise<number> {
-  const { nodes, basePort, duration } = options;
+  const { basePort, duration } = options;
+  const replicas = Number(options.replicas);
+  const nodes = Math.max(options.nodes, replicas);
   const workloads = parseNames("workload", options.workload, WORKLOAD_NAMES);
   const faults = parseNames("chaos", options.chaos, FAULT_NAMES);
   const seed = options.seed ?? systemRandom.below(MAX_SEED);
-  const settings: Settings = { faults, seed, durationMs: duration, nodes, basePort };
+  const settings: Settings = { faults, seed, durationMs: duration, nodes, replicas, basePort };
   const command = `trilog chaos --workload ${workloads} --chaos ${faults} ` +
-    `--duration ${formatDuration(duration)} --nodes ${nodes} --seed ${seed}`;
+    `--duration ${formatDuration(duration)} --nodes ${nodes} --seed ${seed}` +
+    (replicas === limits.partitionReplicas ? "" : ` --replicas ${replicas}`);
   const report = (line: string) => printError(terminal, line);
   report(command);
   const runs: RunReport[] = [];

@@ -14,8 +14,13 @@ export const FAULT_NOUNS = {
   "disk-full": "full disk",
   "io-error": "disk error",
   "clock": "clock jump",
+  "kill-two": "double failure",
+  "replicas": "replica change",
+  "disk-low": "space shortage",
 } as const;
 export type FaultName = keyof typeof FAULT_NOUNS;
+/** The faults that need a cluster of managers and brokers. */
+export type ClusterFaultName = Extract<FaultName, "kill-two" | "replicas" | "disk-low">;
 export const FAULT_NAMES = Object.keys(FAULT_NOUNS) as readonly FaultName[];
 
 export const WORKLOAD_NAMES = ["bank", "register", "queue", "store", "steps"] as const;
@@ -31,8 +36,10 @@ export interface Settings {
    */
   readonly seed: number;
   readonly durationMs: number;
-  /** The number of ATMs, key-value nodes or brokers. The queue has three managers in addition. */
+  /** The number of ATMs, key-value nodes or brokers. The queue has one manager for each replica in addition. */
   readonly nodes: number;
+  /** The number of replicas of each partition. */
+  readonly replicas: number;
   /** The servers listen on free ports at or above this one. */
   readonly basePort: number;
 }

@@ -31,6 +31,12 @@ export class SmallDisk {
     }
   }
 
+  /** Uses up all free space but `freeBytes`. */
+  fillExcept(freeBytes: number): void {
+    this.fill();
+    Deno.truncateSync(this.ballast, Math.max(0, Deno.statSync(this.ballast).size - freeBytes));
+  }
+
   /** Frees the space that `fill` used. */
   free(): void {
     Deno.removeSync(this.ballast);

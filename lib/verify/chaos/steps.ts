@@ -58,6 +58,7 @@ export async function startSteps(context: RunContext): Promise<Workload> {
         return leader === undefined ? [] : [[queue, leader] as const];
       }));
     },
+    cluster: servers,
     waitUntilHealthy: () => servers.waitUntilHealthy(),
     check: () => clients.check(),
     close: () => clients.close(),

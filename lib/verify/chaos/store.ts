@@ -48,6 +48,7 @@ export async function startStore(context: RunContext): Promise<Workload> {
   }
   return {
     leaders: () => servers.storeLeader(),
+    cluster: servers,
     waitUntilHealthy: () => servers.waitUntilHealthy(),
     check: () => workers.check(),
     close: () => [servers.client, ...clients].forEach((client) => client.close()),

@@ -5,6 +5,7 @@
 import type { Prng } from "../../base/prng.ts";
 import type { HistoryRecorder } from "../../apps/history/recorder.ts";
 import type { Fleet } from "./fleet.ts";
+import type { ClusterStatus } from "../../queue/protocol/mod.ts";
 
 /** The summary of a run in which all guarantees held. */
 export interface RunSummary {
@@ -16,7 +17,20 @@ export interface RunSummary {
   readonly lines: readonly string[];
 }
 
+/** What faults can do with a cluster of managers and brokers. */
+export interface ClusterControl {
+  /** The number of replicas that the cluster has between faults. */
+  readonly replicas: number;
+  status(): Promise<ClusterStatus>;
+  /** Resolves when the managers have stored the number. */
+  setReplicas(count: number): Promise<void>;
+  /** Creates a topic, and resolves when it has acknowledged a message. */
+  writeToNewTopic(): Promise<void>;
+}
+
 export interface Workload {
+  /** It is absent if the servers are one Raft group. */
+  readonly cluster?: ClusterControl;
   /** Returns the name of the leader of each Raft group. Groups without a leader are omitted. */
   leaders(): Promise<ReadonlyMap<string, string>>;
   /** Waits until every server has complete replicas and is a voter again. */
@@ -36,6 +50,7 @@ export interface RunContext {
   readonly fleet: Fleet;
   readonly random: Prng;
   readonly nodes: number;
+  readonly replicas: number;
   readonly history: HistoryRecorder;
 }
 

@@ -24,6 +24,11 @@ export interface SimDiskOptions {
   readonly syncMs: readonly [number, number];
   /** The capacity for file contents in bytes, or null for no limit. */
   readonly capacityBytes: number | null;
+  /**
+   * Whether `syncDirectories` lets the process run on, as the real call does. Otherwise it blocks unless
+   * the disk is slow, which keeps the timing of stored plans and of the seeds of regression tests.
+   */
+  readonly syncsDirectoriesInBackground?: boolean | undefined;
 }
 
 export const quickDisk: SimDiskOptions = { syncMs: [0.2, 0.8], capacityBytes: null };
@@ -55,6 +60,7 @@ export class SimDisk implements Disk {
   private process: SimProcess;
   private readonly random: Prng;
   private readonly syncMs: readonly [number, number];
+  private readonly syncsDirectoriesInBackground: boolean;
   private capacityBytes: number | null;
   /** The capacity to which the disk returns when its faults end. */
   private healthyCapacityBytes: number | null = null;
@@ -77,6 +83,7 @@ export class SimDisk implements Disk {
     this.process = process;
     this.random = random;
     this.syncMs = options.syncMs;
+    this.syncsDirectoriesInBackground = options.syncsDirectoriesInBackground ?? false;
     this.capacityBytes = options.capacityBytes;
   }
 
@@ -162,25 +169,29 @@ export class SimDisk implements Disk {
   }
 
   syncDirectory(path: string): void {
-    this.makeDirectoryDurable(path, () => this.process.block(this.syncTimeMs()));
-  }
-
-  private makeDirectoryDurable(path: string, wait?: () => void): void {
-    const directory = this.directoryTree.find(path);
-    if (!(directory instanceof Directory)) throw diskError("sync", path, "no such directory");
-    wait?.();
+    const directory = this.directoryToSync(path);
+    this.process.block(this.syncTimeMs());
     this.throwIfSyncFails(path);
     this.directoryTree.makeDurable(directory);
   }
 
-  /** The real call runs in the background, which makes a difference only on a slow disk. */
+  private directoryToSync(path: string): Directory {
+    const directory = this.directoryTree.find(path);
+    if (!(directory instanceof Directory)) throw diskError("sync", path, "no such directory");
+    return directory;
+  }
+
+  /** The real call always runs in the background; see {@link SimDiskOptions}. */
   syncDirectories(paths: readonly string[]): Promise<void> {
-    if (this.extraSyncMs > 0) return this.syncDirectoriesSlowly(paths);
+    const isInBackground = this.isSlow || (this.syncsDirectoriesInBackground && paths.length > 0);
+    if (isInBackground) return this.syncDirectoriesInBackground(paths);
     for (const path of paths) this.syncDirectory(path);
     return Promise.resolve();
   }
 
-  private async syncDirectoriesSlowly(paths: readonly string[]): Promise<void> {
+  /** Only the changes from before the call become durable. */
+  private async syncDirectoriesInBackground(paths: readonly string[]): Promise<void> {
+    const mark = this.directoryTree.mark();
     const { process, powerLosses } = this;
     // A real call has opened the directories, so it does not notice their removal.
     const directories = paths.map((path) => this.directoryTree.find(path));
@@ -194,7 +205,9 @@ export class SimDisk implements Disk {
     );
     for (const [at, path] of paths.entries()) {
       const isRemoved = directories[at] !== this.directoryTree.find(path);
-      if (!isRemoved) this.makeDirectoryDurable(path);
+      if (isRemoved) continue;
+      this.throwIfSyncFails(path);
+      this.directoryTree.makeDurable(this.directoryToSync(path), mark);
     }
   }
 

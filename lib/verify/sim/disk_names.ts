@@ -72,10 +72,17 @@ export class DirectoryTree {
     this.pending.push([...updates]);
   }
 
-  /** Makes all pending updates in `directory` durable. */
-  makeDurable(directory: Directory): void {
+  /** Returns the updates that are pending now, for a sync that begins now and ends later. */
+  mark(): ReadonlySet<NameUpdate> {
+    return new Set(this.pending.flat());
+  }
+
+  /** Makes the pending updates in `directory` durable, or only those that `mark` contains. */
+  makeDurable(directory: Directory, mark?: ReadonlySet<NameUpdate>): void {
+    const isSynced = (update: NameUpdate) =>
+      update.directory === directory && (mark?.has(update) ?? true);
     for (const change of this.pending) {
-      for (const update of change.filter((update) => update.directory === directory)) {
+      for (const update of change.filter(isSynced)) {
         persist(update);
         change.splice(change.indexOf(update), 1);
       }

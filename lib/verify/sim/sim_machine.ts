@@ -7,7 +7,7 @@
 
 import type { Prng } from "../../base/prng.ts";
 import { SimClock } from "./clock.ts";
-import { type CrashKind, SimDisk } from "./disk.ts";
+import { type CrashKind, SimDisk, type SimDiskOptions } from "./disk.ts";
 import type { WorldOptions } from "./options.ts";
 import { SimProcess } from "./process.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -40,15 +40,21 @@ export abstract class SimMachine {
   constructor(
     readonly name: string,
     private readonly machineWorld: MachineWorld<SimMachine>,
-    private readonly options: Pick<WorldOptions, "clockError" | "syncMs" | "turnMs">,
+    private readonly options:
+      & Pick<WorldOptions, "clockError" | "syncMs" | "turnMs">
+      & Pick<SimDiskOptions, "syncsDirectoriesInBackground">,
     protected readonly random: Prng,
   ) {
-    const { clockError, syncMs } = options;
+    const { clockError, syncMs, syncsDirectoriesInBackground } = options;
     this.clockRate = 1 + (2 * random.next() - 1) * clockError;
     this.wallOffsetMs = random.between(-5_000, 5_000);
     this.process = new SimProcess(machineWorld.scheduler, name);
     this.process.kill();
-    this.disk = new SimDisk(this.process, random.fork(), { syncMs, capacityBytes: null });
+    this.disk = new SimDisk(this.process, random.fork(), {
+      syncMs,
+      capacityBytes: null,
+      syncsDirectoriesInBackground,
+    });
     this.clock = this.newClock();
   }
 

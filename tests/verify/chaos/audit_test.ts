@@ -8,6 +8,8 @@ import { Clients, type Request, Terminal } from "../../../lib/verify/chaos/clien
 import { auditMoney, TOTAL_CENTS } from "../../../lib/verify/chaos/bank.ts";
 
 import { requireConclusive, requireLinearizable } from "../../../lib/verify/chaos/run.ts";
+import { requireNoCopyToFullDisks } from "../../../lib/verify/chaos/cluster_faults.ts";
+import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
 import { FAULT_NAMES, type FaultName, parseNames } from "../../../lib/verify/chaos/settings.ts";
 import { operationsOf } from "../../../lib/verify/check/history.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -101,4 +103,19 @@ Deno.test("an unknown kind of fault is refused with a suggestion of the closest 
   const refused = () => parseNames("chaos", ["kil"], FAULT_NAMES);
   assertThrows(refused, Error, 'Cannot use --chaos "kil": expected kill, pause');
   assertThrows(refused, Error, "did you mean kill?");
+});
+
+Deno.test("a repair is refused if it copies a replica to a disk that is nearly full", () => {
+  const statusWith = (usedBytes: number, replicas: string[]) =>
+    cluster({
+      brokers: [broker("b4", { usedBytes, freeBytes: 100 - usedBytes })],
+      partitions: [partition({ replicas })],
+    });
+  const check = (usedBytes: number) => () =>
+    requireNoCopyToFullDisks(
+      statusWith(usedBytes, ["r-b1", "r-b2", "r-b3"]),
+      statusWith(usedBytes, ["r-b1", "r-b2", "r-b4"]),
+    );
+  check(84)();
+  assertThrows(check(90), Error, "it was copied to b4");
 });

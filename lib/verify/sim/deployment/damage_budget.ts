@@ -10,6 +10,7 @@
 
 import { limits } from "../../../base/limits.ts";
 import { raftGroupName } from "../../../queue/broker/replicas/replica_manifest.ts";
+import { replicaCountOf } from "../../../queue/metadata/replica_count.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { Deployment } from "./deployment.ts";
 import { type Machine, METADATA_GROUP } from "./machine.ts";
@@ -27,6 +28,8 @@ interface Damage {
 
 export class DamageBudget {
   private damage: Damage[] = [];
+  /** The request may arrive at any later time, so only one failure is tolerated from then on. */
+  private isLoweringRequested = false;
 
   constructor(private readonly deployment: Deployment) {}
 
@@ -40,8 +43,7 @@ export class DamageBudget {
     // Without a running manager, the replicas that were assigned to a machine are unknown.
     if (metadata === null) return false;
     if (groups === null && hasUnregisteredPeer(machine, this.deployment, metadata)) return false;
-    const affectedGroups = groups ??
-      [...new Set([...machine.incarnations.keys(), ...assignedGroups(machine, metadata)])];
+    const affectedGroups = groups ?? allGroups(machine, metadata);
     const isTolerable = affectedGroups.every((group) =>
       this.otherDamagedCount(machine, group) + this.lostMemberCount(group) <
         this.toleratedFailures(group)
@@ -50,6 +52,35 @@ export class DamageBudget {
     for (const group of affectedGroups) this.recordDamage(machine, group);
     if (groups === null) machine.damaged.add("*");
     return true;
+  }
+
+  /** Like {@link mayDamage}, for the whole disks of several machines that are lost at once. */
+  mayLoseDisks(machines: readonly Machine[]): boolean {
+    const { deployment, deployment: { metadata } } = this;
+    if (metadata === null || this.damagedMachineCount() > 0) return false;
+    const isTolerable = machines.every((machine) =>
+      !hasUnregisteredPeer(machine, deployment, metadata) &&
+      allGroups(machine, metadata).every((group) =>
+        machines.length + this.lostMemberCount(group) <= this.toleratedFailures(group)
+      )
+    );
+    if (!isTolerable) return false;
+    for (const machine of machines) {
+      for (const group of allGroups(machine, metadata)) this.recordDamage(machine, group);
+      machine.damaged.add("*");
+    }
+    return true;
+  }
+
+  /** Records a request for three replicas. Returns false if three could not tolerate the damage. */
+  permitLowering(): boolean {
+    if (this.damagedMachineCount() > 1) return false;
+    return this.isLoweringRequested = true;
+  }
+
+  private damagedMachineCount(): number {
+    this.damage = this.damage.filter((one) => !this.isRepaired(one));
+    return new Set(this.damage.map(({ machine }) => machine)).size;
   }
 
   /** Records that a machine's replica of a group is damaged, regardless of the limit. */
@@ -102,11 +133,12 @@ export class DamageBudget {
     ) {
       return 1;
     }
-    if (group === METADATA_GROUP) {
-      return options.growth === null ? options.managers : leaderRaft!.membership.voters.length;
-    }
+    if (group === METADATA_GROUP && options.growth === null) return options.managers;
+    const { metadata } = this.deployment;
+    const max = this.isLoweringRequested ? limits.partitionReplicas : replicaCountOf(metadata!);
+    if (group === METADATA_GROUP) return Math.min(max, leaderRaft!.membership.voters.length);
     const counts = [this.recordedMembers(group)?.length, leaderRaft?.membership.voters.length];
-    return Math.min(limits.partitionReplicas, ...counts.filter((count) => count !== undefined));
+    return Math.min(max, ...counts.filter((count) => count !== undefined));
   }
 
   /**
@@ -134,6 +166,10 @@ export class DamageBudget {
     if (!isNew || replica === undefined || !voters.includes(id)) return false;
     return replica.appliedIndex >= leader.raft.commitIndex;
   }
+}
+
+function allGroups(machine: Machine, metadata: MetadataView): string[] {
+  return [...new Set([...machine.incarnations.keys(), ...assignedGroups(machine, metadata)])];
 }
 
 /**

@@ -6,6 +6,7 @@
 import { raftGroupName } from "../../../queue/broker/replicas/replica_manifest.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { votersAmong } from "../../../consensus/node/member_plan.ts";
+import { replicaCountOf } from "../../../queue/metadata/replica_count.ts";
 import { replicationFactorOf } from "../../../queue/metadata/replication_factor.ts";
 import { votersOf } from "../../../queue/protocol/cluster/voters.ts";
 import type { Deployment } from "./deployment.ts";
@@ -65,7 +66,9 @@ function managerProblems(deployment: Deployment, requiredIndex: RequiredIndex): 
   if (leader === undefined) return ["the managers have no leader"];
   const managers = deployment.currentManagers;
   const ids = managers.map((one) => one.serverOf(METADATA_GROUP)?.directory.replicaId ?? "?");
-  const voters = deployment.options.growth === null ? ids.length : votersAmong(ids.length);
+  const chosen = deployment.metadata?.chosenReplicas ?? Infinity;
+  const chosenOrDefault = chosen <= ids.length ? chosen : votersAmong(ids.length);
+  const voters = deployment.options.growth === null ? ids.length : chosenOrDefault;
   const problems = membershipProblem(leader, ids, voters);
   if (problems !== null) return [`managers: ${problems}`];
   const registered = ids.map((id) => leader.raft.membership.nodes[id].address);
@@ -109,6 +112,9 @@ function partitionProblems(deployment: Deployment, requiredIndex: RequiredIndex)
       const replicaCount = partition.replicas.length;
       if (replicaCount < replicationFactorOf(metadata!)) {
         return [`${label} has only ${replicaCount} replicas`];
+      }
+      if (replicaCount > replicaCountOf(metadata!)) {
+        return [`${label} still has ${replicaCount} replicas`];
       }
       const { length: voters } = votersOf(partition.replicas);
       const members = membershipProblem(leader, partition.replicas, voters);

@@ -28,7 +28,9 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly growth: GrowthPlan | null;
   /** The number of separate manager processes, which is 0, 1, 3 or 5. */
   readonly managers: number;
-  /** The number of brokers. It is between 3 and 5, because each partition has three replicas. */
+  /** See `SimDiskOptions`. The seeds of the mix set it, and its presets do not. */
+  readonly syncsDirectoriesInBackground?: boolean;
+  /** The number of brokers. */
   readonly brokers: number;
   /** The cluster's token. Clients need none. */
   readonly token?: string;

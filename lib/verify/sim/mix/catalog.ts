@@ -23,6 +23,8 @@ import { jobs } from "./workloads/jobs/mod.ts";
 import { locks } from "./workloads/locks/mod.ts";
 import { relay } from "./workloads/relay/mod.ts";
 import { repairs } from "./workloads/repairs/mod.ts";
+import { replicas } from "./workloads/replicas.ts";
+import { room } from "./workloads/room.ts";
 import { tenants } from "./workloads/tenants/mod.ts";
 import { schedules } from "./workloads/schedules/mod.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
@@ -58,6 +60,8 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   repairs,
   workflows,
   growth,
+  replicas,
+  room,
 ];
 
 export const SHARED_ACTIONS: Readonly<Record<string, AnyAction>> = {

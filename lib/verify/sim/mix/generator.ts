@@ -20,7 +20,7 @@ import { drawUsers, userOfWorkload } from "./users.ts";
 import { weightedPick } from "./weights.ts";
 import type { AnyWorkload } from "./workload.ts";
 import { withBudgets } from "./budgets.ts";
-import { type Selection, withTraffic } from "./selection.ts";
+import { narrowed, type Selection } from "./selection.ts";
 
 /** An action that a seed has enabled. */
 interface Choice extends CatalogEntry {
@@ -50,16 +50,16 @@ function generatorOf(seed: number): Prng {
 
 /** Returns the workloads that the plan of a seed has, and draws nothing else. */
 export function workloadsOf(seed: number, selection: Selection): AnyWorkload[] {
-  return chooseWorkloads(generatorOf(seed).fork(), withTraffic(seed, selection));
+  return chooseWorkloads(generatorOf(seed).fork(), narrowed(seed, selection));
 }
 
 /** Returns the setting from which the events of a seed are drawn. */
 export function settingOf(seed: number, selection: Selection): Setting {
-  return drawSetting(seed, generatorOf(seed).fork(), withTraffic(seed, selection));
+  return drawSetting(seed, generatorOf(seed).fork(), narrowed(seed, selection));
 }
 
 export function drawPlan(seed: number, given: Selection = {}): Plan {
-  const selection = withTraffic(seed, given);
+  const selection = narrowed(seed, given);
   const random = generatorOf(seed);
   const setting = drawSetting(seed, random.fork(), selection);
   const declared = setting.workloads.map(({ name }) => workloadNamed(name)!);
@@ -85,8 +85,13 @@ export function drawPlan(seed: number, given: Selection = {}): Plan {
 }
 
 function chooseWorkloads(random: Prng, selection: Selection): AnyWorkload[] {
-  const names = selection.workloads?.(random, selection.kinds) ??
+  const { addedWorkload } = selection;
+  const drawn = selection.workloads?.(random, selection.kinds) ??
     drawWorkloads(random, selection.level);
+  // Only one workload can determine the cluster.
+  const names = addedWorkload === undefined
+    ? drawn
+    : [...drawn.filter((name) => name !== "growth"), addedWorkload];
   return WORKLOADS.filter(({ name }) => names.includes(name))
     .filter(({ minLevel }) => minLevel <= (selection.level ?? Infinity));
 }
@@ -120,7 +125,9 @@ function drawSetting(seed: number, random: Prng, selection: Selection): Setting 
   // The servers' gateways can act for users only if the cluster has a token.
   const secured = users.length === 0 ? draft.cluster : { ...draft.cluster, token: "secret" };
   // The judges of a preset expect its own cluster.
-  const budgeted = selection.workloads ? secured : withBudgets(seed, secured, names);
+  const budgeted = selection.workloads
+    ? secured
+    : { ...withBudgets(seed, secured, names), syncsDirectoriesInBackground: true };
   return { seed, cluster: budgeted, users, frontEnds, topics, workloads, loadMs };
 }
 

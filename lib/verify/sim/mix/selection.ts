@@ -10,6 +10,8 @@ import { logarithmic } from "./weights.ts";
 export interface Selection {
   /** Returns the names of the workloads. */
   readonly workloads?: (random: Prng, kinds?: readonly string[]) => readonly string[];
+  /** A workload that joins those that the seed draws. */
+  readonly addedWorkload?: string;
   readonly shape?: (random: Prng) => Shape;
   readonly cluster?: Partial<ClusterPlan>;
   /** The faults and commands among which the seed chooses. By default it chooses among all. */
@@ -30,11 +32,24 @@ const MAIN_FAULTS = ["surge", "lasting_slow_disk", "lasting_slow_quorum"];
 const OTHER_FAULTS = ["crash", "restart", "pause", "starve", "partition", "slow_disk", "transfer"];
 const MIB = 1024 * 1024;
 
+/** The workloads that bring their own cluster, each with the share of the seeds that gets it. */
+const ADDED_WORKLOADS = [["replicas", 0.1], ["room", 0.05]] as const;
+
+/** Applies the choices that have their own generators, and so leave all other seeds unchanged. */
+export function narrowed(seed: number, given: Selection): Selection {
+  const selection = withTraffic(seed, given);
+  const { workloads, level, shape, cluster } = selection;
+  if ([workloads, level, shape, cluster].some((choice) => choice !== undefined)) return selection;
+  let rest = new Prng(seed ^ 0x5e91ca).next();
+  const added = ADDED_WORKLOADS.find(([, share]) => (rest -= share) < 0);
+  return added === undefined ? selection : { ...selection, addedWorkload: added[0] };
+}
+
 /**
  * Narrows a few seeds of the mix to `traffic`. Its promises are about speed, so it runs alone,
  * with the timeouts and limits of real servers, and with segments that rarely fill up.
  */
-export function withTraffic(seed: number, selection: Selection): Selection {
+function withTraffic(seed: number, selection: Selection): Selection {
   const random = new Prng(seed ^ 0x7aff1c);
   const isAllowed = (kind: string) => selection.kinds?.includes(kind) ?? true;
   const isOpen = selection.workloads === undefined && selection.level === undefined;

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
-import { SimDisk } from "../../../../lib/verify/sim/disk.ts";
+import { quickDisk, SimDisk } from "../../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../../lib/verify/sim/scheduler.ts";
 import type { Disk } from "../../../../lib/consensus/storage/disk.ts";
@@ -292,4 +292,19 @@ Deno.test("a lock is exclusive and ends with its release or a crash, and a dead 
   disk.lock("lock");
   throwsWith("disk_failed", () => file.writeAt(0, utf8("late")));
   assertEquals(disk.open("x", "read").size(), 0);
+});
+
+Deno.test("a sync of directories in the background saves only the names from before it", async () => {
+  const { scheduler, process } = machine();
+  const disk = new SimDisk(process, new Prng(1), {
+    ...quickDisk,
+    syncsDirectoriesInBackground: true,
+  });
+  disk.makeDirectory("before");
+  const sync = disk.syncDirectories([""]);
+  disk.makeDirectory("meanwhile");
+  await scheduler.runUntil(100, () => false);
+  await sync;
+  disk.crash("lost");
+  assertEquals(disk.list(""), ["before"]);
 });

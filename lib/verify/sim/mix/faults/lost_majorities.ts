@@ -151,7 +151,7 @@ const drawLoss = (random: Prng, setting: Setting) => ({
 
 const recover = sharedAction({
   role: "fault",
-  summary: "a partition loses two of its three replicas, and is recovered from the third",
+  summary: "a partition loses a majority of its replicas, and is recovered from the others",
   damages: true,
   weight: 2,
   atMost: 3,
@@ -161,13 +161,17 @@ const recover = sharedAction({
     isolatedMs: random.below(random.pick([1, 400, 2_500])),
   }),
   describe: (fault) =>
-    `one replica of ${partitionText(fault)} is cut off for ${formatDuration(fault.isolatedMs)}, ` +
-    "the other two are destroyed, and the operator recovers the partition",
+    `a minority of ${partitionText(fault)} is cut off for ${formatDuration(fault.isolatedMs)}, ` +
+    "the others are destroyed, and the operator recovers the partition",
   async run({ survivor, isolatedMs, forMs, ...choice }, world) {
     const intact = await intactPartition(world, choice);
-    if (intact?.voters.length !== limits.partitionReplicas) return false;
-    const { name } = intact.voters[survivor % intact.voters.length];
-    const lost = intact.voters.filter((voter) => voter.name !== name);
+    if (intact === null || intact.voters.length < limits.partitionReplicas) return false;
+    const { voters } = intact;
+    const first = survivor % voters.length;
+    const survivors = [...voters, ...voters].slice(first, first + (voters.length >> 1));
+    const lost = voters.filter((voter) => !survivors.includes(voter));
+    // A second survivor stays connected, so that the recovery must choose the longer log.
+    const { name } = survivors[0];
     const reconnect = world.deployment.links.isolate(name, lost.map((one) => one.name));
     world.during("partition", name, isolatedMs, reconnect);
     await world.sleep(isolatedMs);

@@ -1,15 +1,16 @@
 /** This module declares the operator's commands that move replicas between brokers. */
 
-import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import { raftGroupName } from "../../../../queue/broker/replicas/replica_manifest.ts";
+import { replicaCountOf } from "../../../../queue/metadata/replica_count.ts";
 import type { Partition } from "../../../../queue/metadata/state.ts";
 import {
   COORDINATOR_TOPIC,
   drainBrokerMethod,
   movePartitionMethod,
   rebalanceMethod,
+  setReplicaCountMethod,
 } from "../../../../queue/protocol/mod.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import type { BrokerMachine } from "../../deployment/servers.ts";
@@ -76,7 +77,8 @@ export function movePartition(
   { topic, partition }: ChosenPartition,
   targets: readonly BrokerMachine[],
 ): Promise<Call> {
-  const brokers = targets.slice(0, limits.partitionReplicas).map(({ name }) => name);
+  const count = replicaCountOf(world.deployment.metadata ?? { chosenReplicas: null });
+  const brokers = targets.slice(0, count).map(({ name }) => name);
   world.during("transfer", "", world.plan.cluster.electionTimeoutMs);
   return command(world, "move_partition", topic, movePartitionMethod, {
     topic,
@@ -90,6 +92,10 @@ export function setDraining(world: MixWorld, broker: string, draining: boolean):
     broker,
     draining,
   });
+}
+
+export function setReplicaCount(world: MixWorld, count: number): Promise<Call> {
+  return command(world, "set_replicas", `${count}`, setReplicaCountMethod, { count });
 }
 
 export function cancelDraining(world: MixWorld, broker: string): Promise<void> {
