@@ -48,6 +48,13 @@ export const BENCHMARKS: Scripts = {
     description: "compare one and three `trilog server` processes with separate managers and " +
       "brokers; writes a table of docs/figures/capacity.md",
   },
+  "replicas": {
+    script: "tools/bench/replicas.ts",
+    needsBinary: true,
+    description:
+      "compare the rate, delay, processor time and failover of jobs with five replicas " +
+      "and with three; writes a table of docs/figures.md",
+  },
   "tls": {
     script: "tools/bench/tls.ts",
     needsBinary: true,
@@ -258,6 +265,12 @@ export const SUITES: Scripts = {
     needsBinary: true,
     description: "take a shop through eight incidents, with an operator who runs only the " +
       "commands that trilog prints (--seed N --only EVENT,... --verbose)",
+  },
+  "five-replicas": {
+    script: "tests/clients/five_replicas.ts",
+    needsBinary: true,
+    description: "run an application while its cluster goes to five replicas, loses each pair of " +
+      "servers with their disks, and returns to three",
   },
   tenants: {
     script: "tests/clients/tenants.ts",
