@@ -121,6 +121,8 @@ const samples: readonly Sample[] = [
       commitMs: null,
       updates: { number: 8, after: 7, gone: ["p/3/0"], noLongerLed: [] },
       acceptsChanges: true,
+      usedBytes: 700,
+      freeBytes: 300,
     },
     {
       intervalMs: 1000,
@@ -176,6 +178,8 @@ const samples: readonly Sample[] = [
       held: 2,
       draining: false,
       commitMs: 7,
+      usedBytes: 700,
+      freeBytes: null,
     }],
     partitions: [{
       ...where,
@@ -193,6 +197,7 @@ const samples: readonly Sample[] = [
     tombstones: 0,
     heartbeatIntervalMs: 1_000,
     closedTopics: 2,
+    replicaCount: 5,
     isClosed: true,
   }),
   sample(produceMethod, { ...where, batch: new Uint8Array([1, 2]), acks: "quorum" }, {

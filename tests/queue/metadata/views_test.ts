@@ -98,6 +98,7 @@ Deno.test("the status counts what each broker leads and hosts, and includes the 
   cluster.report({ partitions: [report] });
   const memory = {
     unresponsiveMs: (id: string) => id === "r-b1" ? 12 : null,
+    disk: () => undefined,
     commitMs: () => null,
     repairing: () => new Map([[raftGroupId, ["r-b3"]]]),
     leaders: () => new Map([[raftGroupId, { replicaId: "r-b2", epoch: 1, term: 4 }]]),
