@@ -28,7 +28,8 @@ const REDUCED_MOTION_FRAME_MS = 400;
 
 interface AppState {
   readonly theme: string;
-  readonly copied: boolean;
+  /** The text that replaces the label of the button Copy link after a click. */
+  readonly copyOutcome: string | null;
   /** Whether a narrow window shows all options. */
   readonly more: boolean;
   /** The index of the run that a narrow window shows when there are two. */
@@ -36,7 +37,7 @@ interface AppState {
 }
 
 export class App extends Component<{ readonly about: () => void }, AppState> {
-  override state: AppState = { theme: "auto", copied: false, more: false, shown: 0 };
+  override state: AppState = { theme: "auto", copyOutcome: null, more: false, shown: 0 };
   private readonly player = new Player(() => this.setState({}));
   private lastFrameMs = 0;
   private readonly reducedMotion = browser.matchMedia("(prefers-reduced-motion: reduce)").matches;
@@ -105,8 +106,11 @@ export class App extends Component<{ readonly about: () => void }, AppState> {
 
   private readonly copy = (): void => {
     this.updateUrl();
-    void browser.navigator.clipboard?.writeText(browser.location.href).catch(() => {});
-    this.setState({ copied: true });
+    const show = (copyOutcome: string) => this.setState({ copyOutcome });
+    // A page has no clipboard if it is served over plain HTTP from another machine.
+    const written = browser.navigator.clipboard?.writeText(browser.location.href) ??
+      Promise.reject();
+    written.then(() => show("Copied"), () => show("Copy the address bar"));
   };
 
   private setTheme(theme: string): void {
@@ -125,7 +129,7 @@ export class App extends Component<{ readonly about: () => void }, AppState> {
   }
 
   override render(): ComponentChildren {
-    const { player, state: { theme, copied, more: showsAllOptions } } = this;
+    const { player, state: { theme, copyOutcome, more: showsAllOptions } } = this;
     if (player.tracks.length === 0) return html`<p class="empty">Starting the run…</p>`;
     const setSpeed = (speed: number) => {
       player.speed = speed;
@@ -142,7 +146,7 @@ export class App extends Component<{ readonly about: () => void }, AppState> {
             onChange=${(event: PageEvent) => this.setTheme(event.currentTarget.value)}>
             ${THEMES.map((theme) => html`<option>${theme}</option>`)}
           </select></label>
-          <button type="button" onClick=${this.copy}>${copied ? "Copied" : "Copy link"}</button>
+          <button type="button" onClick=${this.copy}>${copyOutcome ?? "Copy link"}</button>
           <button type="button" onClick=${this.props.about}>About</button>
         </div>
       </header>

@@ -125,7 +125,7 @@ export class MetadataCache {
   private async lookUp(name: string, deadlineMs: number): Promise<TopicMetadata> {
     const endMs = this.clock.monotonicMs() + deadlineMs;
     // A refresh in flight may have started before the topic was created or came into use.
-    await this.updating?.catch(() => {});
+    await this.updating?.catch(ignoreBecause("another refresh follows"));
     const isLatest = this.cached(name) !== undefined ||
       await this.fetchBestAvailable(deadlineMs) === "linearizable";
     // A stale read cannot prove that a topic does not exist.
@@ -176,7 +176,7 @@ export class MetadataCache {
   /** Refreshes the topics in use to a state that is at least as recent as this call. */
   async latest(deadlineMs: number): Promise<void> {
     // A refresh in flight may have been answered before this call, so it cannot be shared.
-    await this.updating?.catch(() => {});
+    await this.updating?.catch(ignoreBecause("another refresh follows"));
     await this.update("linearizable", deadlineMs);
   }
 

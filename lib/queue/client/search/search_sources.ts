@@ -1,5 +1,6 @@
 /** This module finds the sources of a new search, which are up to three kinds for each group. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { isCausedByClosedClient, toTrilogError } from "../../../base/errors.ts";
 import { RESULT_OUTCOMES } from "../../protocol/jobs/job_results.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC, noSuchWorkGroup } from "../../protocol/mod.ts";
@@ -70,7 +71,9 @@ export async function firstSources(scope: SearchScope): Promise<Source[]> {
   ).sort((left, right) => left.group < right.group ? -1 : 1);
   // The cached metadata could be that of a history that was deleted and created again.
   if (groups.some(({ historyTopic }) => historyTopic !== null)) {
-    await scope.client.latestMetadata?.().catch(() => {});
+    await scope.client.latestMetadata?.().catch(
+      ignoreBecause("a search works without the managers"),
+    );
   }
   return (await Promise.all(groups.map((group) => sourcesOf(scope, group)))).flat();
 }

@@ -110,7 +110,7 @@ export class Worker implements AsyncIterable<Job> {
       }
     } finally {
       // An iterator cannot tell `break` from an exception.
-      last?.reportAbandoned().catch(() => {});
+      last?.reportAbandoned().catch(ignoreBecause("the worker handles a failed report"));
       await this.stop();
       this.announceUnreported();
     }

@@ -209,7 +209,9 @@ export class RemoteCluster {
 
   private async connect(address: string): Promise<RemoteConnection> {
     const previousConnection = this.connections.get(address);
-    const existing = await previousConnection?.catch(() => null);
+    const existing = await previousConnection?.catch(
+      ignoreBecause("a new connection follows", null),
+    );
     if (existing?.isOpen) return existing;
     // Another request may have opened a new connection during the wait above. Concurrent requests
     // share that connection, so that they stay in order.

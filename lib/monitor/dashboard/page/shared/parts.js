@@ -156,16 +156,15 @@ export const options = (values) =>
   values.map((value) => html`<option key=${value} value=${value}>${value}</option>`);
 
 export function Command({ text }) {
-  const [copied, setCopied] = useState(false);
+  const [label, setLabel] = useState("copy");
   const copy = async () => {
-    await navigator.clipboard?.writeText(text).catch(() => {});
-    setCopied(true);
-    setTimeout(() => setCopied(false), 1_500);
+    // A page has no clipboard if it is served over plain HTTP from another machine.
+    const written = navigator.clipboard?.writeText(text) ?? Promise.reject();
+    await written.then(() => setLabel("copied"), () => setLabel("cannot copy"));
+    setTimeout(() => setLabel("copy"), 1_500);
   };
   return html`<span class="command"><code>${text}</code>
-    <button type="button" onClick=${copy} aria-label=${`Copy ${text}`}>${
-    copied ? "copied" : "copy"
-  }</button></span>`;
+    <button type="button" onClick=${copy} aria-label=${`Copy ${text}`}>${label}</button></span>`;
 }
 
 /** Shows a note. The kinds `empty`, `loading` and `failed` are styled differently. */
