@@ -1,8 +1,9 @@
 /**
  * This `deno lint` plugin limits the length of functions, so that each fits on a screen, and applies
- * the rule of `late_await.ts`. Tests are exempt from both.
+ * the rules of `late_await.ts` and `discarded_errors.ts`. Tests are exempt from all three.
  */
 
+import { discardedError } from "./discarded_errors.ts";
 import { lateAwait } from "./late_await.ts";
 
 export const MAX_FUNCTION_LINES = 70;
@@ -11,6 +12,8 @@ const TESTS = import.meta.dirname!.replace(/tidy$/, "");
 /** In these folders, an unhandled rejection is the quickest way to end a run that has failed. */
 const MAY_CRASH = ["tests/", "tools/bench/", "lib/course/scenarios/"]
   .map((folder) => TESTS.replace(/tests\/$/, folder));
+/** The programs of the manual stand alone, so they cannot import `ignoreBecause`. */
+const MAY_DISCARD = ["tests/", "docs/"].map((folder) => TESTS.replace(/tests\/$/, folder));
 
 const plugin: Deno.lint.Plugin = {
   name: "tidy",
@@ -20,6 +23,12 @@ const plugin: Deno.lint.Plugin = {
         MAY_CRASH.some((folder) => context.filename.startsWith(folder))
           ? {}
           : lateAwait.create(context),
+    },
+    "discarded-error": {
+      create: (context) =>
+        MAY_DISCARD.some((folder) => context.filename.startsWith(folder))
+          ? {}
+          : discardedError.create(context),
     },
     "function-length": {
       create(context) {

@@ -23,6 +23,7 @@ import {
   type SourceFile,
   withoutProse,
 } from "./imports.ts";
+import { suppressedWithoutReason } from "./discarded_errors.ts";
 import { decisionsByText } from "./message_texts.ts";
 import { unprotectedNames } from "./printed_commands.ts";
 import { repositoryPath } from "../runner/durations.ts";
@@ -403,6 +404,22 @@ const RULES: readonly {
     },
   },
   {
+    description: "Python discards no broad class of errors without a reason",
+    rule: suppressedWithoutReason,
+    bad: {
+      "python/src/a.py": "f()\nwith contextlib.suppress(Exception):\n    g()",
+      "python/src/b.py": "f()\nwith suppress(OSError, TrilogError):\n    g()",
+      "python/src/c.py": "    f()\nexcept:\n    pass",
+      "python/src/d.py": "    f()\nexcept BaseException:\n    continue",
+    },
+    good: {
+      "python/src/a.py":
+        "# The stream may be closed.\nwith contextlib.suppress(Exception):\n    g()",
+      "python/src/b.py": "f()\nwith contextlib.suppress(ValueError):\n    g()",
+      "python/src/c.py": "    f()\nexcept Exception:  # It may be closed.\n    pass",
+    },
+  },
+  {
     description: "every task that is mentioned exists",
     rule: knownTasks,
     bad: { "a.md": "deno " + "task bench:tls", "b.md": "deno " + "task suite tls" },
@@ -465,6 +482,25 @@ Deno.test("the rule can fail: no promise waits without a handler for another one
     "const a = awaitedLater(g()); await h(); await a;",
     "const a = g(); const b = async () => await h(); await a;",
     "const a = g(); await h(); i(a);",
+  ];
+  assertEquals([...bad, ...good].filter(isReported), bad);
+});
+
+Deno.test("the rule can fail: no handler of a rejection discards its error", () => {
+  const isReported = (code: string) => Deno.lint.runPlugin(tidy, "lib/x.ts", code).length > 0;
+  const bad = [
+    "a.catch(() => {});",
+    "a?.b().catch(() => {});",
+    "a.catch((_error) => null);",
+    "a.catch(() => ({ b: [] }));",
+    "a.catch(function () { return new Map(); });",
+    "a.then(b, () => false);",
+  ];
+  const good = [
+    `a.catch(ignoreBecause("it is repeated", null));`,
+    "a.catch((thrown) => thrown.code);",
+    "a.catch(() => failures += 1);",
+    "a.then(() => {});",
   ];
   assertEquals([...bad, ...good].filter(isReported), bad);
 });
