@@ -227,6 +227,8 @@ export const START_TIMES_LEVEL = SEVENTH_LEVEL;
 export const REPLICA_COUNT_LEVEL = SEVENTH_LEVEL;
 /** Heartbeats and the status carry the used and the free bytes of each broker's disk. */
 export const DISK_USAGE_LEVEL = SEVENTH_LEVEL;
+/** A client merges the messages of several requests into one batch, with or without job ids. */
+export const MERGED_REQUESTS_LEVEL = SEVENTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 7;

@@ -100,7 +100,8 @@ function describeOffsetCommand(bytes: Uint8Array, baseOffset: number | null = nu
     return `resume with ${describePartitionCommand(command.batch, null)}`;
   }
   if (command.kind === "append_new_ids") {
-    return `with job ids: ${describePartitionCommand(command.batch, baseOffset)}`;
+    const origin = command.idHashes.length > 0 ? "with job ids" : "from separate requests";
+    return `${origin}: ${describePartitionCommand(command.batch, baseOffset)}`;
   }
   if (command.kind === "append_outbox") {
     const source = `batch ${command.number} from the outbox of coordinator ${command.coordinator}`;

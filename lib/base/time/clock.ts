@@ -100,3 +100,17 @@ export function withWallTime(clock: Clock, wallMs: () => number): Clock {
     ...yieldIfBusy && { yieldIfBusy: yieldIfBusy.bind(clock) },
   };
 }
+
+/** From this length on, a timeout does not suffer from being a tenth of a second longer. */
+const LONG_TIMEOUT_MS = 2_000;
+
+/**
+ * Like `clock.after`, for a timeout that is usually cancelled. A long one may end up to 150 ms late,
+ * so that concurrent requests share a timer of the runtime.
+ */
+export function afterAbout(clock: Clock, delayMs: number, run: () => void): Timer {
+  if (clock.sharedDelay === undefined || delayMs < LONG_TIMEOUT_MS) {
+    return clock.after(delayMs, run);
+  }
+  return clock.after(clock.sharedDelay(delayMs + 100), run);
+}

@@ -34,6 +34,8 @@ export interface CallOptions {
    * sent.
    */
   readonly checkLevel?: ((level: number) => void) | undefined;
+  /** Returns the parameters for a server with this feature level, which replace the given ones. */
+  readonly paramsFor?: ((level: number) => Packable) | undefined;
   /** Whether the method accepts requests of up to `limits.largeFrameBytes` from feature level 3 on. */
   readonly mayBeLarge?: boolean | undefined;
   /** Dials even during the backoff after a failed dial. A caller that sets it must pace itself. */
@@ -126,6 +128,7 @@ interface PendingCall {
   /** The position of its frame in the connection's stream, or -1 if it is not queued yet. */
   position: number;
   readonly checkLevel: CallOptions["checkLevel"];
+  readonly paramsFor: CallOptions["paramsFor"];
   readonly mayBeLarge: boolean;
   resolve(result: Packable): void;
   reject(error: TrilogError): void;
@@ -203,6 +206,7 @@ class RpcLink extends Link {
         calledAt: now,
         position: -1,
         checkLevel: options.checkLevel,
+        paramsFor: options.paramsFor,
         mayBeLarge: options.mayBeLarge === true,
         resolve,
         reject: reword === undefined ? reject : (error) => reject(reword(error)),
@@ -293,9 +297,11 @@ class RpcLink extends Link {
     const remainingMs = Math.max(1, Math.ceil(call.deadlineAt - this.options.clock.monotonicMs()));
     const position = connection.sentPosition;
     try {
-      call.checkLevel?.(levelOf(this.identity!));
-      const frame = [Channel.request, call.id, call.method, remainingMs, call.params];
-      const allowsLarge = call.mayBeLarge && levelOf(this.identity!) >= LARGE_BATCHES_LEVEL;
+      const level = levelOf(this.identity!);
+      call.checkLevel?.(level);
+      const params = call.paramsFor?.(level) ?? call.params;
+      const frame = [Channel.request, call.id, call.method, remainingMs, params];
+      const allowsLarge = call.mayBeLarge && level >= LARGE_BATCHES_LEVEL;
       const maxBytes = allowsLarge ? limits.largeFrameBytes : undefined;
       if (connection.send(frame, undefined, maxBytes)) call.position = position;
       else {

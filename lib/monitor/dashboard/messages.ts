@@ -39,7 +39,7 @@ export function messagesRoute(client: ApiClient): Route {
     const partition = parameters.whole("partition");
     const timeMs = parameters.optionalTime("time");
     const last = parameters.optionalWhole("last");
-    const requestOptions = () => ({ deadlineMs: remainingMs(), signal });
+    const requestOptions = () => ({ deadlineMs: remainingMs(), signal: signal() });
     const reader = new PartitionReads(client, { topic, partition }, requestOptions);
     const earliest = await reader.offset("earliest");
     const beforeEnd = async (count: number) => {
@@ -86,7 +86,7 @@ export function searchRoute(client: ApiClient): Route {
     const { length } = (await client.topic(topic)).partitions;
     const partition = parameters.optionalWhole("partition") ?? partitionOfKey(key, length);
     const from = parameters.optionalWhole("from") ?? 0;
-    const requestOptions = () => ({ deadlineMs: remainingMs(), signal });
+    const requestOptions = () => ({ deadlineMs: remainingMs(), signal: signal() });
     const reader = new PartitionReads(client, { topic, partition }, requestOptions);
     const messages: Json[] = [];
     const endMs = clock.monotonicMs() + SEARCH_MS;

@@ -59,7 +59,7 @@ function eventsRoute(feed: Feed): Route {
     path: "/dashboard/events",
     run({ headers, signal }) {
       const lastId = Number(headers["last-event-id"] ?? NaN);
-      const parts = feed.watch(Number.isSafeInteger(lastId) ? lastId : null, signal);
+      const parts = feed.watch(Number.isSafeInteger(lastId) ? lastId : null, signal());
       const body = "retry: 1000\n\n";
       return Promise.resolve({ status: 200, headers: EVENT_STREAM_HEADERS, body, parts });
     },

@@ -14,7 +14,7 @@ import { requestError } from "./message.ts";
  * requests, which ends a long bulk action.
  */
 export function callerClient(client: ApiClient, exchange: Exchange): ApiClient {
-  const { signal } = exchange;
+  const signal = exchange.signal();
   const partitions = delegatedPartitions(client, exchange.principal, exchange.from);
   const boundedMs = (deadlineMs: number) => {
     if (signal.aborted) throw requestError("cancelled", "the client has disconnected");

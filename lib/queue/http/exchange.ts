@@ -38,8 +38,10 @@ export interface Exchange {
    */
   readonly managers: ManagerRequests;
   readonly parameters: Parameters;
-  /** Aborted when the client stops waiting for the response. */
-  readonly signal: AbortSignal;
+  /** Returns a signal that is aborted when the client stops waiting for the response. */
+  signal(): AbortSignal;
+  /** Returns whether that signal is aborted, without the cost of creating it. */
+  isAbandoned(): boolean;
   /** Returns whether the server is waiting for its last requests before it stops. */
   isServerStopping(): boolean;
   /** Returns whether the client may read the Raft logs of a topic. See `Access.mayReadLog`. */

@@ -72,9 +72,9 @@ export class IdentifiedPoll {
     const endWait = () => this.endWait();
     const timer = every(clock, CHECK_INTERVAL_MS, () => {
       const isOver = exchange.isServerStopping() || clock.monotonicMs() >= overdueMs;
-      if (isOver || exchange.signal.aborted) endWait();
+      if (isOver || exchange.isAbandoned()) endWait();
     });
-    exchange.signal.addEventListener("abort", endWait);
+    exchange.signal().addEventListener("abort", endWait);
     let jobs: readonly WorkJob[] = [];
     try {
       const work = { worker, sequence, maxJobs, immediate, leased, maxWaitMs };
@@ -88,7 +88,7 @@ export class IdentifiedPoll {
       throw thrown;
     } finally {
       timer.cancel();
-      exchange.signal.removeEventListener("abort", endWait);
+      exchange.signal().removeEventListener("abort", endWait);
     }
   }
 

@@ -37,7 +37,7 @@ export class LongPoll {
 
   /** Waits for up to `maxJobs` jobs. Rejects with `cancelled` if the client disconnects. */
   async take(maxJobs: number, waitMs: number): Promise<WorkResponse> {
-    const { signal } = this.exchange;
+    const signal = this.exchange.signal();
     const endMs = this.client.clock.monotonicMs() + Math.max(MIN_WAIT_MS, waitMs);
     requireReceiver(this.exchange);
     // If the client disconnects, the worker leaves its group. The request to the coordinator is not
@@ -90,7 +90,7 @@ export class LongPoll {
 
 /** Throws unless the client is still connected and still allowed to receive jobs. */
 export function requireReceiver(exchange: Exchange): void {
-  if (exchange.signal.aborted) throw requestError("cancelled", "the client has disconnected");
+  if (exchange.isAbandoned()) throw requestError("cancelled", "the client has disconnected");
   exchange.reauthorize();
 }
 
@@ -115,7 +115,8 @@ export async function abandonPoll(
     // lost its own since it received them. A request without jobs uses the caller's permissions,
     // so that a refused caller cannot create the group.
     principal: jobs.length > 0 ? { kind: "client" } : pollExchange.principal,
-    signal: new AbortController().signal,
+    signal: () => new AbortController().signal,
+    isAbandoned: () => false,
     remainingMs: () => Math.min(deadlineMs, limits.responseMs),
   };
   await sendWorkRequest(client, exchange, { ...work, results }).catch(

@@ -8,7 +8,7 @@ import { principalName } from "../access/access.ts";
 import { type EncodedJob, encodeJob } from "../client/jobs/enqueue.ts";
 import { checkJobSize, enqueueBatch, isLargeJob } from "../client/jobs/enqueue_batch.ts";
 import { formatJobAddress } from "../client/jobs/job_address.ts";
-import { identityOf } from "../client/jobs/job_ids.ts";
+import { identityOf, type UniqueDelivery } from "../client/jobs/job_ids.ts";
 import { TopicAdmin } from "../client/topic_admin.ts";
 import { batchResponse, singleResponse } from "./batches.ts";
 import { callerClient } from "./caller_client.ts";
@@ -16,11 +16,13 @@ import type { MESSAGE_ROUTES, newMessage } from "./declarations/messages.ts";
 import type { ApiClient, Handlers } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { comparableJson, optionalMs, type ValueOf } from "./schema.ts";
+import { SharedAppends } from "./shared_appends.ts";
 import { stream } from "./streaming.ts";
 
 type NewMessage = ValueOf<typeof newMessage>;
 
 export function messageHandlers(client: ApiClient): Handlers<typeof MESSAGE_ROUTES> {
+  const appends = new SharedAppends(client);
   return {
     async "POST /topics/{topic}/messages"(exchange, { topic, messages, request_id, ...single }) {
       const given: readonly NewMessage[] = messages ?? [single];
@@ -31,24 +33,24 @@ export function messageHandlers(client: ApiClient): Handlers<typeof MESSAGE_ROUT
           ? jobOf(message, nowMs)
           : namingIndex(index, () => jobOf(message, nowMs))
       );
-      const asCaller = callerClient(client, exchange);
-      if (messages !== undefined) await checkSizes(asCaller, topic, jobs);
       // Programs that share a token may use the same request ids, so the content is hashed too.
       const caller = principalName(exchange.principal);
       const seed = request_id === undefined
         ? client.newRequestId()
         : new RequestHash(caller, request_id, contentOf(given)).id;
-      const results = await enqueueBatch(asCaller, topic, jobs, {
-        identityOf: (index) =>
-          ownIdentityOf(given[index]) ?? new RequestHash("send", seed, index).number52,
-        deadlineMs: exchange.remainingMs(),
-      });
-      const items = results.map((result) =>
+      const identityAt = (index: number) =>
+        ownIdentityOf(given[index]) ?? new RequestHash("send", seed, index).number52;
+      const itemOf = (result: UniqueDelivery | TrilogError) =>
         result instanceof TrilogError
           ? result
-          : { address: formatJobAddress({ topic, ...result }), ...result }
-      );
-      return messages === undefined ? singleResponse(items[0]) : batchResponse(items);
+          : { address: formatJobAddress({ topic, ...result }), ...result };
+      if (messages === undefined) {
+        return singleResponse(itemOf(await appends.add(exchange, topic, jobs[0], identityAt(0))));
+      }
+      const client = callerClient(queue, exchange);
+      await checkSizes(client, topic, jobs);
+      const transport = { identityOf: identityAt, deadlineMs: exchange.remainingMs() };
+      return batchResponse((await enqueueBatch(client, topic, jobs, transport)).map(itemOf));
     },
     "GET /topics/{topic}/stream": (exchange, { from }) => stream(client, exchange, from),
   };

@@ -109,6 +109,16 @@ export function record<F extends Fields>(title: string, fields: F): Schema<Value
   };
 }
 
+const fieldLists = new WeakMap<Fields, readonly { name: string; field: Field }[]>();
+
+/** Lists the fields of a declaration. The list is kept, because every request needs it. */
+export function listOf(fields: Fields): readonly { name: string; field: Field }[] {
+  return fieldLists.getOrInsertComputed(
+    fields,
+    () => Object.entries(fields).map(([name, field]) => ({ name, field })),
+  );
+}
+
 /** Validates the given fields of an object. `prefix` precedes their names in errors. */
 export function readFields<F extends Fields>(
   fields: F,
@@ -118,7 +128,7 @@ export function readFields<F extends Fields>(
   sourceOf: (name: string) => JsonSource | undefined,
 ): ValuesOf<F> {
   const values: Record<string, unknown> = {};
-  for (const [name, field] of Object.entries(fields)) {
+  for (const { name, field } of listOf(fields)) {
     if (given.has(name)) {
       values[name] = field.schema.read(given.get(name), prefix + name, sourceOf(name));
     } else if (isRequired(field)) throw invalidParameter(prefix + name, "it is missing");
@@ -136,14 +146,14 @@ function checkRules(
   if (needsOneOf.length > 0 && !needsOneOf.some((name) => given.has(name))) {
     throw invalidParameter(prefix + needsOneOf[0], `it is missing; give ${listed(needsOneOf)}`);
   }
-  for (const [name, others] of Object.entries(excludes)) {
-    const other = given.has(name) ? others.find((other) => given.has(other)) : undefined;
+  for (const name in excludes) {
+    const other = given.has(name) ? excludes[name].find((other) => given.has(other)) : undefined;
     if (other === undefined) continue;
     throw invalidParameter(prefix + other, `it cannot be combined with ${name}`);
   }
-  for (const [name, other] of Object.entries(needs)) {
-    if (!given.has(name) || given.has(other)) continue;
-    throw invalidParameter(prefix + name, `it has no effect without ${other}`);
+  for (const name in needs) {
+    if (!given.has(name) || given.has(needs[name])) continue;
+    throw invalidParameter(prefix + name, `it has no effect without ${needs[name]}`);
   }
 }
 

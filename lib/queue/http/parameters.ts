@@ -18,7 +18,7 @@ import { readTime } from "../../base/time/times.ts";
 import type { Declaration, InputOf } from "./declaration.ts";
 import { requestId } from "./declarations/messages.ts";
 import { type HttpRequest, unreadableRequestError } from "./message.ts";
-import { readFields, unknownParameter } from "./object_schema.ts";
+import { type Fields, listOf, readFields, unknownParameter } from "./object_schema.ts";
 import { invalidParameter } from "./schema.ts";
 import { TrilogError } from "../../base/errors.ts";
 
@@ -39,6 +39,8 @@ const TOLERATED: ReadonlySet<string> = new Set([
   ...["producer_id", "consumer_id", "id", "message", "group", "max", "wait_seconds", "job"],
   ...["pause_seconds", "from", "broker", "cancel"],
 ]);
+
+const declaredFields = new WeakMap<Declaration, Fields>();
 
 export class Parameters {
   /** `inUrl` holds the names of the parameters from the path and the query string. */
@@ -72,8 +74,8 @@ export class Parameters {
    * is refused with `invalid_argument`, because a misspelled name would silently have no effect.
    */
   read<D extends Declaration>(route: D): InputOf<D> {
-    const { path, takes, rules = {}, isLenient = false } = route;
-    const fields = { ...path, ...takes };
+    const { takes, rules = {}, isLenient = false } = route;
+    const fields = declaredFields.getOrInsertComputed(route, () => ({ ...route.path, ...takes }));
     if (!isLenient || takes !== undefined) {
       const isKnown = (name: string) =>
         Object.hasOwn(fields, name) || (isLenient && TOLERATED.has(name));
@@ -84,13 +86,13 @@ export class Parameters {
     }
     const given = new Map<string, unknown>();
     const sources = new Map<string, JsonSource>();
-    for (const [name, { schema: { fromText }, alias = name }] of Object.entries(fields)) {
-      const value = this.rawValue([name, alias]);
+    for (const { name, field: { schema: { fromText }, alias = name } } of listOf(fields)) {
+      const givenName = this.values.has(name) ? name : alias;
+      const value = this.values.get(givenName);
       if (value === undefined || (isLenient && value === null)) continue;
       const isText = typeof value === "string" && (isLenient || this.inUrl.has(name));
       const isConverted = isText && fromText !== undefined;
       given.set(name, isConverted ? fromText(value) : value);
-      const givenName = this.values.has(name) ? name : alias;
       if (isConverted) sources.set(name, new JsonSource(() => value));
       else if (!this.inUrl.has(givenName)) sources.set(name, this.body.part(givenName));
     }
@@ -155,6 +157,7 @@ export class Parameters {
 }
 
 function queryOf(query: string): Iterable<[string, unknown]> {
+  if (query === "") return [];
   // `URLSearchParams` would silently replace an escape that is not UTF-8 with U+FFFD.
   try {
     decodeURIComponent(query.replaceAll("+", " "));

@@ -97,7 +97,7 @@ async function awaitEnd(
     if (exchange.isServerStopping()) stopping.abort();
   });
   try {
-    const signal = AbortSignal.any([exchange.signal, stopping.signal]);
+    const signal = AbortSignal.any([exchange.signal(), stopping.signal]);
     const bounds = { timeoutMs, signal, graceMs: GRACE_MS };
     const response = input.known_version === undefined
       ? await reader.awaitEnd("end", bounds)
@@ -151,7 +151,7 @@ async function* events(
   first: WireJobStatus,
 ): AsyncGenerator<string, void, void> {
   const ended = new AbortController();
-  const signal = AbortSignal.any([exchange.signal, ended.signal]);
+  const signal = AbortSignal.any([exchange.signal(), ended.signal]);
   const reader = readerOf(client, { ...exchange, remainingMs: () => Infinity }, input);
   const changes = reader.changesAfter(first, { timeoutMs: Infinity, signal });
   try {

@@ -6,26 +6,41 @@ import { unreadableRequestError } from "./message.ts";
 /** The end of a route whose last parameter is the whole rest of the path, with any slashes. */
 const KEY = "{key}";
 
-export function matchesRoute(route: string, path: string): boolean {
-  if (route.endsWith(KEY)) return path.startsWith(route.slice(0, -KEY.length));
-  const [expected, actual] = [route.split("/"), path.split("/")];
-  return expected.length === actual.length &&
-    expected.every((part, at) => part.startsWith("{") ? actual[at] !== "" : part === actual[at]);
-}
+export class RoutePath {
+  /** The part before `{key}`, or null if the route has no such parameter. */
+  private readonly prefix: string | null;
+  private readonly segments: readonly string[];
 
-/** Returns the values of parameters such as `{topic}` in a path that matches the route. */
-export function parametersInPath(route: string, path: string): [string, string | Uint8Array][] {
-  if (route.endsWith(KEY)) {
-    const rest = path.slice(route.length - KEY.length);
-    // The key may then be a parameter, because clients remove the segments `.` and `..` from a path.
-    return rest === "" ? [] : [["key", percentDecoded(rest)]];
+  constructor(readonly route: string) {
+    this.prefix = route.endsWith(KEY) ? route.slice(0, -KEY.length) : null;
+    this.segments = route.split("/");
   }
-  const actual = path.split("/");
-  // Valid names need no percent-encoding, so the value is not decoded. An escape is later refused as
-  // an invalid name.
-  return route.split("/").flatMap((part, at): [string, string][] =>
-    part.startsWith("{") ? [[part.slice(1, -1), actual[at]]] : []
-  );
+
+  /** `segments` are the parts of `path` between its slashes. */
+  matches(path: string, segments: readonly string[]): boolean {
+    if (this.prefix !== null) return path.startsWith(this.prefix);
+    return this.segments.length === segments.length &&
+      this.segments.every((part, at) =>
+        part.startsWith("{") ? segments[at] !== "" : part === segments[at]
+      );
+  }
+
+  /** Returns the values of parameters such as `{topic}` in a path that matches the route. */
+  parametersIn(path: string): [string, string | Uint8Array][] {
+    if (this.prefix !== null) {
+      const rest = path.slice(this.prefix.length);
+      // The key may then be a parameter, because clients remove the segments `.` and `..` from a path.
+      return rest === "" ? [] : [["key", percentDecoded(rest)]];
+    }
+    const actual = path.split("/");
+    const parameters: [string, string][] = [];
+    // Valid names need no percent-encoding, so the value is not decoded. An escape is later refused as
+    // an invalid name.
+    this.segments.forEach((part, at) => {
+      if (part.startsWith("{")) parameters.push([part.slice(1, -1), actual[at]]);
+    });
+    return parameters;
+  }
 }
 
 /** Returns bytes rather than text, because a key need not be UTF-8. */

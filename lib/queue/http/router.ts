@@ -4,7 +4,7 @@
  */
 
 import { utf8 } from "../../base/encoding/bytes.ts";
-import type { Clock } from "../../base/time/clock.ts";
+import { afterAbout, type Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
 import { limits } from "../../base/limits.ts";
@@ -28,7 +28,7 @@ import {
   wrongMethod,
 } from "./message.ts";
 import { Parameters } from "./parameters.ts";
-import { matchesRoute, parametersInPath } from "./route_paths.ts";
+import { RoutePath } from "./route_paths.ts";
 import { Sessions } from "./sessions.ts";
 import { labelledMetric } from "../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../base/metrics.ts";
@@ -68,6 +68,7 @@ export class HttpRouter {
   readonly counts = new RequestCounts();
   /** The routes, keyed by path and then by method. */
   private readonly routes = new Map<string, Map<string, Route>>();
+  private readonly paths = new Map<string, RoutePath>();
   private readonly expensiveRouteLock = new KeyedMutex<Route>(limits.httpConnections);
   private readonly sessions: Sessions;
   private readonly refusals: OtherClusterRefusals;
@@ -83,6 +84,7 @@ export class HttpRouter {
     ) {
       const methods = this.routes.get(route.path) ?? new Map<string, Route>();
       this.routes.set(route.path, methods.set(route.method, route));
+      this.paths.set(route.path, new RoutePath(route.path));
     }
   }
 
@@ -114,8 +116,13 @@ export class HttpRouter {
   }
 
   private methodsAt(path: string): ReadonlyMap<string, Route> | undefined {
-    const matches = (route: string) => matchesRoute(route, path);
-    return this.routes.get(path) ?? this.routes.get(this.routes.keys().find(matches) ?? path);
+    const methods = this.routes.get(path);
+    if (methods !== undefined) return methods;
+    const segments = path.split("/");
+    for (const candidate of this.paths.values()) {
+      if (candidate.matches(path, segments)) return this.routes.get(candidate.route);
+    }
+    return undefined;
   }
 
   /** Returns the route that starts a browser session. */
@@ -198,7 +205,7 @@ export class HttpRouter {
     principal: Principal,
   ): Promise<HttpResponse> {
     const { admission, managers, clock } = this.options;
-    const inPath = parametersInPath(route.path, request.path);
+    const inPath = this.paths.get(route.path)!.parametersIn(request.path);
     const parameters = Parameters.of(request, inPath, route.maxValues);
     admission.check(principal, route.method, route.path, parameters);
     const login = new AuthenticatedLogin(admission.access, principal);
@@ -216,10 +223,11 @@ export class HttpRouter {
     };
     const responseMs = limits.responseMs + (route.extraMs?.(parameters) ?? 0);
     const endMs = clock.monotonicMs() + responseMs;
-    const timeout = new AbortController();
+    let timeout: AbortController | undefined;
+    let signal: AbortSignal | undefined;
     const { promise: overdue, reject } = Promise.withResolvers<never>();
-    const timer = clock.after(responseMs + GRACE_MS, () => {
-      timeout.abort();
+    const timer = afterAbout(clock, responseMs + GRACE_MS, () => {
+      (timeout ??= new AbortController()).abort();
       const message = "Cannot determine the outcome of the request: it timed out";
       reject(new TrilogError("outcome_unknown", message));
     });
@@ -232,7 +240,13 @@ export class HttpRouter {
         reauthorize,
         managers: delegated(managers, login, request.from),
         parameters,
-        signal: AbortSignal.any([request.signal, timeout.signal, ...poll ? [poll.signal] : []]),
+        signal: () =>
+          signal ??= AbortSignal.any([
+            request.signal,
+            (timeout ??= new AbortController()).signal,
+            ...poll ? [poll.signal] : [],
+          ]),
+        isAbandoned: () => [request, timeout, poll].some((source) => source?.signal.aborted),
         isServerStopping: request.isServerStopping ?? (() => false),
         mayReadLog: (topic: string) => admission.access.mayReadLog(principal, topic),
         may: (permission: "inspect" | "consume" | "produce" | "admin", topic: string) =>

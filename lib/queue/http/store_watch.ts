@@ -59,7 +59,7 @@ export class StoreWatches {
     const lastEventId = lastEventIdOf(exchange);
     try {
       const { after, first } = await this.start(exchange, watch.prefix, lastEventId ?? watch.after);
-      const parts = this.parts(watch, first, exchange.signal);
+      const parts = this.parts(watch, first, exchange.signal());
       return { status: 200, headers: HEADERS, body: RETRY_FIELD + idField(after), parts };
     } catch (thrown) {
       const error = toTrilogError(thrown);

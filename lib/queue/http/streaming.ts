@@ -56,7 +56,7 @@ export async function stream(
   // A partition or a topic that is new since the last event is read from its first message.
   const at = resumeFrom.offsets.size > 0 ? "earliest" : from;
   const offsets = new Map(isOfOtherTopic(metadata) ? [] : resumeFrom.offsets);
-  const bounds = () => ({ deadlineMs: exchange.remainingMs(), signal: exchange.signal });
+  const bounds = () => ({ deadlineMs: exchange.remainingMs(), signal: exchange.signal() });
   const missing = metadata.partitions.filter(({ partition }) => !offsets.has(partition));
   const startOffsets = await Promise.all(
     missing.map(({ partition }) =>
@@ -72,7 +72,7 @@ export async function stream(
     : metadata;
   const cursor = { offsets, topicId: topicIdOf(current) };
   const headers = EVENT_STREAM_HEADERS;
-  const parts = new TopicEvents(client, current, cursor, exchange.signal).parts();
+  const parts = new TopicEvents(client, current, cursor, exchange.signal()).parts();
   return { status: 200, headers, body: `retry: 1000\n${idField(cursor)}`, parts };
 }
 

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from "node:http";
 import { concatBytes } from "../../base/encoding/bytes.ts";
-import type { Clock } from "../../base/time/clock.ts";
+import { afterAbout, type Clock } from "../../base/time/clock.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { unreadableRequestError } from "./message.ts";
 
@@ -49,7 +49,7 @@ export function bodyOf(
   return new Promise((resolve, reject) => {
     const declaredBytes = Number(request.headers["content-length"] ?? 0);
     const timer = declaredBytes > 0 || "transfer-encoding" in request.headers
-      ? clock.after(arrivalMs, () => stop(new LateBodyError()))
+      ? afterAbout(clock, arrivalMs, () => stop(new LateBodyError()))
       : null;
     const stop = (error: TrilogError) => {
       timer?.cancel();

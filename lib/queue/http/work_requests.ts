@@ -67,7 +67,7 @@ export function sendWorkRequest(
     settings: { ...UNCHANGED_SETTINGS, begins },
     maxBytes: MAX_RESPONSE_BYTES,
   };
-  const bounds = { deadlineMs: exchange.remainingMs(), signal: exchange.signal };
+  const bounds = { deadlineMs: exchange.remainingMs(), signal: exchange.signal() };
   const partitions = delegatedPartitions(client, exchange.principal, exchange.from);
   const access = { ...partitions, managers: client.managers };
   const coordinator = coordinatorPartitionOf(group);

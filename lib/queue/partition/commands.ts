@@ -209,7 +209,8 @@ const definitions = {
   }, JOB_IDS_LEVEL),
   /**
    * Does the work of one `append_unique` for each message of a batch, and is refused as a whole unless
-   * all ids and requests are new. The lists have one item for each message.
+   * all ids and requests are new. The lists have one item for each message. From
+   * `MERGED_REQUESTS_LEVEL` on, all messages may lack ids, and only `producerIds` then has items.
    */
   append_new_ids: defineCommand(190, {
     batch: t.binary,

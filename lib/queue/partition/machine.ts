@@ -10,6 +10,7 @@ import {
   BACKDATED_STATE_LEVEL,
   FIRST_SEQUENCE_LEVEL,
   levelOf,
+  MERGED_REQUESTS_LEVEL,
   TRANSACTIONS_LEVEL,
 } from "../../base/levels.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
@@ -479,7 +480,7 @@ export class PartitionMachine implements StateMachine {
     this.ids.requireCapacity(idHash, timeMs);
   }
 
-  /** Returns whether all these ids and requests are new, and whether `count` of each fit. */
+  /** Returns whether all these ids and requests are new, and whether they fit with `count` ids in all. */
   acceptsNewIds(
     keys: readonly string[],
     producerIds: readonly number[],
@@ -488,7 +489,7 @@ export class PartitionMachine implements StateMachine {
   ): boolean {
     const { requests } = this.senders;
     return requests instanceof RequestTable && this.ids.acceptsAll(keys, timeMs, count) &&
-      requests.acceptsAll(producerIds, timeMs, count);
+      requests.acceptsAll(producerIds, timeMs, Math.max(count, producerIds.length));
   }
 
   /**
@@ -561,7 +562,9 @@ export class PartitionMachine implements StateMachine {
     const { timeMs } = context;
     const keys = keysOf(command.idHashes);
     const { count } = headerOf(batch, context);
-    if ([keys, producerIds, dueAtMs, uniqueForMs].some(({ length }) => length !== count)) {
+    const idCount = keys.length === 0 && levelOf(context) >= MERGED_REQUESTS_LEVEL ? 0 : count;
+    const hasAllIds = [keys, dueAtMs, uniqueForMs].every(({ length }) => length === idCount);
+    if (!hasAllIds || producerIds.length !== count) {
       throw new TrilogError("invalid_batch", "Cannot append batch: each message must have one id");
     }
     if (!this.acceptsNewIds(keys, producerIds, timeMs)) {
@@ -574,6 +577,7 @@ export class PartitionMachine implements StateMachine {
     for (let at = 0; at < count; at += 1) {
       const offset = result.baseOffset + at;
       requests.accept({ producerId: producerIds[at] }, offset, timeMs);
+      if (idCount === 0) continue;
       this.ids.rememberKey(
         keys[at],
         offset,

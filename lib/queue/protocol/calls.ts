@@ -22,6 +22,7 @@ export interface Calls {
     options: {
       readonly deadlineMs: number;
       readonly checkLevel?: LevelCheck;
+      readonly paramsFor?: (level: number) => Packable;
       readonly mayBeLarge?: true | undefined;
     },
   ): Promise<Packable>;
@@ -63,7 +64,18 @@ export function callEncoded<Request>(
   request: Request,
   deadlineMs: number,
 ): Promise<Packable> {
-  const { name, request: codec, mayBeLarge } = method;
+  const { name, request: codec, mayBeLarge, olderForm } = method;
+  if (olderForm !== undefined) {
+    const params = codec.encode(request);
+    // The form is chosen as the request is sent. A second call could be overtaken by later ones.
+    const paramsFor = (level: number) => {
+      if (level >= olderForm.below) return params;
+      const older = olderForm.of(request);
+      levelCheckFor(method, older)(level);
+      return codec.encode(older);
+    };
+    return caller.call(address, name, params, { deadlineMs, paramsFor, mayBeLarge });
+  }
   const check = levelCheckFor(method, request);
   let serverLevel = Infinity;
   const checkLevel = (level: number) => check(serverLevel = level);

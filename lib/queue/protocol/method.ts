@@ -40,6 +40,8 @@ export interface Method<Request, Result> {
    * older server gets the request without them, instead of none at all.
    */
   readonly mayOmitLaterFields?: true;
+  /** Gives a request the form in which servers below a feature level understand it. */
+  readonly olderForm?: { readonly below: number; of(request: Request): Request };
   /** Marks a method whose request may contain a large batch, and so exceed the usual frame size. */
   readonly mayBeLarge?: true;
 }

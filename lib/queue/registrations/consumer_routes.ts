@@ -171,7 +171,7 @@ export class ConsumerRoutes {
   ): Promise<Reply> {
     const pin = consumer.pinOf(partition);
     const { topic } = consumer;
-    const bounds = { deadlineMs: remainingMs(), signal, pin };
+    const bounds = { deadlineMs: remainingMs(), signal: signal(), pin };
     return this.client.partitionRequest(topic, partition, method, request, bounds);
   }
 
@@ -210,7 +210,7 @@ export class ConsumerRoutes {
         const { partitions } = await this.client.topic(topic);
         await Promise.all(partitions.map(({ partition }) => {
           const request = { consumer: id };
-          const bounds = { deadlineMs: remainingMs(), signal };
+          const bounds = { deadlineMs: remainingMs(), signal: signal() };
           return this.client.partitionRequest(
             topic,
             partition,
@@ -262,8 +262,8 @@ function requestedPartition(consumer: Registered, { parameters }: Exchange): num
  * Throws if the client has disconnected, because a message that was dequeued for that client would
  * be lost.
  */
-function throwIfDisconnected({ signal }: Exchange): void {
-  if (signal.aborted) {
+function throwIfDisconnected({ isAbandoned }: Exchange): void {
+  if (isAbandoned()) {
     throw new TrilogError("cancelled", "Cannot consume: the client has disconnected");
   }
 }

@@ -25,7 +25,11 @@ async function ask(
     },
   } as unknown as ApiClient;
   const parameters = Parameters.of({ query, body: new Uint8Array() });
-  const exchange = { parameters, remainingMs: () => 1_000 } as unknown as Exchange;
+  const exchange = {
+    parameters,
+    remainingMs: () => 1_000,
+    signal: () => undefined,
+  } as unknown as Exchange;
   const answer = JSON.parse((await route(client).run(exchange)).body);
   return { ...answer, offsets: answer.messages.map(({ offset }: { offset: number }) => offset) };
 }

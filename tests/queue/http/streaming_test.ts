@@ -20,7 +20,7 @@ Deno.test("a stream returns a topic's messages, and resumes after the last event
     const exchange = {
       headers: { "last-event-id": lastId },
       parameters: Parameters.of({ query: "topic=t", body: new Uint8Array() }),
-      signal: new AbortController().signal,
+      signal: () => new AbortController().signal,
       remainingMs: () => 1_000,
     } as unknown as Exchange;
     const { parts } = await world.settle(stream(client, exchange, from));

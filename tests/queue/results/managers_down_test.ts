@@ -31,7 +31,7 @@ Deno.test("a new program uses existing queues and events without a majority of t
           managers: client.managers,
           principal: { kind: "peer" },
           reauthorize() {},
-          signal: new AbortController().signal,
+          signal: () => new AbortController().signal,
           remainingMs: () => 5_000,
         },
         { topic },

@@ -68,6 +68,16 @@ export class BrokerMetrics {
     this.produced.bytes += bytes;
   }
 
+  /**
+   * Corrects the counts of a merged batch, for which `recordProduce` was called, after its messages
+   * were appended separately. `results` are those of the first few of its `following` messages.
+   */
+  recordSeparated(following: number, results: readonly Pick<ProduceResponse, "duplicate">[]): void {
+    this.produced.batches += results.length;
+    this.produced.messages -= following - results.length;
+    this.produced.duplicates += results.filter(({ duplicate }) => duplicate).length;
+  }
+
   /** Records that a batch is no longer in flight, and returns its latency. */
   private finish(batchInFlight: { readonly sinceMs: number }): number {
     const latencyMs = this.clock.monotonicMs() - batchInFlight.sinceMs;

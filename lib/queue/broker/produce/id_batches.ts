@@ -4,11 +4,14 @@
  */
 
 import { concatBytes } from "../../../base/encoding/bytes.ts";
+import { TrilogError } from "../../../base/errors.ts";
 import { type BatchHeader, FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../batch/batch_header.ts";
 import { recordsAsStored } from "../../batch/batch_reader.ts";
 import { BatchBuilder } from "../../batch/batch_writer.ts";
+import type { MergedRequests } from "../../batch/merged_batch.ts";
 import type { CommandOf } from "../../partition/commands.ts";
 import { ID_HASH_BYTES, keyOf } from "../../partition/id_table.ts";
+import { MAX_UNIQUE_MESSAGES } from "../../protocol/mod.ts";
 import type { ServedPartition } from "../served_partition.ts";
 
 /** The differences between such timestamps fit into a varlong. */
@@ -26,35 +29,59 @@ export class ProposedIds {
 
   constructor(private readonly partition: ServedPartition) {}
 
-  /** Counts the ids of these messages as proposed until `propose` has ended. */
-  async during<T>(
-    messages: readonly { readonly idHash: Uint8Array }[],
-    propose: (keys: readonly string[], areDistinct: boolean) => Promise<T>,
-  ): Promise<T> {
-    const keys = messages.filter(({ idHash }) => idHash.length === ID_HASH_BYTES)
-      .map(({ idHash }) => keyOf(idHash));
-    const sizeBefore = this.keys.size;
+  /** Counts these ids as proposed until `propose` has ended. */
+  async during<T>(keys: readonly string[], propose: () => Promise<T>): Promise<T> {
     for (const key of keys) this.keys.add(key);
     try {
-      return await propose(keys, this.keys.size === sizeBefore + messages.length);
+      return await propose();
     } finally {
       for (const key of keys) this.keys.delete(key);
     }
   }
 
-  /** Returns whether the state machine will accept these distinct ids in one entry. */
-  mayMerge(keys: readonly string[], checked: readonly CheckedCommand[]): boolean {
+  /** Returns whether the state machine will accept these ids and requests in one entry. */
+  mayMerge(keys: readonly string[], producerIds: readonly number[]): boolean {
     const { machine, replica } = this.partition;
     // The ids in the unapplied entries of an earlier leader are unknown.
     if (replica.store.termAt(replica.appliedIndex) !== replica.raft.term) return false;
-    if (!checked.every(({ header }) => isMergeable(header))) return false;
-    const producerIds = checked.map(({ header }) => header.producerId);
-    return machine.acceptsNewIds(keys, producerIds, replica.logTimeMs(), this.keys.size);
+    const count = keys.length === 0 ? 0 : this.keys.size + keys.length;
+    return !keys.some((key) => this.keys.has(key)) &&
+      machine.acceptsNewIds(keys, producerIds, replica.logTimeMs(), count);
   }
 }
 
-function isMergeable(header: BatchHeader): boolean {
-  return header.count === 1 && header.compression === "none" && !header.isTransactional &&
+/** Returns the keys of the messages that have ids. */
+export function keysOfMessages(messages: readonly { readonly idHash: Uint8Array }[]): string[] {
+  return messages.filter(({ idHash }) => idHash.length === ID_HASH_BYTES)
+    .map(({ idHash }) => keyOf(idHash));
+}
+
+/** Throws `malformed` unless the lists of a merged request fit each other. */
+export function requireConsistent(merged: MergedRequests): void {
+  const { producerIds, idHashes, dueAtMs, uniqueForMs } = merged;
+  const idCount = idHashes.length === 0 ? 0 : producerIds.length;
+  const isConsistent = producerIds.length > 0 && producerIds.length <= MAX_UNIQUE_MESSAGES &&
+    producerIds.every((id) => id >= FIRST_SINGLE_BATCH_PRODUCER_ID) &&
+    idHashes.length === idCount * ID_HASH_BYTES &&
+    dueAtMs.length === idCount && uniqueForMs.length === idCount;
+  if (isConsistent) return;
+  const reason = `they must be 1 to ${MAX_UNIQUE_MESSAGES} single-batch requests, and either ` +
+    "all or none must have an id";
+  throw new TrilogError("malformed", `Cannot decode merged requests: ${reason}`);
+}
+
+/** Returns whether a client's merged batch can be stored as it is. */
+export function isStorable(header: BatchHeader, { producerIds }: MergedRequests): boolean {
+  return header.count === producerIds.length && header.producerId === producerIds[0] &&
+    isOfSingleRequest(header);
+}
+
+export function isMergeable(header: BatchHeader): boolean {
+  return header.count === 1 && isOfSingleRequest(header);
+}
+
+function isOfSingleRequest(header: BatchHeader): boolean {
+  return header.compression === "none" && !header.isTransactional &&
     header.producerId >= FIRST_SINGLE_BATCH_PRODUCER_ID && header.producerEpoch === 0 &&
     header.baseSequence === 0 && Math.abs(header.maxTimestampMs) <= MAX_TIMESTAMP_MS;
 }

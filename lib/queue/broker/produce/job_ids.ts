@@ -9,6 +9,7 @@ import {
   BACKDATED_STATE_LEVEL,
   ID_BATCHES_LEVEL,
   JOB_IDS_LEVEL,
+  MERGED_REQUESTS_LEVEL,
   TICK_GAPS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../base/levels.ts";
@@ -23,8 +24,9 @@ import {
   producerOf,
   readBatchHeader,
 } from "../../batch/batch_header.ts";
+import { type MergedRequests, separated } from "../../batch/merged_batch.ts";
 import { type CommandOf, encodeCommand, produceResponse } from "../../partition/commands.ts";
-import { requireIdHash } from "../../partition/id_table.ts";
+import { keysOf, requireIdHash } from "../../partition/id_table.ts";
 import { entriesOfLarge } from "../../partition/pieces.ts";
 import {
   type appendTickMethod,
@@ -39,7 +41,14 @@ import {
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { BrokerMetrics } from "../monitoring/broker_metrics.ts";
 import { type CoordinatorPreparation, requireLevel } from "../feature_level.ts";
-import { mergedCommand, ProposedIds } from "./id_batches.ts";
+import {
+  isMergeable,
+  isStorable,
+  keysOfMessages,
+  mergedCommand,
+  ProposedIds,
+  requireConsistent,
+} from "./id_batches.ts";
 import { checkBatch, checkUnlessLarge } from "./producing.ts";
 import { proposeBoundsCommand, type ServedPartition } from "../served_partition.ts";
 import { type RerunGuard, rerunGuardFor } from "./rerun_guard.ts";
@@ -50,11 +59,23 @@ import { type RerunGuard, rerunGuardFor } from "./rerun_guard.ts";
  */
 const IDLE_REMOVAL_MS = 60_000;
 const ACTION = "use job ids in";
+const LIFETIME = "the lifetime of the job id";
 
-type UniqueMessage = RequestOf<typeof appendUniqueMethod>["following"][number];
+type Request = RequestOf<typeof appendUniqueMethod>;
+type Response = ResponseOf<typeof appendUniqueMethod>;
+type AppendCall = Pick<Call, "caller" | "from" | "signal" | "principal">;
+type Metrics = Pick<BrokerMetrics, "recordProduce" | "recordMerged" | "recordSeparated">;
+type UniqueMessage = Request["following"][number];
 type UniqueCommand = CommandOf<"append_unique">;
 /** A batch of messages without ids, which is its own log entry. */
 type PlainBatch = { readonly kind: "batch"; readonly batch: Uint8Array };
+
+/** A request whose messages have batches of their own. `header` is null if the first is large. */
+interface CheckedRequest {
+  readonly request: Request;
+  readonly header: BatchHeader | null;
+  readonly guard: RerunGuard | null;
+}
 
 export class JobIds {
   private readonly removals: BackgroundTasks;
@@ -64,27 +85,72 @@ export class JobIds {
   constructor(
     private readonly coordinators: CoordinatorPreparation,
     private readonly clusterLevel: () => number | null,
-    private readonly metrics: Pick<BrokerMetrics, "recordProduce" | "recordMerged">,
+    private readonly metrics: Metrics,
     logger: Logger,
   ) {
     this.removals = new BackgroundTasks(logger, "cannot remove expired job ids");
   }
 
-  async append(
-    partition: ServedPartition,
-    given: RequestOf<typeof appendUniqueMethod>,
-    call: Pick<Call, "caller" | "from" | "signal" | "principal">,
-  ): Promise<ResponseOf<typeof appendUniqueMethod>> {
-    const { batch, idHash } = given;
-    const header = checkUnlessLarge(partition, batch);
+  async append(partition: ServedPartition, request: Request, call: AppendCall): Promise<Response> {
+    const { batch, merged } = request;
     const guard = rerunGuardFor(partition, call.principal);
-    if (header !== null) guard?.checkBatch(batch);
-    const request = guard === null ? given : withAllowedPrefix(given, guard);
-    await this.requireLevel(partition);
+    if (merged !== null) requireConsistent(merged);
+    const whole = merged && checkWhole(partition, batch, merged, guard);
+    const checked = whole === null ? checkSeparately(partition, request, guard) : null;
+    const hasIds = merged === null || merged.idHashes.length > 0;
+    // Requests with ids wait only here, so that none overtakes another. The others must not depend
+    // on the coordinators, which a rise of the level needs.
+    if (hasIds) await this.requireLevel(partition);
+    partition.trace.recordSender(producerOf(batch), call.caller.name, call.from);
+    const appended = whole && this.appendWhole(partition, batch, whole, merged!);
+    if (appended !== null) return await appended;
+    const separate = checked ?? checkSeparately(partition, request, guard);
+    if (merged === null) {
+      return await this.appendSeparately(partition, separate, call, this.metrics);
+    }
+    // The caller counts the whole batch, which is corrected here.
+    const response = hasIds
+      ? await this.appendSeparately(partition, separate, call, null)
+      : await appendWithoutIds(partition, separate.request, call);
+    this.metrics.recordSeparated(merged.producerIds.length - 1, response.following);
+    return response;
+  }
+
+  /** Appends a client's merged batch as one entry. Returns null if its messages need their own. */
+  private appendWhole(
+    partition: ServedPartition,
+    batch: Uint8Array,
+    { maxTimestampMs }: BatchHeader,
+    { producerIds, idHashes, dueAtMs, uniqueForMs }: MergedRequests,
+  ): Promise<Response> | null {
+    const { replica } = partition;
+    const keys = keysOf(idHashes);
+    const proposedIds = this.proposedIdsOf(partition);
+    const level = keys.length > 0 ? ID_BATCHES_LEVEL : MERGED_REQUESTS_LEVEL;
+    if (replica.level < level || !proposedIds.mayMerge(keys, producerIds)) return null;
+    const nowMs = replica.logTimeMs();
+    const command = {
+      kind: "append_new_ids",
+      batch,
+      idHashes,
+      producerIds,
+      dueAtMs: dueAtMs.map((dateMs) => dueTimeOf(partition, dateMs, maxTimestampMs, nowMs)),
+      uniqueForMs,
+      isHeld: keys.length > 0 && holdsNewIds(partition),
+    } as const;
+    return proposedIds.during(keys, () => appendMerged(partition, command));
+  }
+
+  private async appendSeparately(
+    partition: ServedPartition,
+    { request, header, guard }: CheckedRequest,
+    call: AppendCall,
+    metrics: Metrics | null,
+  ): Promise<Response> {
+    const { batch, idHash } = request;
     // A new partition can hold an id only now that its level has risen.
     const command = commandOf(partition, request);
     const { machine, replica, trace } = partition;
-    trace.recordSender(producerOf(batch), call.caller.name, call.from);
     const append = async (validated: BatchHeader) => {
       machine.requireCapacityForId(validated, idHash, replica.logTimeMs());
       requireMemoryForId(partition, idHash);
@@ -99,18 +165,24 @@ export class JobIds {
       }
       const responses = proposeAll(partition, [command, ...following]);
       for (const [at, { batch }] of following.entries()) {
-        void this.metrics.recordProduce(batch, responses.then((all) => resultOf(all[at + 1])));
+        void metrics?.recordProduce(batch, responses.then((all) => resultOf(all[at + 1])));
       }
       return await responses;
     };
     const messages = [request, ...request.following.slice(0, MAX_UNIQUE_MESSAGES - 1)];
-    return await this.proposedIdsOf(partition).during(messages, async (keys, areDistinct) => {
-      const merged = areDistinct && header !== null ? this.merge(partition, messages, keys) : null;
-      if (merged !== null) return await this.appendMerged(partition, merged, batch.length);
-      const [first, ...others] = header === null
-        ? await partition.largeBatches.admit(batch, "trilog", call.signal, append, null, guard)
-        : await append(header);
-      return { ...resultOf(first), following: untilRefusal(others, resultOf) };
+    const keys = keysOfMessages(messages);
+    const merged = header === null ? null : this.merge(partition, messages, keys);
+    return await this.proposedIdsOf(partition).during(keys, async () => {
+      if (merged !== null) {
+        const response = await appendMerged(partition, merged);
+        metrics?.recordMerged(response.following.length, merged.batch.length - batch.length);
+        return response;
+      }
+      return responseOf(
+        header === null
+          ? await partition.largeBatches.admit(batch, "trilog", call.signal, append, null, guard)
+          : await append(header),
+      );
     });
   }
 
@@ -126,34 +198,19 @@ export class JobIds {
     messages: readonly UniqueMessage[],
     keys: readonly string[],
   ): CommandOf<"append_new_ids"> | null {
-    if (messages.length === 1 || partition.replica.level < ID_BATCHES_LEVEL) return null;
+    if (messages.length === 1 || keys.length < messages.length) return null;
     const bytes = messages.reduce((sum, { batch }) => sum + batch.length, 0);
-    if (bytes > limits.batchBytes) return null;
+    if (partition.replica.level < ID_BATCHES_LEVEL || bytes > limits.batchBytes) return null;
+    const producerIds = messages.map(({ batch }) => producerOf(batch));
+    if (!this.proposedIdsOf(partition).mayMerge(keys, producerIds)) return null;
     const nowMs = partition.replica.logTimeMs();
     const checked = untilRefusal(messages, (message) => ({
       header: checkBatch(partition, message.batch),
       command: commandOf(partition, message, nowMs),
     }));
-    const mayMerge = checked.length === messages.length &&
-      this.proposedIdsOf(partition).mayMerge(keys, checked);
-    return mayMerge ? mergedCommand(checked, bytes) : null;
-  }
-
-  private async appendMerged(
-    partition: ServedPartition,
-    command: CommandOf<"append_new_ids">,
-    firstBytes: number,
-  ): Promise<ResponseOf<typeof appendUniqueMethod>> {
-    const { batch, producerIds } = command;
-    partition.memory.requireRoom("produce to", "job_ids");
-    partition.requireSpace("produce to", batch.length);
-    const { offset } = resultOf((await partition.replica.propose(encodeCommand(command))).response);
-    const [first, ...following] = producerIds.map((_, at) => ({
-      offset: offset + at,
-      duplicate: false,
-    }));
-    this.metrics.recordMerged(following.length, batch.length - firstBytes);
-    return { ...first, following };
+    const areMergeable = checked.length === messages.length &&
+      checked.every(({ header }) => isMergeable(header));
+    return areMergeable ? mergedCommand(checked, bytes) : null;
   }
 
   async appendTick(
@@ -211,9 +268,70 @@ export class JobIds {
   }
 }
 
-function withAllowedPrefix(request: RequestOf<typeof appendUniqueMethod>, guard: RerunGuard) {
+/** Returns the header of a merged batch, or null if one of its messages will be refused. */
+function checkWhole(
+  partition: ServedPartition,
+  batch: Uint8Array,
+  merged: MergedRequests,
+  guard: RerunGuard | null,
+): BatchHeader | null {
+  const [header = null] = untilRefusal([batch], () => {
+    const header = checkBatch(partition, batch);
+    guard?.checkBatch(batch);
+    for (const uniqueForMs of merged.uniqueForMs) validDelayMs(LIFETIME, uniqueForMs);
+    return header;
+  });
+  return header !== null && isStorable(header, merged) ? header : null;
+}
+
+/** Validates the first message, and drops the others from the first forbidden one on. */
+function checkSeparately(
+  partition: ServedPartition,
+  given: Request,
+  guard: RerunGuard | null,
+): CheckedRequest {
+  const request: Request = given.merged === null ? given : separated(given);
+  const header = checkUnlessLarge(partition, request.batch);
+  if (guard === null) return { request, header, guard };
+  if (header !== null) guard.checkBatch(request.batch);
   const { length } = untilRefusal(request.following, ({ batch }) => guard.checkBatch(batch));
-  return { ...request, following: request.following.slice(0, length) };
+  return { request: { ...request, following: request.following.slice(0, length) }, header, guard };
+}
+
+async function appendMerged(
+  partition: ServedPartition,
+  command: CommandOf<"append_new_ids">,
+): Promise<Response> {
+  const { batch, idHashes, producerIds } = command;
+  partition.memory.requireRoom("produce to", idHashes.length > 0 ? "job_ids" : undefined);
+  partition.requireSpace("produce to", batch.length);
+  const { offset } = resultOf((await partition.replica.propose(encodeCommand(command))).response);
+  const following = producerIds.slice(1).map((_, at) => ({
+    offset: offset + at + 1,
+    duplicate: false,
+  }));
+  return { offset, duplicate: false, following };
+}
+
+/** Appends each message as the entry that its own `produce` request would have caused. */
+async function appendWithoutIds(
+  partition: ServedPartition,
+  request: Request,
+  { caller, from }: AppendCall,
+): Promise<Response> {
+  const first = plainBatchOf(partition, request.batch);
+  const following = untilRefusal(request.following, ({ batch }) => plainBatchOf(partition, batch));
+  const bytes = following.reduce((sum, { batch }) => sum + batch.length, first.batch.length);
+  partition.memory.requireRoom("produce to");
+  partition.requireSpace("produce to", bytes);
+  for (const { batch } of following) {
+    partition.trace.recordSender(producerOf(batch), caller.name, from);
+  }
+  return responseOf(await proposeAll(partition, [first, ...following]));
+}
+
+function responseOf([first, ...others]: readonly Packable[]): Response {
+  return { ...resultOf(first), following: untilRefusal(others, resultOf) };
 }
 
 /** A duplicate adds nothing, so its sender still gets the original job while the memory is full. */
@@ -223,21 +341,31 @@ function requireMemoryForId({ machine, memory, replica }: ServedPartition, idHas
 }
 
 function commandOf(
-  { replica, holdsIds }: ServedPartition,
+  partition: ServedPartition,
   message: UniqueMessage,
-  nowMs = replica.logTimeMs(),
+  nowMs = partition.replica.logTimeMs(),
 ): UniqueCommand {
   const { batch, idHash, uniqueForMs } = message;
   requireIdHash(idHash);
-  validDelayMs("the lifetime of the job id", uniqueForMs);
+  validDelayMs(LIFETIME, uniqueForMs);
   const sentAtMs = message.dueAtMs === 0 ? 0 : readBatchHeader(batch).maxTimestampMs;
+  const dueAtMs = dueTimeOf(partition, message.dueAtMs, sentAtMs, nowMs);
+  const isHeld = holdsNewIds(partition);
+  return { kind: "append_unique", batch, idHash, dueAtMs, uniqueForMs, isHeld };
+}
+
+/** Converts the date at which a job is due, or 0 if it has no delay, into log time. */
+function dueTimeOf({ replica }: ServedPartition, dateMs: number, sentAtMs: number, nowMs: number) {
+  if (dateMs === 0) return 0;
   // The coming time step will postpone the id, so a date from after the jump is backdated like the log.
   const lagMs = replica.level >= BACKDATED_STATE_LEVEL ? replica.time.settledSteps.lagMs : 0;
   const leadMs = Math.min(lagMs, Math.max(0, sentAtMs - nowMs));
-  const dueAtMs = Math.max(0, replica.time.toLogTime(message.dueAtMs, nowMs, sentAtMs) - leadMs);
-  // `held_ids.ts` later holds the ids that arrive before the option or before its feature level.
-  const isHeld = replica.level >= WORKFLOWS_LEVEL && holdsIds();
-  return { kind: "append_unique", batch, idHash, dueAtMs, uniqueForMs, isHeld };
+  return Math.max(0, replica.time.toLogTime(dateMs, nowMs, sentAtMs) - leadMs);
+}
+
+/** `held_ids.ts` later holds the ids that arrive before the option or before its feature level. */
+function holdsNewIds({ replica, holdsIds }: ServedPartition): boolean {
+  return replica.level >= WORKFLOWS_LEVEL && holdsIds();
 }
 
 /**

@@ -76,6 +76,8 @@ export interface RequestOptions {
   readonly deadlineMs: number;
   /** After this signal is aborted, failed attempts are not retried. */
   readonly signal?: AbortSignal | undefined;
+  /** If set, the request ends with its first failed attempt. */
+  readonly isSingleAttempt?: true | undefined;
   /** If set, the request fails when the topic has been deleted and created again. */
   readonly pin?: PartitionPin | undefined;
   /**

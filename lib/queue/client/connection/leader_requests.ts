@@ -25,7 +25,7 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
   partition: number,
   method: Method<Request, Result>,
   request: Omit<Request, keyof PartitionRequest>,
-  { deadlineMs, signal, pin, group, onUnknownOutcome, attempts }: RequestOptions,
+  { deadlineMs, signal, pin, group, onUnknownOutcome, attempts, isSingleAttempt }: RequestOptions,
 ): Promise<Result> {
   let isLost = false;
   if (group !== undefined) {
@@ -68,7 +68,7 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
     const delayMs = route === null ? noRouteDelayMs : client.noteFailure(route, error);
     const backoffMs = attempts?.failed(error) ?? 0;
     if (delayMs === null) return null;
-    return signal?.aborted ? Infinity : Math.max(delayMs, backoffMs);
+    return isSingleAttempt || signal?.aborted ? Infinity : Math.max(delayMs, backoffMs);
   });
   if (result.kind === "answered") return result.response;
   throw failureOf(result, method, isLost || retry.mayHaveHappened);

@@ -3,7 +3,7 @@
  * jobs of each partition are stored in their given order.
  */
 
-import { utf8 } from "../../../base/encoding/bytes.ts";
+import { shortUtf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
 import { retriesExhaustedError } from "../../../base/async/retry.ts";
@@ -91,10 +91,22 @@ export async function enqueueBatch(
 
 /** The leader that answers a repetition may stop before jobs that a lost attempt has stored. */
 function errorOf({ mayBeStored }: Append, error: TrilogError): TrilogError {
-  if (!mayBeStored) return error;
+  return mayBeStored ? errorAfterLostAttempt(error) : error;
+}
+
+/** Returns the error to report for a job that an attempt without a response may have stored. */
+export function errorAfterLostAttempt(error: TrilogError): TrilogError {
   return error.code === "cancelled"
     ? retriesExhaustedError(error, true)
     : refusalAfterLostAttempt(error);
+}
+
+/** Returns a job's partition. `seed` selects it for a job without a key or an id. */
+export function partitionOfJob(job: EncodedJob, partitions: number, seed: number): number {
+  const { id, partition, message: { key } } = job;
+  const selector = key ?? (id === undefined ? null : shortUtf8(id));
+  return partition ??
+    (selector === null ? seed % partitions : partitionOfKey(selector, partitions));
 }
 
 /** All jobs without a key or an id go to the one partition that `seed` selects. */
@@ -104,10 +116,9 @@ function appendsByPartition(
   seed: number,
 ): Append[][] {
   const plan = new Map<number, Append[]>();
-  for (const [index, { id, partition: given, message: { key, sizeBytes } }] of jobs.entries()) {
-    const selector = key ?? (id === undefined ? null : utf8(id));
-    const partition = given ??
-      (selector === null ? seed % partitions : partitionOfKey(selector, partitions));
+  for (const [index, job] of jobs.entries()) {
+    const { id, message: { sizeBytes } } = job;
+    const partition = partitionOfJob(job, partitions, seed);
     const appends = plan.get(partition) ?? [];
     plan.set(partition, appends);
     const last = appends.at(-1);

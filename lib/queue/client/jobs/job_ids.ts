@@ -1,16 +1,23 @@
 /** This module sends messages that have a job id, and looks up and forgets such ids. */
 
-import { shortUtf8, viewOf } from "../../../base/encoding/bytes.ts";
+import { concatBytes, shortUtf8, viewOf } from "../../../base/encoding/bytes.ts";
 import { truncatedSha256 } from "../../../base/encoding/sha256.ts";
 import { toTrilogError } from "../../../base/errors.ts";
+import { MERGED_REQUESTS_LEVEL } from "../../../base/levels.ts";
+import { limits } from "../../../base/limits.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../batch/batch_header.ts";
+import { BatchBuilder, RECORD_OVERHEAD_BYTES } from "../../batch/batch_writer.ts";
+import { separated, type SeparateRequest } from "../../batch/merged_batch.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import {
   appendUniqueMethod,
   findIdMethod,
   forgetIdsMethod,
+  MAX_UNIQUE_MESSAGES,
+  type RequestOf,
   type TopicMetadata,
 } from "../../protocol/mod.ts";
-import type { PartitionRequests, RequestOptions } from "../connection/access.ts";
+import type { PartitionRequest, PartitionRequests, RequestOptions } from "../connection/access.ts";
 import { formatJobAddress, parseJobAddress } from "./job_address.ts";
 import { validJobId } from "./job_message.ts";
 import { FRAMING_BYTES, singleMessageBatch } from "../producer/one_message.ts";
@@ -46,6 +53,18 @@ export interface UniqueOptions {
 export interface UniqueJob extends Omit<UniqueOptions, "deadlineMs"> {
   readonly message: EncodedMessage;
 }
+
+/** A job that shares a batch with others, and keeps its own identity. */
+export interface MergedJob extends Omit<UniqueJob, "id"> {
+  readonly id: string | undefined;
+}
+
+type AppendRequest = Omit<RequestOf<typeof appendUniqueMethod>, keyof PartitionRequest>;
+
+const appendMergedMethod: typeof appendUniqueMethod = {
+  ...appendUniqueMethod,
+  olderForm: { below: MERGED_REQUESTS_LEVEL, of: separated },
+};
 
 /** The batch of a single-batch request, whose messages have no ids. */
 export interface PlainJobs {
@@ -96,7 +115,9 @@ export async function appendUniquePrefix(
   jobs: readonly [UniqueJob, ...(UniqueJob | PlainJobs)[]],
   options: Omit<RequestOptions, "pin" | "append">,
 ): Promise<UniqueDelivery[]> {
-  const [first, ...others] = messagesOf(jobs, access.clock.wallMs());
+  const nowMs = access.clock.wallMs();
+  // The message of a single job may share its bytes with the caller, so it is encoded at once.
+  const messages = areMergeable(jobs) ? null : messagesOf(jobs, nowMs);
   const selectors = jobs.map((job) =>
     "batch" in job ? job.partition : job.partition ?? job.message.key?.slice() ?? job.id
   );
@@ -109,19 +130,22 @@ export async function appendUniquePrefix(
     const [partition] = targets;
     if (partition >= partitions.length) throw noSuchPartition(topic, partition, partitions.length);
     const end = targets.findIndex((target) => target !== partition);
-    const request = { ...first, following: end < 0 ? others : others.slice(0, end - 1) };
+    const count = end < 0 ? jobs.length : end;
+    const isMerged = messages === null && count > 1;
+    const request = isMerged
+      ? mergedRequest(jobs.slice(0, count) as UniqueJob[], nowMs)
+      : separateRequest(messages?.slice(0, count) ?? messagesOf([jobs[0]], nowMs));
     const pin = { raftGroupId: partitions[partition].raftGroupId };
     const bytes = request.following.reduce(
       (sum, next) => sum + next.batch.length,
-      first.batch.length,
+      request.batch.length,
     );
-    const append = { entries: 1 + request.following.length, bytes };
     const { following, ...result } = await access.partitionRequest(
       topic,
       partition,
-      appendUniqueMethod,
+      isMerged ? appendMergedMethod : appendUniqueMethod,
       request,
-      { ...options, pin, append },
+      { ...options, pin, append: { entries: count, bytes } },
     );
     return [result, ...following].map(({ offset, duplicate }) => ({
       partition,
@@ -129,6 +153,42 @@ export async function appendUniquePrefix(
       duplicate,
     }));
   });
+}
+
+function areMergeable(jobs: readonly (UniqueJob | PlainJobs)[]): boolean {
+  let bytes = 0;
+  return jobs.length > 1 && jobs.length <= MAX_UNIQUE_MESSAGES &&
+    jobs.every((job) =>
+      "message" in job && job.message.timestampMs === undefined &&
+      (bytes += job.message.sizeBytes) <= limits.messageBytes
+    );
+}
+
+function separateRequest([first, ...following]: readonly SeparateRequest[]): AppendRequest {
+  return { ...first, following, merged: null };
+}
+
+/** Returns the request for jobs that fit into one batch. Either all or none of them have an id. */
+export function mergedRequest(jobs: readonly MergedJob[], nowMs: number): AppendRequest {
+  const builder = new BatchBuilder(
+    jobs.reduce((sum, job) => sum + job.message.sizeBytes + RECORD_OVERHEAD_BYTES, FRAMING_BYTES),
+  );
+  for (const { message: { key, value, headers } } of jobs) builder.add(key, value, nowMs, headers);
+  const producerIds = jobs.map(({ identity }) => FIRST_SINGLE_BATCH_PRODUCER_ID + identity);
+  const withIds = jobs[0].id === undefined ? [] : jobs;
+  return {
+    batch: builder.finish({ producerId: producerIds[0], producerEpoch: 0, baseSequence: 0 }),
+    idHash: NO_ID,
+    dueAtMs: 0,
+    uniqueForMs: 0,
+    following: [],
+    merged: {
+      producerIds,
+      idHashes: concatBytes(withIds.map(({ id }) => idHashOf(validJobId(id!)))),
+      dueAtMs: withIds.map(({ dueAtMs }) => dueAtMs),
+      uniqueForMs: withIds.map(({ uniqueForMs }) => uniqueForMs),
+    },
+  };
 }
 
 /** The batches share one buffer, because allocating one costs more than encoding a small job. */

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { JOB_IDS_LEVEL, TICK_GAPS_LEVEL } from "../../../base/levels.ts";
+import { JOB_IDS_LEVEL, MERGED_REQUESTS_LEVEL, TICK_GAPS_LEVEL } from "../../../base/levels.ts";
 import { batchMethod, method, partitionFields, readMethod } from "../method.ts";
 
 /**
@@ -29,6 +29,15 @@ const uniqueFields = {
   dueAtMs: t.whole,
   uniqueForMs: t.whole,
 };
+
+/** The lists have one item for each message. Without ids, all but the first are empty. */
+const mergedRequests = t.record({
+  /** The producer id that each message would have in a batch of its own. */
+  producerIds: t.list(t.whole),
+  idHashes: t.binary,
+  dueAtMs: t.list(t.whole),
+  uniqueForMs: t.list(t.whole),
+});
 
 const appendedFields = {
   /** The offset of the new message or, for a duplicate, of the original one. */
@@ -64,6 +73,11 @@ export const appendUniqueMethod = batchMethod(
         uniqueForMs,
       }),
     })),
+    /**
+     * If this is set, `batch` holds several messages, and the fields between them are empty. Each
+     * message gets the result that it would get in a batch of its own, as the first or a following one.
+     */
+    merged: t.since(MERGED_REQUESTS_LEVEL, t.nullable(mergedRequests), null),
   },
   t.record({
     ...appendedFields,

@@ -40,7 +40,12 @@ export class JobAdder {
   constructor(private readonly ledger: JobLedger, private readonly session: () => Session) {}
 
   /** Resolves with a call whose value is the messages. Only HTTP clients repeat their requests. */
-  add(plans: readonly JobPlan[], via: Via, repeats = false): Promise<Call<Message[]>> {
+  add(
+    plans: readonly JobPlan[],
+    via: Via,
+    repeats = false,
+    address?: string,
+  ): Promise<Call<Message[]>> {
     const session = this.session();
     const { topic } = this.ledger.settings;
     return session.send(topic, via, async (call) => {
@@ -48,10 +53,18 @@ export class JobAdder {
         this.create(call, id === undefined || via === "kafka" ? plan : { ...plan, id })
       );
       if (via === "library") await this.addByLibrary(session, additions);
-      else if (via === "http") await this.addByHttp(session, additions, repeats);
+      else if (via === "http") await this.addByHttp(session, additions, repeats, address);
       else await this.addByKafka(session, additions);
       return additions.map(({ message }) => message);
     });
+  }
+
+  /** Adds each job by a call of its own. The calls use one server, so that they can share appends. */
+  async addAtOnce(plans: readonly JobPlan[], via: Via, repeats: boolean): Promise<Call<Message[]>> {
+    const { random, addresses } = this.session();
+    const address = random.pick(addresses);
+    const calls = await Promise.all(plans.map((plan) => this.add([plan], via, repeats, address)));
+    return calls.find(({ outcome }) => outcome !== "done") ?? calls[0];
   }
 
   /**
@@ -205,7 +218,12 @@ export class JobAdder {
     }
   }
 
-  private async addByHttp(session: Session, additions: readonly Addition[], repeats: boolean) {
+  private async addByHttp(
+    session: Session,
+    additions: readonly Addition[],
+    repeats: boolean,
+    address?: string,
+  ) {
     const messages = additions.map(({ message, plan }) => ({
       text: message.body,
       id: plan.id,
@@ -220,7 +238,12 @@ export class JobAdder {
       ...repeats && { request_id: additions[0].message.id },
     };
     const route = `POST /topics/${this.ledger.settings.topic}/messages`;
-    const send = () => session.http<ItemResult & { results?: ItemResult[] }>(route, fields);
+    const send = () =>
+      session.http<ItemResult & { results?: ItemResult[] }>(
+        route,
+        fields,
+        address === undefined ? {} : { address },
+      );
     try {
       const response = await send();
       for (const [at, result] of (response.results ?? [response]).entries()) {

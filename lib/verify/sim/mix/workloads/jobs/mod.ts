@@ -45,6 +45,19 @@ const CLIENT_ACTIONS = {
       ).join("; "),
     run: ({ jobs, via, repeats }, { adder }) => adder.add(jobs, via, repeats),
   }),
+  add_jobs_at_once: action({
+    role: "client",
+    summary: "concurrent calls of a program add one job each",
+    atMost: 4,
+    draw: (random, _, settings) => ({
+      jobs: Array.from({ length: random.pick([6, 12]) }, () => drawJob(random, settings)),
+      via: drawVia(random, settings),
+      repeats: random.chance(0.5),
+    }),
+    describe: ({ jobs, via }) =>
+      `${jobs.length} concurrent calls add one job each through the front end ${via}`,
+    run: ({ jobs, via, repeats }, { adder }) => adder.addAtOnce(jobs, via, repeats),
+  }),
   cancel_job: action({
     role: "client",
     summary: "a program cancels a job by its address or its id",
