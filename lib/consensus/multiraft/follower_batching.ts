@@ -18,6 +18,8 @@ import type { Input, ReplicaId } from "../raft/types.ts";
 const BATCH_INTERVAL_MS = 25;
 /** The time between two checks for overdue acknowledgements. */
 const CHECK_INTERVAL_MS = 4;
+/** A timer may fire this late. */
+const TIMER_SLACK_MS = 1;
 /**
  * An acknowledgement is overdue after `OVERDUE_FACTOR` times the usual delay of the faster follower,
  * but not before `MIN_OVERDUE_MS`.
@@ -50,6 +52,8 @@ export class FollowerBatcher {
   private lastProposalMs = -Infinity;
   private batchDueMs = Infinity;
   private timer: Timer | null = null;
+  /** Whether the timer waits for the batch, because no acknowledgement was pending at the last check. */
+  private awaitsBatch = false;
 
   constructor(
     private readonly self: ReplicaId,
@@ -65,8 +69,9 @@ export class FollowerBatcher {
    * proposal.
    */
   beforeProposal(leader: BatchingLeader, nowMs: number): void {
-    const isBusy = nowMs - this.lastProposalMs < this.intervalMs / 2;
+    const isBusy = nowMs - this.lastProposalMs < this.intervalMs;
     this.lastProposalMs = nowMs;
+    if (this.awaitsBatch && this.batchDueMs - nowMs > CHECK_INTERVAL_MS) this.scheduleCheck();
     const { role, deferredFollower, membership: { voters } } = leader.raft;
     if (!isBusy || role !== "leader" || deferredFollower !== null) return;
     if (voters.length !== 3 || !voters.includes(this.self)) return;
@@ -84,6 +89,7 @@ export class FollowerBatcher {
     if (this.deferring.size > 0) return;
     this.timer?.cancel();
     this.timer = null;
+    this.awaitsBatch = false;
   }
 
   /**
@@ -99,13 +105,19 @@ export class FollowerBatcher {
     return isSlower ? [other, next] : [next, other];
   }
 
-  private scheduleCheck(): void {
-    this.timer = this.clock.after(Math.min(CHECK_INTERVAL_MS, this.intervalMs), () => this.check());
+  private scheduleCheck(awaitsBatch = false): void {
+    this.timer?.cancel();
+    this.awaitsBatch = awaitsBatch;
+    const delayMs = awaitsBatch
+      ? this.batchDueMs - this.clock.monotonicMs() - TIMER_SLACK_MS
+      : Math.min(CHECK_INTERVAL_MS, this.intervalMs);
+    this.timer = this.clock.after(delayMs, () => this.check());
   }
 
   /** Ends the deferrals whose batch is due or whose immediate follower is overdue. */
   private check(): void {
     this.timer = null;
+    this.awaitsBatch = false;
     const nowMs = this.clock.monotonicMs();
     // The batch is sent now if the next check would be too late for it.
     const isBatchDue = nowMs + CHECK_INTERVAL_MS > this.batchDueMs;
@@ -120,7 +132,11 @@ export class FollowerBatcher {
       }
       this.deferring.delete(leader);
     }
-    if (this.deferring.size > 0) this.scheduleCheck();
+    if (this.deferring.size === 0) return;
+    const isPending = this.deferring.entries()
+      .some(([{ raft }, immediate]) => raft.unacknowledgedSinceMs(immediate) !== null);
+    // While proposals keep arriving, a long timer would only be cancelled again.
+    this.scheduleCheck(!isPending && nowMs - this.lastProposalMs > CHECK_INTERVAL_MS / 2);
   }
 
   /**

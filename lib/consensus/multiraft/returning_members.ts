@@ -17,6 +17,11 @@ export class ReturningMembers {
 
   constructor(private readonly wake: (replica: Replica) => void) {}
 
+  /** Whether no group waits to be woken. */
+  get isIdle(): boolean {
+    return this.waiting.size === 0;
+  }
+
   /** Wakes or queues a local leader after a member of its group has opened its replica. */
   onMemberOpened(leader: Replica, nowMs: number): void {
     if (!leader.quiescent) return;
