@@ -4,8 +4,8 @@
  * Several folders show between which commits a loss appeared. It prints medians and writes no file.
  *
  *     --only LOAD,...   any of jobs, results, steps, children, ids, ids-one-server, delays, failovers,
- *                       workflow-steps, workflow-ids and steady, which needs Go (default: all)
- *                       and commands, python and python-worker
+ *                       http, trickle, bulk, sqs, commands, python, python-worker, workflow-steps,
+ *                       workflow-ids and steady, which needs Go (default: all)
  *     --starts N        how often the servers are started afresh (default 3)
  *     --rounds N        the number of measurements after each start (default 5)
  *     --kills N         the number of failovers of each build, after a single start (default 100)
@@ -27,6 +27,7 @@ import {
 import { type OpenQueue, openWorkflow, trilogJobs } from "./job_queues.ts";
 import { concurrentAdds, delayedJobs, failovers, type Round } from "./jobs/build_loads.ts";
 import { pythonAdds, pythonWorker, shortCommands } from "./jobs/script_loads.ts";
+import { bulkMessages, httpAdds, sqsMessages, steadyJobs } from "./jobs/server_loads.ts";
 import { SteadyClient } from "./peers/steady_client.ts";
 import { trilog } from "./peers/trilog.ts";
 import { trilogChildren, trilogSteps } from "./steps/trilog_loads.ts";
@@ -95,6 +96,23 @@ const LOADS: Record<string, Load> = {
   ids: addsOn(3, "three servers"),
   "ids-one-server": addsOn(1, "one server"),
   "workflow-ids": addsOn(3, "a workflow", openWorkflow),
+  http: {
+    rows: ["HTTP adds a second", "us of the servers' processor time for each"],
+    start: (harness, library) => httpAdds(harness, library, scaled(3_000)),
+  },
+  trickle: {
+    rows: ["50 jobs a second: ms of the servers' processor time", "median ms until the handler"],
+    warmUps: 1,
+    start: (harness, library) => steadyJobs(harness, library, scaled(1_000), scaled(100)),
+  },
+  bulk: {
+    rows: ["messages a second from one producer"],
+    start: (harness, library) => bulkMessages(harness, library, scaled(100_000)),
+  },
+  sqs: {
+    rows: ["SQS messages sent, received and deleted a second"],
+    start: (harness, library) => sqsMessages(harness, library, scaled(1_000)),
+  },
   delays: {
     rows: ["ms by which a delayed job is late: median", "99 % of them"],
     warmUps: 1,

@@ -15,7 +15,7 @@ export type Round = () => Promise<readonly number[]>;
 const CALLERS = 1_000;
 /** A partition takes only about 280,000 requests a minute, so a new queue follows after these. */
 const IDS_PER_QUEUE = 200_000;
-const NAME = "jobs";
+export const QUEUE_NAME = "jobs";
 /** The time for a restarted server to reconnect and catch up. */
 const REJOIN_MS = 1_200;
 
@@ -27,9 +27,9 @@ async function startOneServer(harness: Harness, library: typeof Client) {
   return { servers, client };
 }
 
-async function startWithQueue(harness: Harness, library: typeof Client) {
+export async function startWithQueue(harness: Harness, library: typeof Client) {
   const started = await startServers(harness, library);
-  const queue = started.client.queue<number, number>(NAME);
+  const queue = started.client.queue<number, number>(QUEUE_NAME);
   await queue.counts();
   await started.servers.waitForSize(3, 3);
   await started.servers.cluster.leadersSettled();
@@ -102,8 +102,8 @@ export async function failovers(harness: Harness, library: typeof Client): Promi
     // The job tells the client of leaders that have moved.
     await runJob();
     const { address } = kills++ % 2 === 0
-      ? await client.route(NAME, 0)
-      : await client.route(COORDINATOR_TOPIC, coordinatorPartitionOf(NAME));
+      ? await client.route(QUEUE_NAME, 0)
+      : await client.route(COORDINATOR_TOPIC, coordinatorPartitionOf(QUEUE_NAME));
     const at = servers.addresses.indexOf(address);
     const startMs = nowMs();
     Deno.kill(pids[at], "SIGKILL");
