@@ -79,8 +79,8 @@ export class RecentRequests<Id, Result extends { readonly timeMs: number }> {
 
   /** Adds the next response from a snapshot without evicting anything. */
   restore(id: Id, response: Result): void {
-    if (!this.responses.has(id)) this.order.push(id);
-    this.responses.set(id, response);
+    const { size } = this.responses;
+    if (this.responses.set(id, response).size > size) this.order.push(id);
   }
 
   /** Adds `stepMs` to the timestamps from `fromMs` on. */

@@ -41,6 +41,29 @@ export function shortUtf8(text: string): Uint8Array {
   return bytes;
 }
 
+/** A pool stays in memory as long as any of its views, so it is small. */
+const POOL_BYTES = 8 * 1024;
+const MAX_POOLED_BYTES = 512;
+let pool = new Uint8Array(0);
+let poolUsed = 0;
+
+/**
+ * Like {@link utf8}, but a short ASCII text becomes a view of a shared buffer. A buffer of its own is
+ * expensive to create, and more so to collect once it has outlived a garbage collection.
+ */
+export function pooledUtf8(text: string): Uint8Array {
+  const { length } = text;
+  if (length > MAX_POOLED_BYTES) return utf8(text);
+  if (length > pool.length - poolUsed) [pool, poolUsed] = [new Uint8Array(POOL_BYTES), 0];
+  const [bytes, start] = [pool, poolUsed];
+  for (let at = 0; at < length; at += 1) {
+    const code = text.charCodeAt(at);
+    if (code > 0x7f) return utf8(text);
+    bytes[start + at] = code;
+  }
+  return bytes.subarray(start, poolUsed += length);
+}
+
 /** Returns the size of a well-formed string in UTF-8, without encoding it. */
 export function utf8Length(text: string): number {
   let length = text.length;
@@ -63,7 +86,10 @@ export function textOf(bytes: Uint8Array): string {
 
 /** Decodes UTF-8 for display. Invalid bytes are replaced by U+FFFD. */
 export function displayText(bytes: Uint8Array): string {
-  return lenientDecoder.decode(bytes);
+  // Most texts are short names, for which a call of the decoder would cost the most.
+  let bits = bytes.length > HEAP_ARRAY_BYTES ? 0x80 : 0;
+  for (let at = 0; bits < 0x80 && at < bytes.length; at += 1) bits |= bytes[at];
+  return bits < 0x80 ? charactersOf(bytes) : lenientDecoder.decode(bytes);
 }
 
 /**

@@ -34,6 +34,14 @@ export function truncatedSha256(input: Uint8Array): Uint8Array {
   return new Uint8Array(createHash("sha256").update(input).digest().subarray(0, 16));
 }
 
+/** Up to this size, hashing here is faster than a call into the runtime. */
+const SHORT_INPUT_BYTES = 512;
+
+export function sha256(input: Uint8Array): Uint8Array {
+  if (input.length <= SHORT_INPUT_BYTES) return digest(input);
+  return new Uint8Array(createHash("sha256").update(input).digest());
+}
+
 /** Computes HMAC-SHA-256 (RFC 2104). No branch and no index depends on the key's bytes. */
 export function hmacSha256(key: Uint8Array, message: Uint8Array): Uint8Array {
   const shortKey = key.length > BLOCK_BYTES ? digest(key) : key;

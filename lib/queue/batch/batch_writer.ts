@@ -110,15 +110,11 @@ export class BatchBuilder {
       this.baseTimestampMs = this.fixedBaseTimestampMs ?? timestampMs;
       this.maxTimestampMs = timestampMs;
     }
-    const packed = headers.length === 0
-      ? null
-      : headers instanceof Uint8Array
-      ? headers
-      : packHeaders(headers);
+    const headerBytes = headers instanceof Uint8Array ? headers.length : headersSize(headers);
     const timestampDelta = timestampMs - this.baseTimestampMs;
     const bodyBytes = 1 + varlongSize(timestampDelta) + varintSize(delta) +
-      sizeOf(key) + sizeOf(value) + (packed === null ? 1 : packed.length);
-    const recordBytes = (key?.length ?? 0) + (value?.length ?? 0) + (packed?.length ?? 0);
+      sizeOf(key) + sizeOf(value) + Math.max(1, headerBytes);
+    const recordBytes = (key?.length ?? 0) + (value?.length ?? 0) + headerBytes;
     const isLarge = recordBytes > limits.messageBytes && isLargeMessage(value, recordBytes);
     if (isLarge) checkMessage(value, recordBytes);
     this.reserve(bodyBytes);
@@ -130,11 +126,11 @@ export class BatchBuilder {
     at = writeVarint(bytes, at, delta);
     at = writeBytes(bytes, at, key);
     at = writeBytes(bytes, at, value);
-    if (packed === null) bytes[at++] = 0;
-    else {
-      bytes.set(packed, at);
-      at += packed.length;
-    }
+    if (headerBytes === 0) bytes[at++] = 0;
+    else if (headers instanceof Uint8Array) {
+      bytes.set(headers, at);
+      at += headerBytes;
+    } else at = writeHeaders(bytes, at, headers);
     this.end = at;
     this.records += 1;
     if (timestampMs > this.maxTimestampMs) this.maxTimestampMs = timestampMs;
@@ -226,15 +222,10 @@ function writeBytes(bytes: Uint8Array, at: number, part: Uint8Array | null): num
   return start + length;
 }
 
-function packHeaders(headers: readonly RecordHeader[]): Uint8Array {
-  const keys = headers.map((header) => encodedKey(header.key));
-  let size = varintSize(headers.length);
-  for (const [at, key] of keys.entries()) size += sizeOf(key) + sizeOf(headers[at].value);
-  const packed = new Uint8Array(size);
-  let end = writeVarint(packed, 0, headers.length);
-  for (const [at, key] of keys.entries()) {
-    end = writeBytes(packed, end, key);
-    end = writeBytes(packed, end, headers[at].value);
+function writeHeaders(bytes: Uint8Array, at: number, headers: readonly RecordHeader[]): number {
+  let end = writeVarint(bytes, at, headers.length);
+  for (const { key, value } of headers) {
+    end = writeBytes(bytes, writeBytes(bytes, end, encodedKey(key)), value);
   }
-  return packed;
+  return end;
 }

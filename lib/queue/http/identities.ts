@@ -3,30 +3,33 @@
  * every manager.
  */
 
-import { createHash } from "node:crypto";
-import { viewOf } from "../../base/encoding/bytes.ts";
+import { int32At, pooledUtf8 } from "../../base/encoding/bytes.ts";
+import { sha256 } from "../../base/encoding/sha256.ts";
 
 /** A SHA-256 hash of a list of values. Different lists give different hashes. */
 export class RequestHash {
   private readonly bytes: Uint8Array;
 
   constructor(...values: readonly (string | number | null)[]) {
-    this.bytes = createHash("sha256").update(JSON.stringify(values)).digest();
+    this.bytes = sha256(pooledUtf8(JSON.stringify(values)));
   }
 
   /** The hash as 32 hexadecimal digits. */
   get id(): string {
-    return this.bytes.subarray(0, 16).toHex();
+    return this.bytes.slice(0, 16).toHex();
   }
 
   /** The hash as an integer below 2^52. */
   get number52(): number {
-    const view = viewOf(this.bytes);
-    return (view.getUint32(16) % 2 ** 20) * 2 ** 32 + view.getUint32(20);
+    return (this.wordAt(16) % 2 ** 20) * 2 ** 32 + this.wordAt(20);
   }
 
   /** Returns the hash as an integer below `bound`, which must be at most 2^32. */
   below(bound: number): number {
-    return viewOf(this.bytes).getUint32(24) % bound;
+    return this.wordAt(24) % bound;
+  }
+
+  private wordAt(at: number): number {
+    return int32At(this.bytes, at) >>> 0;
   }
 }

@@ -21,8 +21,10 @@ import type { Exchange, Queue } from "./exchange.ts";
 
 /** A larger message gains little from sharing. This also keeps a shared batch within the limits. */
 const MAX_SHARED_BYTES = 8 * 1024;
-/** With this many appends in flight, messages wait for one of them, but at most `MAX_WAIT_MS`. */
-const BUSY_APPENDS = 2;
+/**
+ * Messages wait while more are in flight than waiting, but at most this long. Many callers thus form
+ * two large batches that take turns, and two callers never wait for each other.
+ */
 const MAX_WAIT_MS = 10;
 /** A caller with less time than this gets the error of the shared append. */
 const MIN_ALONE_MS = 50;
@@ -43,7 +45,8 @@ interface Group {
   readonly topic: string;
   readonly raftGroupId: string;
   readonly waiting: Addition[];
-  appends: number;
+  /** The number of messages that have been sent and have no outcome yet. */
+  inFlight: number;
   isTurnScheduled: boolean;
   timer: Timer | null;
 }
@@ -78,7 +81,7 @@ export class SharedAppends {
       topic,
       raftGroupId,
       waiting: [],
-      appends: 0,
+      inFlight: 0,
       isTurnScheduled: false,
       timer: null,
     };
@@ -104,7 +107,7 @@ export class SharedAppends {
   private schedule(group: Group): void {
     const { clock } = this.queue;
     if (group.isTurnScheduled) return;
-    if (group.appends >= BUSY_APPENDS) {
+    if (group.waiting.length < group.inFlight) {
       group.timer ??= clock.after(MAX_WAIT_MS, () => void this.flush(group));
       return;
     }
@@ -120,12 +123,12 @@ export class SharedAppends {
     group.timer = null;
     const additions = group.waiting.splice(0);
     if (additions.length === 0) return;
-    group.appends += 1;
+    group.inFlight += additions.length;
     if (additions.length === 1) await this.finishAlone(group, additions[0], false);
     else await this.sendShared(group, additions);
-    group.appends -= 1;
+    group.inFlight -= additions.length;
     if (group.waiting.length > 0) this.schedule(group);
-    else if (group.appends === 0) this.groups.delete(group.key);
+    else if (group.inFlight === 0) this.groups.delete(group.key);
   }
 
   private async sendShared(group: Group, all: readonly Addition[]): Promise<void> {

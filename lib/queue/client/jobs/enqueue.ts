@@ -1,5 +1,6 @@
 /** This module validates a job, for the library and for the HTTP API. */
 
+import { pooledUtf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { PRIORITIES, retentionConflict, validDelayMs } from "../../protocol/mod.ts";
 import type { PartitionRequests } from "../connection/access.ts";
@@ -62,7 +63,12 @@ export function encodeJob(value: unknown, options: EnqueueOptions, nowMs: number
     dueAtMs: delayMs > 0 ? nowMs + delayMs : undefined,
     expiresAtMs: expiresInMs === undefined ? undefined : nowMs + delayMs + expiresInMs,
   });
-  const message = encodeMessage({ key, value: jobValue(value), headers });
+  const body = jobValue(value);
+  const message = encodeMessage({
+    key,
+    value: typeof body === "string" ? pooledUtf8(body) : body,
+    headers,
+  });
   const mayShareBytes = value instanceof Uint8Array || key instanceof Uint8Array ||
     options.headers !== undefined;
   return {

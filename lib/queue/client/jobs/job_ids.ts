@@ -1,6 +1,6 @@
 /** This module sends messages that have a job id, and looks up and forgets such ids. */
 
-import { concatBytes, shortUtf8, viewOf } from "../../../base/encoding/bytes.ts";
+import { concatBytes, pooledUtf8, shortUtf8, viewOf } from "../../../base/encoding/bytes.ts";
 import { truncatedSha256 } from "../../../base/encoding/sha256.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { MERGED_REQUESTS_LEVEL } from "../../../base/levels.ts";
@@ -80,7 +80,7 @@ export interface UniqueDelivery {
 
 /** Returns the 128-bit hash by which a partition identifies a job id or a schedule. */
 export function idHashOf(id: string): Uint8Array {
-  return truncatedSha256(shortUtf8(id));
+  return truncatedSha256(pooledUtf8(id));
 }
 
 /** Returns the 52-bit number by which a partition recognises the retries of a request. */

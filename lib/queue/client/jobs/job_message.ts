@@ -3,7 +3,7 @@
  * and expiry travel in headers.
  */
 
-import { shortUtf8, utf8Length } from "../../../base/encoding/bytes.ts";
+import { pooledUtf8, utf8Length } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { ID_HEADER, MAX_ID_BYTES } from "../../protocol/jobs/job_ids.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/jobs/work.ts";
@@ -32,7 +32,7 @@ export function withJobHeaders(
   if ((id ?? priority ?? dueAtMs ?? expiresAtMs) === undefined) return headers;
   const added: OutgoingHeader[] = [];
   const add = (key: string, value: string | number | undefined) => {
-    if (value !== undefined) added.push({ key, value: shortUtf8(String(value)) });
+    if (value !== undefined) added.push({ key, value: pooledUtf8(String(value)) });
   };
   add(ID_HEADER, id);
   add(PRIORITY_HEADER, priority);
