@@ -510,6 +510,7 @@ const jobIdAndScheduleRows: readonly Row[] = [
     dueAtMs: 0,
     uniqueForMs: 1,
     following: [],
+    merged: null,
   }),
   { ...row(INSPECT, protocol.findIdMethod, { idHash }), denial: LACKS_CONSUME },
   row(CONSUME, protocol.forgetIdsMethod, { idHash, beforeOffset: 0 }),
