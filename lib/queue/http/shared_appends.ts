@@ -17,7 +17,7 @@ import {
 import { type MergedJob, mergedRequest, type UniqueDelivery } from "../client/jobs/job_ids.ts";
 import { appendUniqueMethod, MAX_UNIQUE_MESSAGES } from "../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
-import type { Exchange, Queue } from "./exchange.ts";
+import type { ApiClient, Exchange } from "./exchange.ts";
 
 /** A larger message gains little from sharing. This also keeps a shared batch within the limits. */
 const MAX_SHARED_BYTES = 8 * 1024;
@@ -56,7 +56,7 @@ export class SharedAppends {
   private readonly groups = new Map<string, Group>();
   private unsupportedUntilMs = -Infinity;
 
-  constructor(private readonly queue: Queue) {}
+  constructor(private readonly client: ApiClient) {}
 
   /** Stores a job as `enqueueBatch` would. `identity` is the same in each repetition of a request. */
   async add(
@@ -65,11 +65,11 @@ export class SharedAppends {
     job: EncodedJob,
     identity: number,
   ): Promise<Outcome> {
-    const { queue, groups } = this;
+    const { client, groups } = this;
     const isShareable = job.message.sizeBytes <= MAX_SHARED_BYTES &&
-      queue.clock.monotonicMs() >= this.unsupportedUntilMs;
+      client.clock.monotonicMs() >= this.unsupportedUntilMs;
     if (!isShareable) return await this.sendAlone(exchange, topic, job, identity);
-    const { partitions } = await topicForDelay(queue, topic, job.delayMs);
+    const { partitions } = await topicForDelay(client, topic, job.delayMs);
     const partition = partitionOfJob(job, partitions.length, identity);
     const { raftGroupId } = partitions[partition];
     const { message, id, delayMs, dueAtMs, uniqueForMs } = job;
@@ -105,7 +105,7 @@ export class SharedAppends {
 
   /** The requests of separate connections arrive in separate events, so they need a whole turn. */
   private schedule(group: Group): void {
-    const { clock } = this.queue;
+    const { clock } = this.client;
     if (group.isTurnScheduled) return;
     if (group.waiting.length < group.inFlight) {
       group.timer ??= clock.after(MAX_WAIT_MS, () => void this.flush(group));
@@ -132,7 +132,7 @@ export class SharedAppends {
   }
 
   private async sendShared(group: Group, all: readonly Addition[]): Promise<void> {
-    const { clock } = this.queue;
+    const { clock } = this.client;
     const additions = all.filter((addition) => {
       if (maySend(addition.exchange)) return true;
       void this.finishAlone(group, addition, false);
@@ -164,9 +164,9 @@ export class SharedAppends {
 
   /** Returns the results of the first few messages, or of all of them. */
   private async request({ topic, raftGroupId }: Group, additions: readonly Addition[]) {
-    const { queue } = this;
+    const { client } = this;
     const [{ partition, exchange }] = additions;
-    const request = mergedRequest(additions, queue.clock.wallMs());
+    const request = mergedRequest(additions, client.clock.wallMs());
     const options = {
       deadlineMs: Math.min(...additions.map((one) => one.exchange.remainingMs())),
       pin: { raftGroupId },
@@ -174,7 +174,7 @@ export class SharedAppends {
       isSingleAttempt: true,
     } as const;
     const { following, ...first } = await delegatedPartitions(
-      queue,
+      client,
       exchange.principal,
       exchange.from,
     )
@@ -193,7 +193,7 @@ export class SharedAppends {
 
   private async sendAlone(exchange: Exchange, topic: string, job: EncodedJob, identity: number) {
     const transport = { identityOf: () => identity, deadlineMs: exchange.remainingMs() };
-    return (await enqueueBatch(callerClient(this.queue, exchange), topic, [job], transport))[0];
+    return (await enqueueBatch(callerClient(this.client, exchange), topic, [job], transport))[0];
   }
 }
 
