@@ -43,6 +43,10 @@ export class LogMarks {
     return this.waiting.length + this.requested.size + this.recent.size === 0;
   }
 
+  get hasRequests(): boolean {
+    return this.requested.size > 0;
+  }
+
   request(replica: Replica, nowMs: number): void {
     const recent = this.recent.get(replica);
     if (recent !== undefined) recent.isRequestedAgain = true;
