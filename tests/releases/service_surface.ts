@@ -53,7 +53,9 @@ async function parametersOf(route: Route): Promise<string[]> {
       }),
     requestId: () => giving("1")("request_id"),
   };
-  const given: Record<string | symbol, unknown> = { parameters, signal: AbortSignal.any([]) };
+  // Up to 0.7.0, `signal` is the signal itself. In later releases it is a function that returns it.
+  const signal = Object.assign(() => AbortSignal.any([]), { aborted: false });
+  const given: Record<string | symbol, unknown> = { parameters, signal, isAbandoned: () => false };
   const exchange = new Proxy(given, { get: (own, name) => own[name] ?? anything });
   const ended = Promise.resolve().then(() => route.run(exchange)).catch(() => {
     // Ignore the error, and keep the parameters that were read before it.

@@ -47,10 +47,10 @@ export function messageHandlers(client: ApiClient): Handlers<typeof MESSAGE_ROUT
       if (messages === undefined) {
         return singleResponse(itemOf(await appends.add(exchange, topic, jobs[0], identityAt(0))));
       }
-      const client = callerClient(queue, exchange);
-      await checkSizes(client, topic, jobs);
+      const asCaller = callerClient(client, exchange);
+      await checkSizes(asCaller, topic, jobs);
       const transport = { identityOf: identityAt, deadlineMs: exchange.remainingMs() };
-      return batchResponse((await enqueueBatch(client, topic, jobs, transport)).map(itemOf));
+      return batchResponse((await enqueueBatch(asCaller, topic, jobs, transport)).map(itemOf));
     },
     "GET /topics/{topic}/stream": (exchange, { from }) => stream(client, exchange, from),
   };
