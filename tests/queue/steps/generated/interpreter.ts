@@ -199,8 +199,7 @@ export class Interpreter {
       case "later": {
         const branches = this.branches(job, part, round);
         // The library can mark only its own promises as handled.
-        const isOwn = ({ kind, wrapper }) => kind === "step" && !wrapper;
-        void Promise.allSettled(branches.filter((_, at) => !isOwn(part.parts[at])));
+        void Promise.allSettled(branches.filter((_, at) => part.parts[at].wrapper));
         for (const branch of branches) values.push(await branch);
         return values;
       }

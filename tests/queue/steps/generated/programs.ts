@@ -276,16 +276,21 @@ class Author {
       case "finally":
         return this.part({ kind, parts: [this.failing(place), this.step(place)] });
       default:
-        return this.part({ kind, parts: this.doomed({ ...place, isParallel: true }) });
+        return this.part({ kind, parts: this.doomed({ ...place, isParallel: true }, kind) });
     }
   }
 
-  /** Parallel branches, of which at least one is a step that declines. */
-  private doomed(place: Place): Part[] {
+  /**
+   * Parallel branches, of which at least one is a step that declines. Those of `later` are single
+   * steps, because its handler would drop an error of their own code, which no library can see.
+   */
+  private doomed(place: Place, kind: "all" | "later"): Part[] {
     const { random } = this;
     const step = () => this.step(place, { hasInnerStep: false });
     const sibling = () =>
-      random.chance(0.25) ? this.part({ kind: "sequence", parts: [step(), step()] }) : step();
+      random.chance(0.25) && kind === "all"
+        ? this.part({ kind: "sequence", parts: [step(), step()] })
+        : step();
     const parts = [this.fails(place), sibling(), ...random.chance(0.3) ? [this.fails(place)] : []];
     for (const part of parts.flatMap(flattened)) {
       if (part.kind !== "step") continue;
