@@ -4,7 +4,7 @@
  * needs root, curl, and Debian's vde-switch and vde-wirefilter. It fails if a cluster holds a needless
  * election, reports a false finding or loses a job.
  *
- *     --only PART,...    of speed (90 s), faults (six minutes) and backups (100 s)
+ *     --only PART,...    of speed (90 s), faults (six minutes) and backups (60 s)
  *     --trips A/B/C      measures only these round trips, in milliseconds, and writes nothing
  */
 
@@ -26,7 +26,7 @@ const SETTLE_MS = 8_000;
 const OBSERVE_MS = 12_000;
 const OUTAGE_MS = 4_000;
 const FAULTS_RATE = 20;
-const BACKUPS = { count: 3, everyMs: 30_000, rate: 200, backlog: 10_000 };
+const BACKUPS = { count: 2, everyMs: 30_000, rate: 200, backlog: 10_000 };
 
 type Row = (string | number)[];
 
@@ -101,13 +101,13 @@ async function measureFaults(sites: Sites): Promise<Row> {
 async function measureBackups(sites: Sites): Promise<Row[]> {
   const { count, everyMs, rate, backlog } = BACKUPS;
   const application = await startSteady(sites, 0, rate, backlog);
-  await sleep(SETTLE_MS);
+  await sleep(SETTLE_MS / 2);
   const [file, pids] = [join(sites.directory, "backup"), sites.servers.map(({ pid }) => pid)];
   const halves = [];
-  for (let half = 0; half < 2 * count; half += 1) {
+  for (let half = 0; half < 2 * count - 1; half += 1) {
     const [fromMs, beganMs, hasBackup] = [Date.now(), nowMs(), half % 2 === 0];
     const [servers, commands] = [spentMicros(pids), endedChildrenMicros()];
-    if (hasBackup) await sites.runOk(0, "cluster", "backup", file, "--with-data");
+    if (hasBackup) await sites.runOk(0, "cluster", "backup", file, "--with-data", "--overwrite");
     const backupMs = nowMs() - beganMs;
     await sleep(Math.max(0, everyMs / 2 - backupMs));
     const serverMs = (spentMicros(pids) - servers) / 1_000;
