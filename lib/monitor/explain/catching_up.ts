@@ -41,7 +41,7 @@ function brokerIdsOf(manager: ManagerStatus, status: ClusterStatus): string[] {
 function hasVacantVote(status: ClusterStatus): boolean {
   const voters = votingManagers(status).length;
   const learners = status.managers.filter((one) => one.role === "learner" && !isOutOfContact(one));
-  const attainable = Math.min(3, voters + learners.length);
+  const attainable = Math.min(status.replicaCount, voters + learners.length);
   // The managers never choose an even number of voters.
   return attainable > voters && (voters % 2 === 0 || attainable >= voters + 2);
 }

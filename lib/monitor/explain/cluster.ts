@@ -16,6 +16,7 @@ import { counted, roundedDuration } from "../../base/text/units.ts";
 import { explainBackups } from "./backup_findings.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import {
+  brokersNeededToDrain,
   type BrokerState,
   brokerState,
   closedTopicsText,
@@ -38,6 +39,8 @@ import { brokenLinksOf } from "./fitness_findings.ts";
 import { growthOf, isPartOfServer } from "./growth.ts";
 import { hasLostData } from "./identities.ts";
 import { explainJoinLists } from "./join_lists.ts";
+import { missingRoomOf } from "./missing_room.ts";
+import { explainRoom } from "./room_findings.ts";
 import { noMajorityFinding } from "./no_majority.ts";
 import { rackToleranceOf } from "./rack_tolerance.ts";
 import {
@@ -100,6 +103,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...tooFewBrokers(evidence),
     ...explainGrowth(evidence),
     ...explainRacks(evidence),
+    ...explainRoom(evidence),
     ...explainJoinLists(evidence),
     ...explainClosedCluster(evidence),
     ...explainRestore(evidence),
@@ -395,9 +399,9 @@ export function explainBroker(
   );
   // A broker can be drained only if enough other brokers can take its replicas. A broker that holds
   // no replicas (`held` is 0) can be removed instead.
-  const drain = others.length < neededBrokers(status) || outage?.causes.has(id)
-    ? null
-    : clientCommand(status, `cluster drain ${argumentWord(id)}`);
+  const mayDrain = (state === "dead" || state === "slow") && !outage?.causes.has(id) &&
+    others.length >= brokersNeededToDrain(status) && missingRoomOf(status, [id]) === null;
+  const drain = mayDrain ? clientCommand(status, `cluster drain ${argumentWord(id)}`) : null;
   const [alternativeAdvice, other] = broker.held === 0
     ? ["If it is permanently lost", clientCommand(status, `cluster remove ${argumentWord(id)}`)]
     : ["To rebuild its replicas on other brokers", drain];

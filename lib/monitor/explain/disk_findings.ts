@@ -2,8 +2,12 @@
 
 import { roundedSize } from "../../base/text/units.ts";
 import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
+import { startBrokerCommand } from "./commands.ts";
 import { diskContentsOf } from "./disk_contents.ts";
 import type { Contact, Evidence, Finding } from "./evidence.ts";
+import { deadServersOf, listNames } from "./growth.ts";
+
+type Remedy = Pick<Finding, "advice" | "command">;
 
 const GROWTH_ADVICE =
   "More servers would share the partitions (see docs/operations/grow.md#add-a-server). ";
@@ -28,10 +32,30 @@ export function explainDisks(evidence: Evidence): Finding[] {
       text: problem.text,
       fact: `${id} reported this in its metrics${contents ? `, and ${contents.fact}` : ""}`,
       ageMs: contact.ageMs,
-      advice: (mayGrow ? GROWTH_ADVICE : "") + (contents?.advice ?? "Free some disk space"),
-      command: contents?.command ?? null,
+      ...afterRevival(evidence, {
+        advice: (mayGrow ? GROWTH_ADVICE : "") + (contents?.advice ?? "Free some disk space"),
+        command: contents?.command ?? null,
+      }),
     }];
   });
+}
+
+/**
+ * A dead server may be the reason why the disks fill, or why their lack of space matters. The command
+ * that is ready to paste must then not be one that deletes messages.
+ */
+function afterRevival(evidence: Evidence, remedy: Remedy): Remedy {
+  const { status, stale } = evidence;
+  const dead = stale ? [] : deadServersOf(status);
+  const broker = status.brokers.find(({ id }) => id === dead[0]);
+  if (broker === undefined) return remedy;
+  const lastResort = remedy.advice + (remedy.command === null ? "" : `: \`${remedy.command}\``);
+  return {
+    advice:
+      `Bring back ${listNames(dead)} first, or enlarge this disk. The rest is a last resort. ` +
+      `${lastResort}. To start ${broker.id}`,
+    command: startBrokerCommand(broker, evidence),
+  };
 }
 
 function worstProblemOf(

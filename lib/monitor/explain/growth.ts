@@ -88,6 +88,12 @@ export function serverOf(broker: BrokerStatus, status: ClusterStatus): string {
     : broker.id;
 }
 
+/** Returns the names of the servers that are dead and still hold replicas. */
+export function deadServersOf(status: ClusterStatus): string[] {
+  const dead = status.brokers.filter(({ alive, held }) => !alive && held > 0);
+  return [...new Set(dead.map((broker) => serverOf(broker, status)))];
+}
+
 export function votingManagers({ managers }: ClusterStatus): ManagerStatus[] {
   return managers.filter(({ role }) => role !== "learner");
 }

@@ -7,10 +7,11 @@ import { isStorePartition, type PartitionStatus } from "../../queue/protocol/mod
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { codeAndLevel, type FindingCode } from "./catalog/mod.ts";
 import { leaderName } from "./cluster.ts";
-import { isUserPartition, neededBrokers } from "./cluster_state.ts";
+import { brokersNeededToDrain, isUserPartition } from "./cluster_state.ts";
 import { bySeverity, type Evidence, type Finding } from "./evidence.ts";
 import { brokenLinksOf, explainLinks, largestReach } from "./fitness_findings.ts";
-import { currentVoters, listNames, serverOf, votingManagers } from "./growth.ts";
+import { currentVoters, deadServersOf, listNames, serverOf, votingManagers } from "./growth.ts";
+import { explainRoomAfterLoss } from "./room_findings.ts";
 import { STORE_NAME } from "./store_findings.ts";
 import { type Unavailability, VoterAvailability } from "./voter_availability.ts";
 
@@ -54,6 +55,7 @@ export function explainLoss(servers: readonly string[], evidence: Evidence): Fin
   return bySeverity([
     ...managers,
     ...stops ? explainLinks(evidence) : [],
+    ...explainRoomAfterLoss(names, evidence),
     ...predictionsOf(effects, names, evidence).map(([code, text, advice = null]) => (
       { ...codeAndLevel(code), subject: "cluster", text, fact, ageMs, advice, command: null }
     )),
@@ -100,9 +102,9 @@ function predictLostMajorities(
     (stopped.length > MAX_LISTED_PARTITIONS ? ", ..." : "");
   const topics = [...new Set(stopped.map(({ topic }) => topic))];
   const others = status.brokers.filter(({ id }) => !names.includes(id));
-  const dead = others.filter(({ alive, held }) => !alive && held > 0).map(({ id }) => id);
+  const dead = deadServersOf(status).filter((name) => !names.includes(name));
   const first = dead.length > 0 ? `Bring back ${listNames(dead)} first` : "Stop them one at a time";
-  const alternative = others.filter(({ alive }) => alive).length < neededBrokers(status)
+  const alternative = others.filter(({ alive }) => alive).length < brokersNeededToDrain(status)
     ? ""
     : `, or move replicas of ${listed(topics)} to other brokers first`;
   const storeText = `${STORE_NAME} would stop, and programs would lose their locks`;

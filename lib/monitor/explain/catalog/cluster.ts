@@ -85,6 +85,15 @@ export const CLUSTER_FINDINGS = {
     level: "warning",
     meaning: "The loss of one rack would leave the managers or a partition without a majority.",
   },
+  replicas_lack_space: {
+    level: "warning",
+    meaning:
+      "The disks have no room for missing replicas, or would have none after a server's loss.",
+  },
+  replicas_not_raised: {
+    level: "warning",
+    meaning: "Some partitions do not have the five replicas of `cluster replicas` yet.",
+  },
   join_lists_differ: {
     level: "warning",
     meaning: "The lists of `--join` or `--peers` could not bootstrap a cluster after a total loss.",
