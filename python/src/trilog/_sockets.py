@@ -4,6 +4,7 @@ import contextlib
 import socket
 import ssl
 import time
+import weakref
 
 from . import _http
 from ._http import Endpoint, HttpRequest, HttpResponse, Limits, ResponseReader
@@ -17,22 +18,19 @@ class Sockets:
     def __init__(self, tls: ssl.SSLContext | None) -> None:
         self._tls = tls
         self._idle: dict[Endpoint, list[socket.socket]] = {}
-
-    def __del__(self) -> None:
-        self.close()
+        self._closings = 0
+        # Unlike `__del__`, this runs before the sockets of a dropped client can warn of a leak.
+        weakref.finalize(self, _close_all, self._idle)
 
     def close(self) -> None:
         """A connection that is in use is closed after its response."""
-        idle, self._idle = self._idle, {}
-        for connections in list(idle.values()):
-            with contextlib.suppress(IndexError):
-                while True:
-                    connections.pop().close()
+        self._closings += 1
+        _close_all(self._idle)
 
     def exchange(self, request: HttpRequest, limits: Limits) -> HttpResponse:
         """Raises `OSError`, whose subclass `NotSentError` shows that nothing was sent."""
-        end, pool, reader = time.monotonic() + limits.total, self._idle, ResponseReader()
-        idle = pool.setdefault(request.endpoint, [])
+        end, closings, reader = time.monotonic() + limits.total, self._closings, ResponseReader()
+        idle = self._idle.setdefault(request.endpoint, [])
         connection = _take_open(idle) or self._connect(request.endpoint, limits.connect)
         is_kept = False
         try:
@@ -41,7 +39,7 @@ class Sockets:
             while response is None:
                 _limit(connection, limits.silence, end)
                 response = reader.feed(connection.recv(_READ_BYTES))
-            is_kept = is_sent and reader.is_reusable and pool is self._idle
+            is_kept = is_sent and reader.is_reusable and closings == self._closings
             return response
         finally:
             if is_kept:
@@ -65,6 +63,13 @@ class Sockets:
             raise _http.UntrustedError(str(error)) from error
         except (OSError, UnicodeError) as error:
             raise _http.NotSentError(str(error)) from error
+
+
+def _close_all(idle: dict[Endpoint, list[socket.socket]]) -> None:
+    for connections in list(idle.values()):
+        with contextlib.suppress(IndexError):
+            while True:
+                connections.pop().close()
 
 
 def _take_open(idle: list[socket.socket]) -> socket.socket | None:
