@@ -16,7 +16,12 @@ if KIND == "celery":
     import celery
 
     app = celery.Celery(broker=os.environ["REDIS_URL"])
-    add = app.task(name="echo", ignore_result=True)(lambda text: text).delay
+
+    @app.task(ignore_result=True)
+    def echo(text: str) -> str:
+        return text
+
+    add = echo.delay
 else:
     import trilog
 
