@@ -83,14 +83,14 @@ Deno.test("a job that waits to be merged shares no bytes with its caller", () =>
 
 Deno.test("more jobs with ids are in flight only while the leader responds quickly", async () => {
   const world = await withMergedEntry();
-  for (const [delayMs, expected] of [[10, 15], [300, 5]]) {
+  for (const [delayMs, expected] of [[10, 15], [1_200, 5]]) {
     let [requests, most] = [0, 0];
     intercept(world.client, async (send) => {
       most = Math.max(most, ++requests);
       await new Promise((resolve) => world.client.clock.after(delayMs, resolve));
       return await send().finally(() => requests--);
     });
-    await world.settle(add(world, Array.from({ length: 2_200 }, (_, at) => `${delayMs} ${at}`)));
+    await world.settle(add(world, Array.from({ length: 3_000 }, (_, at) => `${delayMs} ${at}`)));
     assertEquals(most, expected);
   }
 });
