@@ -12,6 +12,7 @@
 
 import { copySync, existsSync, walkSync } from "@std/fs";
 import { relative } from "@std/path";
+import { OS } from "../lib/base/platform/deno_os.ts";
 import { makeCommand } from "./package/command.ts";
 import { type Configuration, joinDeclarations, makeTypes } from "./package/declarations.ts";
 import {
@@ -73,7 +74,7 @@ function manifests(version: string): { full: Manifest; client: Manifest } {
     const reason = `the exports of package.json must be ${JSON.stringify(exports, null, 2)}`;
     throw new Error(`Cannot make package: ${reason}`);
   }
-  const { scripts, files: _files, ...full } = JSON.parse(
+  const { scripts: _scripts, files: _files, ...full } = JSON.parse(
     text.replaceAll("./dist/package/", "./"),
   );
   // Trusted publishing requires that a package names the repository whose workflow uploads it.
@@ -82,7 +83,7 @@ function manifests(version: string): { full: Manifest; client: Manifest } {
   const { bin: _bin, optionalDependencies: _runtime, ...library } = full;
   const description = "The client library of trilog, a replicated, durable message queue";
   return {
-    full: { ...full, version, scripts: { preinstall: scripts.preinstall } },
+    full: { ...full, version },
     client: { ...library, name: "trilog-client", description, version },
   };
 }
@@ -146,6 +147,7 @@ async function main(): Promise<void> {
       makeCommand(`${fullFolder}/program`, `${fullFolder}/trilog`, "npm_command.sh"),
       makeNpmWindowsCommand(fullFolder),
     ]);
+    if (OS === "windows") Deno.copyFileSync(`${fullFolder}/trilog.js`, `${fullFolder}/trilog`);
     copySync(clientFolder, fullFolder, { overwrite: true });
     Deno.writeTextFileSync(`${fullFolder}/LICENSES-OF-CONTAINED.txt`, await licences());
     await install(`${workDirectory}/full`, full, DIST);

@@ -26,6 +26,7 @@ processes.test("a release has both packages, and the small one has no dependency
   const [full, small] = ["package", "client/package"]
     .map((path) => JSON.parse(Deno.readTextFileSync(join(dist, path, "package.json"))));
   assertEquals(small.exports, full.exports);
+  assertEquals(full.scripts, undefined, "pnpm's strict installations refuse an unlisted script");
   const keys = Object.keys(small).filter((key) => /dependencies|^bin$|^scripts$/i.test(key));
   assertEquals(keys, ["peerDependencies", "peerDependenciesMeta"]);
   for (const name of Object.keys(small.peerDependencies)) {

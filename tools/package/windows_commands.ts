@@ -1,9 +1,10 @@
 /**
  * This module builds the commands of the packages for Windows, which cannot run their shell scripts.
  *
- * npm derives its own batch file from the first line of a package's command, so on Windows the
- * script `preinstall` of package.json replaces that command with `trilog.js`. Using Node.js on every
- * system would put a second process between a service manager and the server.
+ * npm derives its own batch file from the first line of a package's command, and no first line suits
+ * all systems. Every package therefore contains `trilog.js`, and one that is built on Windows has it
+ * as its command. Using Node.js on every system would put a second process between a service manager
+ * and the server. An install script that chooses the command would fail pnpm's strict installations.
  */
 
 import { ARGUMENTS_FILE } from "../../lib/base/platform/system_installed_command.ts";

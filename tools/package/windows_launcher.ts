@@ -9,6 +9,13 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { packageCommand } from "../../lib/base/platform/system_installed_command.ts";
 
+if (process.platform !== "win32") {
+  console.error(
+    "trilog: Cannot run this command: it is for Windows. " +
+      "Install a package that was built on Linux or macOS",
+  );
+  process.exit(1);
+}
 const [deno, ...args] = packageCommand(dirname(fileURLToPath(import.meta.url)));
 // The console sends these to trilog too, which may need time to stop.
 for (const signal of ["SIGINT", "SIGBREAK"] as const) process.on(signal, () => {});
