@@ -73,6 +73,7 @@ import {
   readLevel,
   replaceFile,
   versionOfLevel,
+  writeAndRename,
 } from "./file_format.ts";
 import { removeJournal, replayConcurrently, replayJournal } from "./journal_replay.ts";
 import type { StoredGroup } from "./groups.ts";
@@ -322,10 +323,11 @@ function newIdentity(options: DataDirectoryOptions): Identity {
 }
 
 /**
- * An open, locked data directory. A change is durable when its call returns, except that
- * information about peers stays in memory while the disk is full ({@link hasUnstored}). Calls throw
- * `disk_full`, in which case nothing has changed, or `disk_failed`. After `disk_failed` nothing
- * more is stored, because the next sync would report lost data as durable.
+ * An open, locked data directory. A change is durable when its call returns, except for
+ * {@link adoptCluster}, and except that information about peers stays in memory while the disk is
+ * full ({@link hasUnstored}). Calls throw `disk_full`, in which case nothing has changed, or
+ * `disk_failed`. After `disk_failed` nothing more is stored, because the next sync would report lost
+ * data as durable.
  */
 export class DataDirectory {
   /**
@@ -441,6 +443,17 @@ export class DataDirectory {
     this.store({ ...this.identity, cluster, groups });
   }
 
+  /**
+   * Stores the cluster in which a broker has registered. A power failure may undo this until the next
+   * change, at the latest until a group is listed. The broker then registers again, as it does after
+   * a crash just before this call.
+   */
+  adoptCluster(cluster: string): void {
+    if (this.identity.cluster === cluster) return;
+    assert(!this.isMember(), "a replica never changes its cluster");
+    this.store({ ...this.identity, cluster }, "name unsynced");
+  }
+
   /** Returns what is known about a peer. Its highest start counter is 0 if none has been seen. */
   peerRecord(peer: ReplicaId): { superseded: boolean; highestStartCounter: number } {
     const peerStart = this.identity.peerStarts.find((item) => item.peer === peer);
@@ -523,14 +536,15 @@ export class DataDirectory {
     this.unstored = true;
   }
 
-  private store(identity: Identity): void {
+  private store(identity: Identity, how: "durably" | "name unsynced" = "durably"): void {
     if (this.failure !== null) throw this.failure;
     const payload = pack(identityCodec.encode(identity));
     try {
       if (this.groups?.length === 0 && identity.groups?.length) syncStartCount(this.disk);
       const version = versionOfLevel(levelOf(identity));
       const bytes = encodeChecked(Magic.identity, 0, payload, version);
-      replaceFile(this.disk, "", IDENTITY_FILE, bytes);
+      if (how === "durably") replaceFile(this.disk, "", IDENTITY_FILE, bytes);
+      else writeAndRename(this.disk, IDENTITY_FILE, (file) => file.writeAt(0, bytes)).close();
     } catch (thrown) {
       if (thrown instanceof TrilogError && thrown.code === "disk_failed") {
         this.failure = thrown;

@@ -328,7 +328,7 @@ export class Broker {
         publicAddress: options.publicAddress ?? "",
       }),
       heartbeat: () => this.heartbeat(),
-      onRegistered: ({ clusterId }) => directory.becomeMember(clusterId),
+      onRegistered: ({ clusterId }) => directory.adoptCluster(clusterId),
       onAssignments: (assignments) => this.applyAssignments(assignments),
       onManagers: (managers) => this.managerProbes.managers = managers,
       onLevel: (level) => {

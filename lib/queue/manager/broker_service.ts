@@ -39,9 +39,12 @@ export interface BrokerServiceOptions extends ServiceContext {
   readonly liveness: Liveness;
 }
 
+/** The longest time for which a registration waits for the id of a new cluster. */
+const CLUSTER_ID_WAIT_MS = 1_000;
+
 export class BrokerService {
   readonly heartbeats = new Heartbeats();
-  /** The heartbeats that are waiting for a new placement version. */
+  /** The requests that are waiting for a new placement version or for the cluster id. */
   private readonly placements: ChangeNotifier;
   private isResponseScheduled = false;
   private lastResponseMs = -Infinity;
@@ -90,6 +93,11 @@ export class BrokerService {
     const { machine, liveness, clock, leadership } = this.options;
     const action = `register broker ${request.id}`;
     leadership.require(action);
+    if (machine.state.clusterId === "") {
+      // The first brokers wait here instead of retrying, so their registrations share one sync.
+      await this.placements.wait(() => machine.state.clusterId !== "", CLUSTER_ID_WAIT_MS);
+      leadership.require(action);
+    }
     const clusterId = requireClusterId(machine.state, action);
     if (request.clusterId !== null && request.clusterId !== clusterId) {
       throw new TrilogError(

@@ -107,6 +107,8 @@ export class Manager {
   private readonly defaultRetention: DefaultRetention;
   private readonly checkTimer: Timer;
   private readonly initialiseTimer: Timer;
+  /** Whether the cluster id is being replicated. Each repeated proposal would cost a sync. */
+  private isInitialising = false;
 
   constructor(private readonly options: ManagerOptions) {
     const { machine, clock, logger, rpc } = options;
@@ -233,6 +235,7 @@ export class Manager {
    * Sets the cluster id if there is none yet, and keeps the minimum replication factor up to date.
    */
   private initialiseCluster(term: number): void {
+    if (this.isInitialising) return;
     const { machine: { state }, node } = this.options;
     const { cluster, members } = node.status();
     const voters = members.filter(({ role }) => role === "voter").length;
@@ -252,9 +255,10 @@ export class Manager {
       }
       // The cluster id is set after the minimum replication factor. As soon as the id exists,
       // brokers can register and topics can be created.
-      const initialised = minimumSet.then(() =>
-        this.leadership.run(initialise, { clusterId: cluster, isClosed })
-      );
+      this.isInitialising = true;
+      const initialised = minimumSet
+        .then(() => this.leadership.run(initialise, { clusterId: cluster, isClosed }))
+        .finally(() => this.isInitialising = false);
       this.inBackground("set the cluster id", initialised);
     } else this.inBackground("set the minimum replication factor", minimumSet);
   }

@@ -208,6 +208,30 @@ function copying(meanwhile = () => {}): Parameters<Hosting["continueInNewEpoch"]
     copyLog(from, to, { membership: initialMembers, term: 1, commands: [], yieldNow });
 }
 
+Deno.test("a broker that loses its cluster in a power failure has listed no replica", async () => {
+  const disk = new JournalDisk();
+  const options = { name: "b1", newReplicaId: () => "r1" };
+  const identity = openDataDirectory(disk, options);
+  const hosting = openWith(disk, identity);
+  const first = disk.count;
+  identity.adoptCluster(CLUSTER);
+  await create({ disk, identity, hosting }, initialState("g"));
+  const random = new Prng(1);
+  const shuffles = Array<CrashMode>(3).fill({ kind: "shuffled", random });
+  const seen = new Set<string>();
+  for (let count = first; count <= disk.count; count += 1) {
+    for (const fate of [{ kind: "lost" } as const, ...shuffles]) {
+      const after = new JournalDisk(disk.imageAfter(count, fate));
+      const found = openDataDirectory(after, { ...options, newReplicaId: () => "new" });
+      const state = stateOf({ disk: after, identity: found, hosting: openWith(after, found) }, "g");
+      seen.add(`${found.replicaId} ${found.cluster} ${state}`);
+      assertEquals(verifyDirectory(after).filter(({ harmless }) => !harmless), []);
+      if (count === disk.count) assertEquals(state, "blank");
+    }
+  }
+  assertEquals([...seen], ["r1 null none", `r1 ${CLUSTER} none`, `r1 ${CLUSTER} blank`]);
+});
+
 Deno.test("an interrupted creation leaves either nothing or an empty replica", async () => {
   const seen = await crashEverywhere(await directoryWith(), async (opened, allow) => {
     allow("none", "blank");

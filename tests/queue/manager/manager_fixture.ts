@@ -57,6 +57,8 @@ export class Managers {
   readonly changed: string[] = [];
   /** The time that a command takes to commit, in milliseconds. */
   replicationMs = 0;
+  /** The commands that were proposed, as text in which their names can be found. */
+  readonly commands: string[] = [];
   /** The size of the largest command so far, in bytes. */
   longestCommand = 0;
   /** How far the log's timestamps are ahead of the clock. */
@@ -188,6 +190,7 @@ export class Managers {
     return {
       service: {
         command: async (bytes) => {
+          this.commands.push(new TextDecoder().decode(bytes.subarray(0, 64)));
           await (this.replicationMs > 0 ? sleep(this.clock, this.replicationMs) : null);
           return this.replicate(name, bytes);
         },

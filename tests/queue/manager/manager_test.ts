@@ -49,6 +49,20 @@ Deno.test("every manager answers metadata requests once the leader has initialis
   }
 });
 
+Deno.test("a slow cluster id is proposed once, and the first registrations wait for it", async () => {
+  using managers = new Managers();
+  managers.replicationMs = 200;
+  const startMs = managers.clock.nowMs;
+  const registered = ["b1", "b2", "b3"].map((id) =>
+    managers.call(registerBrokerMethod, registration(id))
+  );
+  const responses = await managers.clock.settle(Promise.all(registered));
+  assertEquals(responses.map(({ clusterId }) => clusterId), ["c1", "c1", "c1"]);
+  assert(managers.clock.nowMs - startMs < second, "the registrations are woken");
+  await managers.advance(second);
+  assertEquals(managers.commands.filter((text) => text.includes("cluster.initialise")).length, 1);
+});
+
 Deno.test("any manager accepts a change, and a retried request has no further effect", async () => {
   using managers = await managersWith(3);
   await managers.createTopic("logs", "m2");
