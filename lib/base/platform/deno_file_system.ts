@@ -4,7 +4,7 @@
  */
 
 import { OS, type Os } from "./deno_os.ts";
-import { type InUseRules, retryWhileInUse } from "./files_in_use.ts";
+import { FilesInUse, type InUseRules } from "./files_in_use.ts";
 
 const ACCESS_DENIED = 5;
 const SHARING_VIOLATION = 32;
@@ -29,6 +29,7 @@ export class FileSystem implements InUseRules {
   readonly enforcesLocks: boolean;
   /** Windows syncs only a handle with write access, which others refuse for a directory. */
   private readonly directoryAccess: Deno.OpenOptions;
+  private readonly filesInUse = new FilesInUse();
 
   constructor(private readonly os: Os) {
     this.enforcesLocks = os === "windows";
@@ -63,7 +64,7 @@ export class FileSystem implements InUseRules {
   open(path: string, options: Deno.OpenOptions): Deno.FsFile {
     if (this.os !== "windows") return Deno.openSync(path, options);
     const rules = { isInUse: this.isNotShared.bind(this), block: this.block.bind(this) };
-    return retryWhileInUse(rules, () => Deno.openSync(path, options));
+    return this.filesInUse.retry(rules, path, () => Deno.openSync(path, options));
   }
 
   openDirectoryForSync(path: string): Deno.FsFile {
@@ -71,12 +72,12 @@ export class FileSystem implements InUseRules {
   }
 
   rename(from: string, to: string, waitMs?: number): void {
-    retryWhileInUse(this, () => Deno.renameSync(from, to), waitMs);
+    this.filesInUse.retry(this, from, () => Deno.renameSync(from, to), waitMs);
   }
 
   /** Removes a file, or with `recursive` a directory, of which a failure may leave a part. */
   remove(path: string, options: Deno.RemoveOptions = {}): void {
-    retryWhileInUse(this, () => Deno.removeSync(path, options));
+    this.filesInUse.retry(this, path, () => Deno.removeSync(path, options));
   }
 
   /** Syncs a file. If its file system has no sync, the error says so and gives this advice. */

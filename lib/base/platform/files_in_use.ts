@@ -14,20 +14,29 @@ export interface InUseRules {
   block(durationMs: number): void;
 }
 
-/** Repeats `operation` while its file is in use, and throws its last error after `waitMs`. */
-export function retryWhileInUse<T>(
-  rules: InUseRules,
-  operation: () => T,
-  waitMs: number = IN_USE_WAIT_MS,
-): T {
-  for (let waitedMs = 0;;) {
-    try {
-      return operation();
-    } catch (thrown) {
-      if (waitedMs >= waitMs || !rules.isInUse(thrown)) throw thrown;
+export class FilesInUse {
+  /** The paths that stayed in use through a whole wait, until an operation on them gets through. */
+  private readonly held = new Set<string>();
+
+  /**
+   * Repeats `operation` while `path` is in use, and throws its last error after `waitMs`. Callers
+   * try again later, and a file that is still held then fails at once instead of blocking again.
+   */
+  retry<T>(rules: InUseRules, path: string, operation: () => T, waitMs = IN_USE_WAIT_MS): T {
+    const limitMs = this.held.delete(path) ? 0 : waitMs;
+    for (let waitedMs = 0;;) {
+      try {
+        return operation();
+      } catch (thrown) {
+        if (!rules.isInUse(thrown)) throw thrown;
+        if (waitedMs >= limitMs) {
+          this.held.add(path);
+          throw thrown;
+        }
+      }
+      const delayMs = Math.min(waitedMs + 1, MAX_DELAY_MS);
+      rules.block(delayMs);
+      waitedMs += delayMs;
     }
-    const delayMs = Math.min(waitedMs + 1, MAX_DELAY_MS);
-    rules.block(delayMs);
-    waitedMs += delayMs;
   }
 }

@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { retryWhileInUse } from "../../base/platform/files_in_use.ts";
+import { FilesInUse } from "../../base/platform/files_in_use.ts";
 import type { Prng } from "../../base/prng.ts";
 import {
   type Disk,
@@ -57,6 +57,7 @@ export class SimDisk implements Disk {
   /** The paths of files that the operating system writes back before any power loss. */
   readonly writtenBack = new Set<string>();
   private windows: WindowsRules | null = null;
+  private filesInUse = new FilesInUse();
   private process: SimProcess;
   private readonly random: Prng;
   private readonly syncMs: readonly [number, number];
@@ -116,7 +117,7 @@ export class SimDisk implements Disk {
   remove(path: string): void {
     const location = this.directoryTree.locate(path);
     if (location === null || !location.directory.visible.has(location.name)) return;
-    this.waitWhileInUse(() => this.refuseRemovalInUse(path));
+    this.waitWhileInUse(path, () => this.refuseRemovalInUse(path));
     this.directoryTree.change([{ ...location, node: null }]);
   }
 
@@ -127,7 +128,7 @@ export class SimDisk implements Disk {
     if (source === null || target === null || node === undefined) {
       throw diskError("rename", from, "there is no such file or no such target directory");
     }
-    this.waitWhileInUse((windows) => {
+    this.waitWhileInUse(from, (windows) => {
       const obstacle = windows.obstacleToRename(
         node,
         this.directoryTree.find(to),
@@ -142,13 +143,17 @@ export class SimDisk implements Disk {
   }
 
   /** Waits as `DenoDisk` does while `check` throws. Only Windows has files that are in use. */
-  private waitWhileInUse(check: (windows: WindowsRules) => void): void {
+  private waitWhileInUse(path: string, check: (windows: WindowsRules) => void): void {
     const { windows, process } = this;
     if (windows === null) return;
-    retryWhileInUse({
-      isInUse: (thrown) => thrown instanceof FileInUseError,
-      block: (durationMs) => process.block(durationMs),
-    }, () => check(windows));
+    this.filesInUse.retry(
+      {
+        isInUse: (thrown) => thrown instanceof FileInUseError,
+        block: (durationMs) => process.block(durationMs),
+      },
+      path,
+      () => check(windows),
+    );
   }
 
   /** Throws if the scanner holds a file at or below `path`, after removing the other files. */
@@ -268,6 +273,7 @@ export class SimDisk implements Disk {
   /** Passes the disk to the next process of its machine. */
   attach(process: SimProcess): void {
     this.process = process;
+    this.filesInUse = new FilesInUse();
   }
 
   setCapacity(capacityBytes: number | null): void {

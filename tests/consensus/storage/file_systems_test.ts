@@ -51,6 +51,14 @@ Deno.test("Windows: a call waits for a scanner, and names the cause if the scann
     disk.open("a/file", "create").close();
     windows.scan(join(disk.root, "a/file"), 1_500, true);
     assertThrows(() => call(disk), FileInUseError, "another program has it open");
+    // A second wait would outlast the scanner.
+    assertThrows(() => call(disk), FileInUseError, "another program has it open");
+    windows.block(500);
+    call(disk);
+    disk.makeDirectory("a");
+    if (!disk.exists("a/file")) disk.open("a/file", "create").close();
+    for (const path of ["b", "file"]) disk.remove(path);
+    windows.scan(join(disk.root, "a/file"), 500, true);
     call(disk);
   }
 });
