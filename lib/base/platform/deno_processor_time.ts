@@ -1,10 +1,11 @@
 /**
- * This module asks the operating system how much processor time another process has used. It starts
- * a program of the system for that, because Deno lets only a process with all permissions read
- * `/proc`.
+ * This module asks the operating system how much processor time another process has used. On Unix
+ * it starts a program of the system for that, because Deno lets only a process with all permissions
+ * read `/proc`.
  */
 
 import { OS } from "./deno_os.ts";
+import { win32, withProcess } from "./deno_win32.ts";
 
 export interface ProcessUsage {
   readonly processorMs: number;
@@ -14,20 +15,27 @@ export interface ProcessUsage {
 
 /** The unit of the times in `/proc`, which is the same on every Linux system. */
 const TICK_MS = 10;
+const WINDOWS_TICKS_PER_MS = 10_000;
+const PROCESS_QUERY_LIMITED_INFORMATION = 0x1000;
 
 /** Returns null if the process has exited, or if the system has no program that can tell. */
 export async function usageOf(pid: number): Promise<ProcessUsage | null> {
   switch (OS) {
     case "linux":
       return usageInProcStat(await outputOf("/bin/cat", [`/proc/${pid}/stat`]));
-    case "windows": {
-      const script = `[long](Get-Process -Id ${pid}).TotalProcessorTime.TotalMilliseconds`;
-      const text = await outputOf("powershell.exe", ["-NoProfile", "-Command", script]);
-      return /^\d+$/.test(text) ? { processorMs: Number(text), isBlocked: false } : null;
-    }
+    case "windows":
+      return usageOnWindows(pid);
     default:
       return usageInPs(await outputOf("/bin/ps", ["-o", "state=", "-o", "time=", "-p", `${pid}`]));
   }
+}
+
+function usageOnWindows(pid: number): ProcessUsage | null {
+  const [created, exited, kernel, user] = Array.from({ length: 4 }, () => new BigUint64Array(1));
+  const read = (process: bigint) =>
+    win32().GetProcessTimes(process, created, exited, kernel, user) !== 0;
+  if (!withProcess(pid, PROCESS_QUERY_LIMITED_INFORMATION, read)) return null;
+  return { processorMs: Number(kernel[0] + user[0]) / WINDOWS_TICKS_PER_MS, isBlocked: false };
 }
 
 export function usageInProcStat(text: string): ProcessUsage | null {

@@ -17,6 +17,7 @@ const KERNEL32 = {
   },
   CreateJobObjectW: { parameters: ["usize", "usize"], result: "usize" },
   GetCurrentProcess: { parameters: [], result: "usize" },
+  GetProcessTimes: { parameters: ["usize", "buffer", "buffer", "buffer", "buffer"], result: "i32" },
   OpenProcess: { parameters: ["u32", "i32", "u32"], result: "usize" },
   QueryInformationJobObject: {
     parameters: ["usize", "i32", "buffer", "u32", "usize"],
