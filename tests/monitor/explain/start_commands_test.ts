@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { resolve } from "@std/path";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import { shellWord } from "../../../lib/base/text/shell_words.ts";
 import { flagsMetric } from "../../../lib/cli/server/reported_flags.ts";
 import { serverCommandFlags } from "../../../lib/cli/server/server.ts";
 import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";
@@ -21,6 +22,11 @@ const server = broker("m2", { address: "m2:9001" });
 const status = cluster({ brokers: [server, broker("m2-2"), broker("m2-3")] });
 const SERVER = "--join m1:9001,m2:9001 --data DIR";
 const SUCCESSOR = "--join m1:9001,HOST:PORT --data DIR";
+
+/** Returns a flag with the absolute form of a path, which has a drive on Windows. */
+function pathFlag(flag: string, path: string): string {
+  return `${flag} ${shellWord(resolve(path))}`;
+}
 
 /** Returns the history that two successive leaders record, of which the second gets no metrics. */
 async function historyOf(
@@ -60,7 +66,8 @@ Deno.test("the command that restarts a server has the flags with which it ran", 
   assertEquals(
     startBrokerCommand(server, { status, ...history }),
     `trilog server --listen 0.0.0.0:9001 ${SERVER} --cores 3 --advertise m2:9001 ` +
-      `--token-file /etc/token --tls-ca system --tls-cert '${resolve("my cert.pem")}' --insecure`,
+      `${pathFlag("--token-file", "/etc/token")} --tls-ca system ` +
+      `${pathFlag("--tls-cert", "my cert.pem")} --insecure`,
   );
 });
 
@@ -69,8 +76,8 @@ Deno.test("the command that adds a server has the cluster's token and CA, but no
   const history = await historyOf(rawFlags, { tokenFile: "/token" });
   assertEquals(
     joinServerCommand({ status, ...history }, "m2"),
-    `trilog server --listen HOST:PORT ${SUCCESSOR} --token-file /token --tls-ca /ca ` +
-      "--tls-cert FILE --tls-key FILE",
+    `trilog server --listen HOST:PORT ${SUCCESSOR} ${pathFlag("--token-file", "/token")} ` +
+      `${pathFlag("--tls-ca", "/ca")} --tls-cert FILE --tls-key FILE`,
   );
 });
 

@@ -32,6 +32,8 @@ export class WineMachine {
     this.clone = join(this.drive, "my projects", "trilog");
     this.variables = {
       ...WINE_VARIABLES,
+      // Otherwise every `stat` is a conversation with the process that runs this driver.
+      WINEDLLOVERRIDES: `mountmgr.sys,${WINE_VARIABLES.WINEDLLOVERRIDES}`,
       WINEPREFIX: prefix,
       DENO_DIR: "C:\\deno-cache",
       DENO_NO_UPDATE_CHECK: "1",

@@ -1,6 +1,7 @@
 /** This test checks that long polls and streams end when their user is removed. */
 
 import { assertEquals, assertRejects } from "@std/assert";
+import { awaitedLater } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import {
@@ -49,18 +50,14 @@ Deno.test("removing a user ends that user's waiting requests and open streams", 
   const request = { raftGroupId, epoch, ...waits, isolation: "committed" } as const;
   const fetched = cluster.client("alice")
     .call(broker.address, fetchMethod.name, fetchMethod.request.encode(request), { deadlineMs });
-  const fetchIsRefused = assertRejects(
-    () => fetched,
-    TrilogError,
-    "alice lacks the consume permission",
+  const fetchIsRefused = awaitedLater(
+    assertRejects(() => fetched, TrilogError, "alice lacks the consume permission"),
   );
   const withoutWaiting = { knownVersion: 0, maxWaitMs: 0 };
   const { version: knownVersion } = await cluster.ask("root", userDirectoryMethod, withoutWaiting);
   const directory = cluster.ask("alice", userDirectoryMethod, { knownVersion, maxWaitMs });
-  const directoryIsRefused = assertRejects(
-    () => directory,
-    TrilogError,
-    "alice lacks the admin permission",
+  const directoryIsRefused = awaitedLater(
+    assertRejects(() => directory, TrilogError, "alice lacks the admin permission"),
   );
   const events = await fetch(`http://${cluster.httpAddress}/dashboard/events`, {
     headers: basicAuthorization("alice"),
