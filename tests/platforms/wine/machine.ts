@@ -1,7 +1,7 @@
 /** This module is a Windows machine under Wine, with Deno and a clean clone of the repository. */
 
 import { assertEquals } from "@std/assert";
-import { emptyDirSync, walkSync } from "@std/fs";
+import { emptyDirSync, existsSync, walkSync } from "@std/fs";
 import { join, relative } from "@std/path";
 import { directCommand } from "../../../tools/build/folder.ts";
 import type { Harness, RunningProcess } from "../../e2e/harness.ts";
@@ -11,6 +11,7 @@ import {
   DENO_FOLDER,
   PYTHON_FOLDER,
   PYTHON_PROGRAMS,
+  SERVER_LIBRARY,
   TEMPLATE,
   WINE,
   WINE_SERVER,
@@ -111,7 +112,8 @@ export class WineMachine {
   async boot(): Promise<AsyncDisposable> {
     const quietly = (...words: string[]) =>
       execute(["sh", "-c", '"$@" >/dev/null 2>&1', "sh", ...this.inClone(...words)]);
-    await quietly(WINE_SERVER, "-p");
+    const preload = existsSync(SERVER_LIBRARY) ? [`LD_PRELOAD=${SERVER_LIBRARY}`] : [];
+    await quietly(...preload, WINE_SERVER, "-p");
     const { code } = await quietly(WINE, DENO, "--version");
     if (code !== 0) throw new Error(`Wine cannot start deno.exe, which has exited with ${code}`);
     return {

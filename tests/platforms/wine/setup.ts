@@ -21,6 +21,8 @@ export const WINE_SERVER = join(UNPACKED, "usr/lib/wine/wineserver");
 /** The Windows installation from which each run makes its own. Wine calls it a prefix. */
 export const TEMPLATE = join(FOLDER, "prefix");
 export const DENO_FOLDER = join(FOLDER, `deno-${Deno.version.deno}`);
+/** The build of idle_sockets.c, which is missing on a machine without a C compiler. */
+export const SERVER_LIBRARY = join(FOLDER, "library", "idle_sockets.so");
 export const PYTHON_FOLDER = join(FOLDER, "python");
 export const PYTHON_PROGRAMS = join(PYTHON_FOLDER, "Library", "bin");
 
@@ -102,6 +104,14 @@ async function createTemplate(): Promise<void> {
   copyZlibTo(join(TEMPLATE, "drive_c/windows/system32"));
 }
 
+async function buildServerLibrary(): Promise<void> {
+  const compiler = findProgram("cc");
+  if (compiler === null) return;
+  const source = join(import.meta.dirname!, "idle_sockets.c");
+  const build = () => outputOf([compiler, "-O2", "-shared", "-fPIC", "-o", SERVER_LIBRARY, source]);
+  await installOnce(dirname(SERVER_LIBRARY), [Deno.readTextFileSync(source)], build);
+}
+
 async function installDeno(): Promise<void> {
   Deno.copyFileSync(await downloadDeno("x86_64-pc-windows-msvc"), join(DENO_FOLDER, "deno.exe"));
   const { localPath, registryUrl } = await npmPackage(`@esbuild/win32-x64@${ESBUILD.version}`);
@@ -150,6 +160,7 @@ export async function setUp({ withPython }: { withPython: boolean }): Promise<vo
   await lock.lock(true);
   await installOnce(UNPACKED, [RELEASE, PACKAGES], unpackWine);
   await installOnce(TEMPLATE, [RELEASE, PACKAGES], createTemplate);
+  await buildServerLibrary();
   await installOnce(DENO_FOLDER, [ESBUILD.path], installDeno);
   if (withPython) {
     await installOnce(PYTHON_FOLDER, [...CONDA_PACKAGES, ...pythonDependencies()], installPython);
