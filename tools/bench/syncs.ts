@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench syncs FOLDER`) counts the syncs of three servers that share a disk
  * like a Mac's (device_syncs.c), beside those of the build in another checkout. It needs Linux and a C
- * compiler, writes a table in docs/figures/capacity.md and takes five minutes.
+ * compiler, writes a table in docs/figures/capacity.md and takes four minutes.
  *
  *     --rounds N    the number of fresh clusters of each build, of which the median is used (default 3)
  */
@@ -10,7 +10,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
 import { freeAddress, type Harness, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { type Build, buildIn, thisBuild } from "./checkouts.ts";
-import { formatInteger, measureInterleaved, median, refuse, report } from "./figures.ts";
+import { formatInteger, median, refuse, report } from "./figures.ts";
 
 /** A step includes the background work that follows it, until there is no sync for this long. */
 const QUIET_MS = 2_000;
@@ -48,7 +48,13 @@ function countingIn(counter: string): (step: () => Promise<unknown>) => Promise<
   };
 }
 
-async function measure(harness: Harness, build: Build, library: string): Promise<number[]> {
+/** Calls `onStarted` when the cluster's first start is over. */
+async function measure(
+  harness: Harness,
+  build: Build,
+  library: string,
+  onStarted: () => void,
+): Promise<number[]> {
   const counter = harness.temporaryPath("counter");
   const syncsOf = countingIn(counter);
   const addresses = [freeAddress(), freeAddress(), freeAddress()];
@@ -70,6 +76,7 @@ async function measure(harness: Harness, build: Build, library: string): Promise
         ),
       );
       await healthy();
+      onStarted();
     }),
     await syncsOf(async () => {
       await run("topic", "create", "one");
@@ -88,6 +95,21 @@ async function measure(harness: Harness, build: Build, library: string): Promise
   return [...counts, stop, log.split("giving leaderships to healthier servers").length - 1];
 }
 
+/**
+ * Each build has a device of its own and mostly waits for it, so they run side by side. Only their
+ * starts compete for processors, and these take turns.
+ */
+async function measureBoth(builds: readonly Build[], library: string): Promise<number[][]> {
+  const measurements: Promise<number[]>[] = [];
+  for (const build of builds) {
+    const started = Promise.withResolvers<void>();
+    const run = (harness: Harness) => measure(harness, build, library, started.resolve);
+    measurements.push(withHarness(run, build.program));
+    await Promise.race([started.promise, ...measurements]);
+  }
+  return await Promise.all(measurements);
+}
+
 async function produce(address: string): Promise<void> {
   const request = { method: "POST", body: JSON.stringify({ text: "x" }) };
   const response = await fetch(`http://${address}/topics/one/messages`, request);
@@ -101,14 +123,11 @@ if (import.meta.main) {
   const builds = [await thisBuild(), await buildIn(String(flags._[0]))];
   await withHarness(async (outer) => {
     const library = await compileLibrary(outer);
-    const rounds = await measureInterleaved(
-      Number(flags.rounds),
-      builds,
-      (build) => withHarness((harness) => measure(harness, build, library), build.program),
-    );
+    const rounds: number[][][] = [];
+    while (rounds.length < Number(flags.rounds)) rounds.push(await measureBoth(builds, library));
     const rows = ROWS.map((title, row) => [
       title,
-      ...rounds.map((counts) => formatInteger(median(counts.map((count) => count[row])))),
+      ...builds.map((_, at) => formatInteger(median(rounds.map((round) => round[at][row])))),
     ]);
     await report("syncs", ["syncs of three servers", "this build", builds[1].version], rows);
   });
