@@ -19,7 +19,7 @@ import { ISOLATED } from "./namespaces.ts";
 import { setUp } from "./setup.ts";
 
 /** This leaves time to clean up. */
-const CI_LIMIT_MS = 450_000;
+const CI_LIMIT_MS = 330_000;
 /** Wine can delay a call for seconds, so in CI a check fails only if it fails twice in a row. */
 const CI_ATTEMPTS = 2;
 /** This panic of the tests' own runtime says nothing about trilog (`tests/e2e/child.ts`). */
