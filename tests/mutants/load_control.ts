@@ -1,4 +1,4 @@
-/** These mutants affect the client's window of appends and the server's queue of them. */
+/** These mutants affect the client's window of appends, and the servers' reactions to overload. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -39,6 +39,15 @@ export const loadControlMutants: readonly Mutant[] = [
     find: "this.window = Math.max(MIN_WINDOW, this.finished.count * WINDOW_MS / elapsedMs);",
     put: "",
     breaks: "A late server whose replicas are slow stores a fraction of what it could.",
+  },
+  {
+    name: "starved-groups-lose-their-leaders",
+    file: "lib/consensus/multiraft/starvation.ts",
+    find: "const STARVED_FACTOR = 4;",
+    put: "const STARVED_FACTOR = 1;",
+    breaks: "On a crowded machine, hundreds of busy partitions keep holding elections.",
+    killers: ["tests/consensus/multiraft/many_groups_test.ts"],
+    filter: "starved processes",
   },
   {
     name: "server-queue-is-short",

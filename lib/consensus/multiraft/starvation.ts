@@ -17,15 +17,23 @@ const EXTENSION_DECAY = 0.25;
 /** Timeouts grow by one election timeout for every this many groups, up to `MAX_TIMEOUTS`. */
 const GROUPS_PER_TIMEOUT = 200;
 const MAX_TIMEOUTS = 8;
+/** Frames queue longer in a starved process, so that growth is multiplied by up to this factor. */
+const STARVED_FACTOR = 4;
 
 /**
  * Returns the timeout extension for a process with `groups` groups. Without it, a process that is
  * merely slow would lose thousands of leaderships at once, and the elections would slow down all
  * processes. A process that exits is detected by its closed connections, regardless of this
- * extension.
+ * extension. `starvedShare` is that of {@link StarvationMonitor}.
  */
-export function extensionForGroupCountMs(groups: number, electionTimeoutMs: number): number {
-  return Math.min(Math.floor(groups / GROUPS_PER_TIMEOUT), MAX_TIMEOUTS) * electionTimeoutMs;
+export function extensionForGroupCountMs(
+  groups: number,
+  electionTimeoutMs: number,
+  starvedShare = 0,
+): number {
+  const timeouts = Math.floor(groups / GROUPS_PER_TIMEOUT) *
+    (1 + (STARVED_FACTOR - 1) * starvedShare);
+  return Math.min(timeouts, MAX_TIMEOUTS) * electionTimeoutMs;
 }
 
 export class StarvationMonitor {
@@ -58,6 +66,11 @@ export class StarvationMonitor {
   ) {
     this.lastTickMs = nowMs;
     this.plannedDelayMs = intervalMs;
+  }
+
+  /** How much of its greatest extension for pauses the process has, from 0 to 1. */
+  get starvedShare(): number {
+    return this.timeoutExtensionMs === 0 ? 0 : this.timeoutExtensionMs / this.maxExtensionMs;
   }
 
   /** Whether the next tick is overdue. If so, it must run before any timeout is checked. */

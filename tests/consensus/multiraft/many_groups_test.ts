@@ -24,15 +24,15 @@ class ManyGroupsCluster extends TestCluster {
     const { host, process } = node;
     const take = host.frame.bind(host);
     const waiting: (() => void)[] = [];
-    const frameMs = this.frameMs?.get(node.id) ?? FRAME_MS;
+    const frameMs = () => this.frameMs?.get(node.id) ?? FRAME_MS;
     const next = () => {
       waiting.shift()!();
-      if (waiting.length > 0) process.after(frameMs, "frame taken", next);
+      if (waiting.length > 0) process.after(frameMs(), "frame taken", next);
     };
     host.frame = (from: string, group: string, body: Packable) => {
       const kept = structuredClone(body);
       waiting.push(() => take(from, group, kept));
-      if (waiting.length === 1) process.after(frameMs, "frame taken", next);
+      if (waiting.length === 1) process.after(frameMs(), "frame taken", next);
     };
   }
 
@@ -165,6 +165,23 @@ Deno.test("a process that stalls briefly keeps the leadership of its hundreds of
   await cluster.run(2_000);
   await cluster.untilAllQuiescent(10_000);
   assertEquals([cluster.terms(), cluster.leaders()], [terms, leaders]);
+});
+
+Deno.test("starved processes keep the leadership of hundreds of groups that all get writes", async () => {
+  const { crowd: cluster, terms, leaders } = await quiescentCluster(200);
+  // A process that runs in short slices also has cold caches.
+  cluster.frameMs = new Map(cluster.nodes.map(({ id }) => [id, 10 * FRAME_MS]));
+  let failures = 0;
+  for (const group of [...cluster.groups, ...cluster.groups]) {
+    const replica = cluster.replica(cluster.leader(group)!, group);
+    const write = () => void replica.propose(new Uint8Array(1)).then(write, () => failures += 1);
+    write();
+  }
+  for (let slice = 0; slice < 200; slice += 1) {
+    for (const { process } of cluster.nodes) process.block(60);
+    await cluster.run(70);
+  }
+  assertEquals([failures, cluster.terms(), cluster.leaders()], [0, terms, leaders]);
 });
 
 Deno.test("each group of a lost process elects one new leader", async () => {
