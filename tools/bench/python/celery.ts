@@ -13,7 +13,7 @@ import { sequentialAdds } from "./adds.ts";
 
 const CELERY_VERSION = "5.7.0";
 const ROUNDS = 3;
-const ADDS = { count: 500, warmUps: 4, rounds: 5 };
+const ADDS = { count: 200, warmUps: 4, rounds: 5 };
 const TIMEOUT_MS = 300_000;
 const HERE = import.meta.dirname!;
 
