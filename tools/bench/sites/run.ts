@@ -4,7 +4,7 @@
  * needs root, curl, and Debian's vde-switch and vde-wirefilter. It fails if a cluster holds a needless
  * election, reports a false finding or loses a job.
  *
- *     --only PART,...    of speed (90 s), faults (six minutes) and backups (60 s)
+ *     --only PART,...    of speed (90 s), faults (ten minutes) and backups (60 s)
  *     --trips A/B/C      measures only these round trips, in milliseconds, and writes nothing
  */
 
@@ -173,7 +173,7 @@ if (import.meta.main) {
         "jobs",
         "longest delay",
       ];
-      await report(mark(part), titles, await rowsOf(chosen, measureFaults));
+      await report(null, titles, await rowsOf(chosen, measureFaults));
     } else if (part === "backups") {
       const titles = [
         "15 s",
