@@ -20,8 +20,7 @@ function slugify(heading: string): string {
 function keepBraces({ renderer: { rules } }: MarkdownRenderer): void {
   for (const name of ["text", "code_inline"]) {
     const render = rules[name]!;
-    rules[name] = (...parameters) =>
-      render(...parameters).replaceAll("{{", "&#123;&#123;");
+    rules[name] = (...parameters) => render(...parameters).replaceAll("{{", "&#123;&#123;");
   }
 }
 
@@ -37,8 +36,7 @@ function leaveForSource({ renderer: { rules } }: MarkdownRenderer): void {
 
 export default defineConfigWithTheme<ThemeConfig>({
   title: "trilog",
-  description:
-    "A replicated, durable queue for jobs and event streams, and a course on Raft.",
+  description: "A replicated, durable queue for jobs and event streams, and a course on Raft.",
   base,
   outDir,
   srcDir: "pages",

@@ -6,8 +6,7 @@
 import type { DefaultTheme } from "vitepress";
 
 /** The files of the repository, and the lists of links, which would match every question. */
-const UNSEARCHED =
-  /^(repository\/|(index|contents|reference\/(index|library|python))\.md$)/;
+const UNSEARCHED = /^(repository\/|(index|contents|reference\/(index|library|python))\.md$)/;
 
 export const search: DefaultTheme.LocalSearchOptions = {
   _render(markdown, environment, renderer) {
@@ -22,8 +21,7 @@ export const search: DefaultTheme.LocalSearchOptions = {
   },
   miniSearch: {
     options: {
-      tokenize: (text) =>
-        text.replaceAll(/&#?\w+;/g, " ").split(/[^\p{L}\d_]+/u),
+      tokenize: (text) => text.replaceAll(/&#?\w+;/g, " ").split(/[^\p{L}\d_]+/u),
       /** Drops the words that every question has, and gives the forms of a word one stem. */
       processTerm(term) {
         const word = term.toLowerCase();
@@ -45,9 +43,7 @@ export const search: DefaultTheme.LocalSearchOptions = {
       boost: { title: 3, titles: 2, text: 1 },
       // A guide answers a question better than a list of flags, or a note on an earlier release.
       boostDocument: (id) =>
-        /\/(reference\/|upgrade-notes|older-releases|figures)/.test(id)
-          ? 0.5
-          : 1,
+        /\/(reference\/|upgrade-notes|older-releases|figures)/.test(id) ? 0.5 : 1,
     },
   },
 };

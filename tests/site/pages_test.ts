@@ -1,11 +1,6 @@
 /** These tests check how the site is made from the manual, without building it. */
 
-import {
-  assert,
-  assertEquals,
-  assertStringIncludes,
-  assertThrows,
-} from "@std/assert";
+import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { join } from "@std/path";
 import { brokenLinks } from "../../tools/site/broken_links.ts";
 import { locationOf } from "../../tools/site/locations.ts";
@@ -72,9 +67,7 @@ Deno.test("a missing file or anchor, and a file of another host, are broken link
   const bad = ["c.html", "b.html#d", "/b.html"];
   const folder = Deno.makeTempDirSync();
   try {
-    const links = [...good, ...bad].map((link) =>
-      `<a class="x" href="${link}">`
-    ).join("");
+    const links = [...good, ...bad].map((link) => `<a class="x" href="${link}">`).join("");
     const image = '<img id="top" src="https://other.example/a.png">';
     Deno.writeTextFileSync(join(folder, "index.html"), links + image);
     Deno.writeTextFileSync(join(folder, "b.html"), '<h2 id="c">');
@@ -90,8 +83,7 @@ Deno.test("a missing file or anchor, and a file of another host, are broken link
 });
 
 Deno.test("the site's lock file pins each package by its hash, and names no registry", () => {
-  const { "": _root, ...packages } =
-    JSON.parse(readPage("site/package-lock.json")).packages;
+  const { "": _root, ...packages } = JSON.parse(readPage("site/package-lock.json")).packages;
   for (const [name, entry] of Object.entries<object>(packages)) {
     assert("integrity" in entry && !("resolved" in entry), name);
   }

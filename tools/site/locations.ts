@@ -16,9 +16,7 @@ export function locationOf(path: string): string {
     "-",
   );
   if (!isImage(path) && !path.endsWith(".md")) return `/source${name}.html`;
-  const location = path.startsWith("docs/")
-    ? name.slice("/docs".length)
-    : `/repository${name}`;
+  const location = path.startsWith("docs/") ? name.slice("/docs".length) : `/repository${name}`;
   return location.replace(/\/README\.md$/, "/index.md").replace(
     /\.md$/,
     ".html",

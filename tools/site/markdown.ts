@@ -11,8 +11,7 @@ const TAB = /^<!-- tab: (\S+)(?: from ([\w-]+\.md)#(\S+))? -->$/m;
 /** Matches a comment, a fenced block or inline code, whichever begins first. */
 const LITERAL = /<!--[^]*?-->|^ *(`{3,})\w*\n[^]*?^ *\1$|(`+)[^]*?\2/gm;
 const LINK = /(\]\(|\bsrc(?:set)?=")(?!\w+:|#)([^)"#\s]+)/g;
-const PICTURE =
-  /<picture>\s*<source [^>]*srcset="(.+?)">\s*<img (.*?)src="(.+?)">\s*<\/picture>/g;
+const PICTURE = /<picture>\s*<source [^>]*srcset="(.+?)">\s*<img (.*?)src="(.+?)">\s*<\/picture>/g;
 
 /** Returns the text of a page's first heading. */
 export function titleOf(page: string): string {
@@ -59,9 +58,7 @@ export function siteMarkdown(
 function shown(literal: string): string {
   if (literal.startsWith("<!--")) return "";
   const diagram = /^```mermaid\n([^]*)```$/.exec(literal)?.[1];
-  return diagram === undefined
-    ? literal
-    : `<Diagram source="${encodeURIComponent(diagram)}" />`;
+  return diagram === undefined ? literal : `<Diagram source="${encodeURIComponent(diagram)}" />`;
 }
 
 function tabGroup(page: string, group: string): string {
@@ -69,9 +66,7 @@ function tabGroup(page: string, group: string): string {
   const tabs = Array.from({ length: parts.length / 4 }, (_, at) => {
     const [language, file, anchor, text] = parts.slice(4 * at);
     const isBorrowed = file !== undefined;
-    const body = isBorrowed
-      ? sectionOf(join(dirname(page), file), anchor)
-      : text;
+    const body = isBorrowed ? sectionOf(join(dirname(page), file), anchor) : text;
     // The tab's label already says this.
     return {
       language,
@@ -85,22 +80,16 @@ function tabGroup(page: string, group: string): string {
       Math.max(tabs.length, 2)
   ) {
     throw new Error(
-      `Cannot show ${page}: a group of tabs needs two or three of ${
-        LANGUAGES.join(", ")
-      }, ` +
+      `Cannot show ${page}: a group of tabs needs two or three of ${LANGUAGES.join(", ")}, ` +
         `each once, but has ${languages.join(", ")}`,
     );
   }
-  const buttons = languages.map((one) =>
-    `<button role="tab" value="${one}">${one}</button>`
-  );
+  const buttons = languages.map((one) => `<button role="tab" value="${one}">${one}</button>`);
   return [
     `<div class="tabs" data-languages="${languages.join(" ")}">`,
     `<div role="tablist" aria-label="Language">${buttons.join("")}</div>`,
     ...tabs.flatMap(({ language, isBorrowed, body }) => [
-      `<section role="tabpanel" aria-label="${language}"${
-        isBorrowed ? " data-borrowed" : ""
-      }>`,
+      `<section role="tabpanel" aria-label="${language}"${isBorrowed ? " data-borrowed" : ""}>`,
       body,
       "</section>",
     ]),

@@ -33,9 +33,7 @@ function manualMenu(): MenuItem[] {
     items: section.split(/^- /m).flatMap((item): MenuItem[] => {
       const label = /^\*\*\[?([^\]:*]+)/.exec(item)?.[1];
       const items = linkedPages(INDEX, item).map(entry);
-      return label === undefined
-        ? items
-        : [{ text: label, collapsed: true, items }];
+      return label === undefined ? items : [{ text: label, collapsed: true, items }];
     }),
   }));
 }
@@ -43,14 +41,11 @@ function manualMenu(): MenuItem[] {
 function referenceMenu(): MenuItem[] {
   const items = linkedPages(REFERENCE, readPage(REFERENCE))
     .filter((page) => page.startsWith(dirname(REFERENCE))).map((page) => {
-      const isPart = (part: string) =>
-        part.startsWith(page.replace(/\.md$/, "/"));
+      const isPart = (part: string) => part.startsWith(page.replace(/\.md$/, "/"));
       // The links of an introduction do not follow the order of the sections.
       const sections = readPage(page).match(/^- <a id=.*/gm)?.join("\n") ?? "";
       const parts = linkedPages(page, sections).filter(isPart).map(entry);
-      return parts.length === 0
-        ? entry(page)
-        : { ...entry(page), collapsed: true, items: parts };
+      return parts.length === 0 ? entry(page) : { ...entry(page), collapsed: true, items: parts };
     });
   return [{ ...entry(REFERENCE), items }, {
     items: [entry(INDEX)],
@@ -59,9 +54,7 @@ function referenceMenu(): MenuItem[] {
 }
 
 function linksOf(items: readonly MenuItem[]): string[] {
-  return items.flatMap(({ link = [], items = [] }) =>
-    [link, linksOf(items)].flat()
-  );
+  return items.flatMap(({ link = [], items = [] }) => [link, linksOf(items)].flat());
 }
 
 /** Maps the start of a location to its menu. Throws if a page of the manual is in neither. */
@@ -69,9 +62,7 @@ export function menus(): Record<string, MenuItem[]> {
   const byLocation = { "/reference/": referenceMenu(), "/": manualMenu() };
   const listed = linksOf(Object.values(byLocation).flat());
   const missing = allPages()
-    .find((page) =>
-      page.startsWith("docs/") && !listed.includes(locationOf(page))
-    );
+    .find((page) => page.startsWith("docs/") && !listed.includes(locationOf(page)));
   if (missing !== undefined) {
     throw new Error(
       `Cannot build the menu: ${missing} is missing. List it in ${INDEX}`,

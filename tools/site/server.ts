@@ -29,16 +29,9 @@ export function serveSite(folder: string, base: string, port: number) {
       // The parser has removed each `..`, and no name of the site needs to be decoded.
       const { pathname } = new URL(url);
       const path = join(folder, pathname.slice(base.length));
-      const file =
-        (pathname.endsWith("/")
-          ? [join(path, "index.html")]
-          : [path, `${path}.html`])
-          .find((file) =>
-            pathname.startsWith(base) && existsSync(file, { isFile: true })
-          );
-      return file === undefined
-        ? respond(join(folder, "404.html"), 404)
-        : respond(file, 200);
+      const file = (pathname.endsWith("/") ? [join(path, "index.html")] : [path, `${path}.html`])
+        .find((file) => pathname.startsWith(base) && existsSync(file, { isFile: true }));
+      return file === undefined ? respond(join(folder, "404.html"), 404) : respond(file, 200);
     },
   );
 }

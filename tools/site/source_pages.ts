@@ -25,18 +25,14 @@ function pageOf(path: string, body: string): string {
 <link rel="icon" href="${linkFrom(path, "/icon.svg")}">
 <link rel="stylesheet" href="${linkFrom(path, "/source.css")}">
 <script>${RESTORE_THEME}</script>
-<header><a href="${linkFrom(path, "/index.html")}">trilog</a><h1>${
-    escape(path)
-  }</h1></header>
+<header><a href="${linkFrom(path, "/index.html")}">trilog</a><h1>${escape(path)}</h1></header>
 <main>${body}</main>
 </html>
 `;
 }
 
 export function sourcePage(path: string): string {
-  const lines = readPage(path).trimEnd().split("\n").map((line) =>
-    `<span>${escape(line)}</span>`
-  );
+  const lines = readPage(path).trimEnd().split("\n").map((line) => `<span>${escape(line)}</span>`);
   return pageOf(path, `<pre tabindex="0">${lines.join("\n")}</pre>`);
 }
 
@@ -48,9 +44,7 @@ export function folderPage(
   const items = [...Deno.readDirSync(join(ROOT, path))].map(({ name }) => name)
     .sort()
     .map((name) =>
-      `<li><a href="${linkFrom(path, resolve(join(path, name)))}">${
-        escape(name)
-      }</a>`
+      `<li><a href="${linkFrom(path, resolve(join(path, name)))}">${escape(name)}</a>`
     );
   return pageOf(path, `<ul>${items.join("\n")}</ul>`);
 }

@@ -11,6 +11,5 @@ export interface ThemeConfig extends DefaultTheme.Config {
 export const LabButton = defineComponent(() => {
   const href = withBase(useData<ThemeConfig>().theme.value.lab);
   // A target keeps VitePress's router from looking for a page of the manual.
-  return () =>
-    h("a", { class: "button", href, target: "_blank" }, "Open the lab");
+  return () => h("a", { class: "button", href, target: "_blank" }, "Open the lab");
 });

@@ -42,9 +42,7 @@ function choose(tab: HTMLButtonElement): void {
 
 export function listenToTabs(): void {
   const tabOf = ({ target }: Event) =>
-    target instanceof Element
-      ? target.closest<HTMLButtonElement>(".tabs [role=tab]")
-      : null;
+    target instanceof Element ? target.closest<HTMLButtonElement>(".tabs [role=tab]") : null;
   addEventListener("click", (event) => {
     const tab = tabOf(event);
     if (tab !== null) choose(tab);
