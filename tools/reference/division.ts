@@ -46,12 +46,15 @@ export function divided(path: string, markdown: string): Files {
     ),
   );
   const relinked = (text: string, page: string) =>
-    outsideCode(text, (prose) =>
-      prose.replaceAll(/\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)/g, (_, file, anchor) => {
-        const target = file === "" ? targets.get(anchor) ?? path : join(dirname(path), file);
-        const link = target === page ? "" : relative(dirname(page), target);
-        return `](${link}${anchor === undefined ? "" : `#${anchor}`})`;
-      }));
+    outsideCode(
+      text,
+      (prose) =>
+        prose.replaceAll(/\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?\)/g, (_, file, anchor) => {
+          const target = file === "" ? targets.get(anchor) ?? path : join(dirname(path), file);
+          const link = target === page ? "" : relative(dirname(page), target);
+          return `](${link}${anchor === undefined ? "" : `#${anchor}`})`;
+        }),
+    );
 
   const [notices, name] = opening.split(/^# (.*)$/m);
   const index = sections.flatMap((section) => [
