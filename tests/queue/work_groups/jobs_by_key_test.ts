@@ -159,3 +159,32 @@ Deno.test("the HTTP API lists keys, and lists and cancels by key", () =>
     );
     assertEquals([await world.ok(cancel, { key: "a" }), await listed("")], [{ count: 2 }, ["1"]]);
   }));
+
+Deno.test("a cancellation includes the jobs of a recreated topic and of an added partition", async () => {
+  const changes = {
+    async recreated(world: World, pauseMs: number) {
+      await world.settle(world.client.deleteTopic("mail"));
+      await world.cluster.run(pauseMs);
+      await world.createTopic("mail", { partitions: 2 });
+    },
+    added: (world: World) => world.settle(world.client.alterTopic("mail", { partitions: 2 })),
+  };
+  const cases = [["recreated", 0], ["recreated", 20_000], ["added", 0]] as const;
+  const calls = [[{ key: "a" }, {}], [{ state: "ready" }, {}], [{ state: "ready" }, {
+    freeId: true,
+  }]] as const;
+  const world = await World.start(1);
+  for (const [change, pauseMs] of cases) {
+    for (const [at, [filter, options]] of calls.entries()) {
+      await world.createTopic("mail", { partitions: 1 });
+      const jobs = world.client.jobs(`${change}-${pauseMs}-${at}`);
+      await world.settle(jobs.configure({ topics: ["mail"] }));
+      await changes[change](world, pauseMs);
+      await world.settle(
+        world.client.producer().send("mail", { key: "a", value: "", partition: 1 }),
+      );
+      assertEquals(await world.settle(jobs.cancel(filter, options)), 1, `${change}, call ${at}`);
+      await world.settle(world.client.deleteTopic("mail"));
+    }
+  }
+});

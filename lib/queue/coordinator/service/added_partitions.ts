@@ -4,11 +4,15 @@
  * be counted and listed.
  */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
+import { resolvesWithin } from "../../../base/async/retry.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
 import { logFailure } from "../../../base/logging/failure_log.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
 import { restoredTopicsMethod } from "../../protocol/mod.ts";
-import type { GroupMachine } from "../machine.ts";
+import { isTopicDeletedError } from "../leadership.ts";
+import type { GroupMachine, WorkGroup } from "../machine.ts";
 import type { GroupRegistration } from "../work_groups/group_registration.ts";
 
 export interface TopicFollower {
@@ -17,25 +21,53 @@ export interface TopicFollower {
   readonly registration: GroupRegistration;
 }
 
-/** Adds the partitions that the cached metadata shows and a group lacks. It needs feature level 3. */
+const METADATA_TIMEOUT_MS = 1_000;
+
+/**
+ * Adds the partitions that the cached metadata shows and a group lacks. It needs feature level 3. A
+ * topic that was deleted and created again is added only with `followsSuccessor`.
+ */
 export async function followTopic(
   { client, machine, registration }: TopicFollower,
   group: string,
   topic: string,
+  followsSuccessor = false,
 ): Promise<void> {
   const { partitions } = await client.topic(topic);
-  const hasOnlySome = () => {
+  const lacksSome = () => {
     const known = partitions.filter(({ raftGroupId }) =>
       machine.group(group)?.sharePartitions.has(raftGroupId)
     );
-    return known.length > 0 && known.length < partitions.length;
+    return (followsSuccessor || known.length > 0) && known.length < partitions.length;
   };
-  if (!hasOnlySome()) return;
+  if (!lacksSome()) return;
   // A restore from a backup adds the partitions itself. While the restore is running, a read of
   // those partitions would block until the read timed out.
   const { topics } = await client.managers.request(restoredTopicsMethod, {}, REQUEST_TIMEOUT_MS);
   const isBeingRestored = topics.some((restored) => restored.topic === topic && !restored.isOpen);
-  if (!isBeingRestored && hasOnlySome()) await registration.addPartitions(group, topic);
+  if (!isBeingRestored && lacksSome()) await registration.addPartitions(group, topic);
+}
+
+/**
+ * Gives a group every partition that its next worker would give it, so that a query leaves no job
+ * out. `mayConsume` tells whether the caller could be such a worker.
+ */
+export async function followLatestTopics(
+  follower: TopicFollower,
+  clock: Clock,
+  group: WorkGroup,
+  mayConsume: (topic: string) => boolean,
+): Promise<void> {
+  const refresh = follower.client.latestMetadata(METADATA_TIMEOUT_MS)
+    .then(() => true, ignoreBecause("jobs can be found without the managers", false));
+  // Without the managers, looking up a topic that is not cached would wait until its timeout.
+  if (!await resolvesWithin(clock, METADATA_TIMEOUT_MS, refresh) || !await refresh) return;
+  const current = group.sharePartitions.values().map(({ topic }) => topic);
+  for (const topic of new Set([...current, ...group.deletedTopics ?? []])) {
+    await followTopic(follower, group.name, topic, mayConsume(topic)).catch((thrown) => {
+      if (!isTopicDeletedError(thrown)) throw thrown;
+    });
+  }
 }
 
 /** Calls {@link followTopic} for all groups. It is called regularly, so it only logs failures. */

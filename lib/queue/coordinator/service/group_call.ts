@@ -21,6 +21,7 @@ import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import { MAX_AWAITED_OFFSETS } from "../work_groups/dispatch/job_supply.ts";
 import { currentSharePartitions, matchesNewJobs } from "../work_groups/job_search.ts";
 import type { StatusContext } from "../work_groups/results/job_status.ts";
+import { followLatestTopics } from "./added_partitions.ts";
 import type { CoordinatorPartition } from "./coordinator_partition.ts";
 import type { TransactionOptions } from "./transaction_service.ts";
 import { changesSettings, WorkPermissions } from "./work_permissions.ts";
@@ -161,6 +162,16 @@ export class GroupCall {
     return currentSharePartitions(this.current().group).find((one) =>
       one.topic === topic && one.partition === partition
     );
+  }
+
+  /** Prepares a list or a bulk action, which must include the jobs of partitions that are new. */
+  async addMissingPartitions(query: Pick<JobQuery, "state" | "error">): Promise<void> {
+    const { group } = this.current();
+    if (!matchesNewJobs(query)) return;
+    const { access, client, clock } = this.options;
+    const { partition: { machine }, coordinator: { registration }, call: { principal } } = this;
+    const mayConsume = (topic: string) => access.allows(principal, "consume", topic);
+    await followLatestTopics({ client, machine, registration }, clock, group, mayConsume);
   }
 
   /**

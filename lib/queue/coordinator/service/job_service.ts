@@ -108,7 +108,8 @@ function serveQueries(options: JobServiceOptions): void {
   const { selectedJobs } = options.limits;
   handle(listJobsMethod, async (group, request) => {
     const limit = Math.max(1, Math.min(request.limit, options.limits.listedJobs));
-    if (request.after !== null) {
+    if (request.after === null) await group.addMissingPartitions(request);
+    else {
       // A page can skip unscanned jobs only where it passes the end of a partition's table.
       const page = listJobs(group.current(), request, limit);
       if (page.hasMore && comparePartitions(page.jobs.at(-1)!, request.after) === 0) {
@@ -119,6 +120,7 @@ function serveQueries(options: JobServiceOptions): void {
     return { ...listJobs(group.current(), request, limit), isIncomplete };
   });
   handle(selectJobsMethod, async (group, query) => {
+    if (query.after === null) await group.addMissingPartitions(query);
     const isIncomplete = query.after === null && await group.remainsUnscanned(query);
     return { ...selectJobs(group.current(), query, selectedJobs), isIncomplete };
   });

@@ -23,12 +23,14 @@ export function serveKeySearch(options: JobServiceOptions): void {
     awaitScan: (sharePartition, offset) =>
       group.coordinator.catchUp(group.name, { sharePartition, offset }),
   });
-  handle(listJobsByKeyMethod, (group, query) => {
+  handle(listJobsByKeyMethod, async (group, query) => {
+    if (query.cursor === null) await group.addMissingPartitions(query);
     const limit = Math.max(1, Math.min(query.limit, listedJobs));
-    return listJobsByKey(searchOf(group, query), { ...query, limit });
+    return await listJobsByKey(searchOf(group, query), { ...query, limit });
   });
-  handle(selectJobsByKeyMethod, (group, query) => {
+  handle(selectJobsByKeyMethod, async (group, query) => {
+    if (query.cursor === null) await group.addMissingPartitions(query);
     const limit = Math.max(1, Math.min(query.limit, selectedJobs));
-    return selectJobsByKey(searchOf(group, query), { ...query, limit });
+    return await selectJobsByKey(searchOf(group, query), { ...query, limit });
   });
 }
