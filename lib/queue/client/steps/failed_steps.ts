@@ -20,6 +20,8 @@ export interface FailedStep {
   readonly thrown: unknown;
   /** The retry or release that the step has asked for, or null. */
   readonly requeue: Requeue | null;
+  /** Whether the library has asked for the release, which must not shorten the delay of a step's. */
+  readonly isOwnRelease?: boolean;
   readonly isFinal: boolean;
   readonly mayHaveSucceeded: boolean;
 }
@@ -87,7 +89,8 @@ export class FailedSteps {
   get toRepeat(): FailedStep | null {
     const needed = this.pending.filter(awaitsRetry);
     return needed.find(({ requeue }) => requeue?.outcome === "retry") ??
-      needed.find(({ requeue }) => requeue === null) ?? needed[0] ??
+      needed.find(({ requeue }) => requeue === null) ??
+      needed.find(({ isOwnRelease }) => !isOwnRelease) ?? needed[0] ??
       this.pending.find(isThrowable) ?? null;
   }
 

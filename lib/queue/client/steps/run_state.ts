@@ -223,8 +223,9 @@ export class RunState {
 
   /** Ends a workflow's run once it is idle, for a call whose error is never thrown. */
   endRunAt(name: string, thrown: unknown, requeue: Requeue | null): Promise<never> {
-    const race = new RaceWatch();
-    return this.setAside({ name, race, thrown, requeue, isFinal: false, mayHaveSucceeded: false });
+    const [race, isOwnRelease] = [new RaceWatch(), requeue !== null];
+    const step = { name, race, thrown, requeue, isOwnRelease };
+    return this.setAside({ ...step, isFinal: false, mayHaveSucceeded: false });
   }
 
   /** Ends a workflow's run once it is idle, without counting its attempt. */
