@@ -8,6 +8,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { Client } from "../../lib/queue/client/mod.ts";
+import { partitionRows } from "../../lib/monitor/explain/cluster_state.ts";
+import { clusterStatusMethod } from "../../lib/queue/protocol/mod.ts";
 import { eventually, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
 
@@ -75,11 +77,13 @@ await withHarness(async (harness) => {
     assertEquals(await command.status(TIMEOUT_MS), 0, command.text("stderr"));
     return command.text("stdout").trim();
   };
-  const status = async () => JSON.parse(await trilog("cluster", "status", "--wait", "--json"));
-  await eventually("five servers", async () => (await status()).brokers.length === 5, TIMEOUT_MS);
+  await trilog("cluster", "status", "--wait");
   await trilog("topic", "create", "ledger", "--partitions", "4");
   const client = await Client.connect({ bootstrap: addresses });
   harness.defer(() => client.close());
+  const status = () =>
+    client.managers.request(clusterStatusMethod, { consistency: "linearizable" }, TIMEOUT_MS);
+  await eventually("five servers", async () => (await status()).brokers.length === 5, TIMEOUT_MS);
   const application = new Application(client);
   await application.proceed("three replicas");
   await application.proceed(await trilog("cluster", "replicas", "5"));
@@ -97,10 +101,11 @@ await withHarness(async (harness) => {
     await application.proceed(`${names.join(" and ")} are down, and have lost their disks`);
     for (const number of pair) processes[number - 1] = start(number);
     await eventually(`the return of ${names.join(" and ")}`, async () => {
-      const { brokers, managers, partitions, homes } = await status();
+      const current = await status();
+      const { brokers, managers } = current;
       return [...brokers, ...managers].every(({ replicaId }) => !lostIds.includes(replicaId)) &&
         managers.filter(({ role }) => role !== "learner").length === 5 &&
-        [...partitions, ...homes].every(({ state }) => state === "ok");
+        partitionRows(current).every(({ state }) => state === "ok");
     }, TIMEOUT_MS);
   }
 
