@@ -26,7 +26,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "repair-fills-the-disks",
     file: "lib/queue/protocol/cluster/disk_room.ts",
-    find: "return sizeBytes < this.roomBytes(replicaId);",
+    find: "return sizeBytes + REPLICA_OVERHEAD_BYTES < this.roomBytes(replicaId);",
     put: "return true;",
     breaks: "The replicas of a lost server are rebuilt on disks that have no room for them.",
   },

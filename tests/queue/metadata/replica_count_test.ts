@@ -11,25 +11,26 @@ import { setReplicaCount } from "../../../lib/queue/metadata/replica_count.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { Cluster, leaderReport, led } from "./fixture.ts";
 
+const MIB = 2 ** 20;
 const namesOf = (ids: readonly string[]) => ids.map((id) => id.slice("r-b".length)).join("");
 
-/** A cluster whose disks hold 100 bytes each, and whose partitions have 10. */
+/** A cluster whose disks hold 100 MiB each, and whose partitions have 10. */
 class Planned extends Cluster {
-  /** The used bytes by broker number. A broker that is absent uses none, and null is no heartbeat. */
+  /** The used MiB by broker number. A broker that is absent uses none, and null is no heartbeat. */
   used: Record<string, number | null> = {};
-  sizeBytes: number | null = 10;
+  sizeMib: number | null = 10;
   heartbeats = 1;
   private readonly copies = new PendingCopies({
     disk: (id) => {
-      const usedBytes = this.used[namesOf([id])];
-      if (usedBytes === null) return undefined;
+      const used = this.used[namesOf([id])];
+      if (used === null) return undefined;
       return {
-        usedBytes: usedBytes ?? 0,
-        freeBytes: 100 - (usedBytes ?? 0),
+        usedBytes: (used ?? 0) * MIB,
+        freeBytes: (100 - (used ?? 0)) * MIB,
         number: this.heartbeats,
       };
     },
-    led: () => this.sizeBytes === null ? undefined : led({ sizeBytes: this.sizeBytes }),
+    led: () => this.sizeMib === null ? undefined : led({ sizeBytes: this.sizeMib * MIB }),
   });
 
   /** `racks` has one character for each broker. The first three brokers hold the topic `t`. */
@@ -167,9 +168,9 @@ Deno.test("a copy waits for the first heartbeat of its broker, and for the size 
   cluster.declareDead("r-b3");
   cluster.used = { 4: null };
   assertEquals(cluster.plan(replacing), ["123"]);
-  Object.assign(cluster, { used: {}, sizeBytes: null });
+  Object.assign(cluster, { used: {}, sizeMib: null });
   assertEquals(cluster.plan(replacing), ["123"]);
-  cluster.sizeBytes = 10;
+  cluster.sizeMib = 10;
   assertEquals(cluster.plan(replacing), ["124"]);
 });
 

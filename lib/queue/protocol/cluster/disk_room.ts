@@ -21,6 +21,9 @@ export interface DiskUsage {
 
 export const UNKNOWN_USAGE: DiskUsage = { usedBytes: null, freeBytes: null };
 
+/** The space that a replica takes besides its log, mostly for its reserve (`storage/reserve.ts`). */
+const REPLICA_OVERHEAD_BYTES = 40 * 1024;
+
 interface ServerDisk {
   usedBytes: number;
   freeBytes: number;
@@ -63,12 +66,12 @@ export class DiskRoom {
   }
 
   fits(replicaId: string, sizeBytes: number): boolean {
-    return sizeBytes < this.roomBytes(replicaId);
+    return sizeBytes + REPLICA_OVERHEAD_BYTES < this.roomBytes(replicaId);
   }
 
   reserve(replicaId: string, sizeBytes: number): void {
     const disk = this.disks.get(replicaId);
-    if (disk !== undefined) disk.reservedBytes += sizeBytes;
+    if (disk !== undefined) disk.reservedBytes += sizeBytes + REPLICA_OVERHEAD_BYTES;
   }
 
   /** Returns whether a disk is so full that the copies to it must stop. */

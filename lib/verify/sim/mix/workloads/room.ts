@@ -52,6 +52,9 @@ class Room implements RunningWorkload {
     const { world } = this;
     const { topic, partitions, messages, messageBytes } = BALLAST;
     await createTopic(world, { name: topic, partitions });
+    // The first group creates the coordinator partitions, which would later take the room that is left.
+    const { operator } = world;
+    await operator.retried(() => operator.client.jobs(topic).configure({ topics: [topic] }));
     for (let at = 0; at < messages; at += 1) await this.send(at % partitions, messageBytes);
   }
 
