@@ -119,12 +119,15 @@ async function reportDefaultReplicas(
 ): Promise<void> {
   const { partitionReplicas, maxPartitionReplicas: max } = limits;
   const request = { topics: [], consistency: "stale" } as const;
-  const { brokers, replicationFactor } = await client.managers.request(
+  const { brokers, managers, replicationFactor } = await client.managers.request(
     metadataMethod,
     request,
     METADATA_MS,
   );
-  if (brokers.length < max || replicationFactor !== partitionReplicas) return;
+  // The additional brokers of `--cores` are no servers, and every server has a manager.
+  const areServers = managers.some(({ address }) => brokers.some((one) => one.address === address));
+  const servers = areServers ? managers : brokers;
+  if (servers.length < max || replicationFactor !== partitionReplicas) return;
   const notice = `a backup does not contain the number of replicas, and this cluster keeps ` +
     `${partitionReplicas}. For ${max}, run \`trilog cluster replicas ${max}\``;
   printError(terminal, warningLine(notice, json));

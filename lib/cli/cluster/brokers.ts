@@ -16,7 +16,7 @@ import { waitUntilDone } from "../../terminal/progress.ts";
 import { printResult, type ResultOutput } from "../../terminal/terminal.ts";
 import { counted } from "../../base/text/units.ts";
 import { type ManagerCall, newRequestId, readCurrentStatus } from "../shared/managers_client.ts";
-import { roomAdviser } from "./room_advice.ts";
+import { adviseOnce, drainAdviceOf, roomAdviceOf } from "./waiting_advice.ts";
 
 /**
  * The deadline for removing a broker. It allows time for a newly drained broker to delete its
@@ -39,7 +39,8 @@ export async function drainBroker(
   const draining = !flags.cancel;
   await callManager(drainBrokerMethod, { requestId: newRequestId(), broker, draining });
   if (!draining) return await printState(output, broker, "in use");
-  const advise = roomAdviser(output.terminal);
+  const adviseOnRoom = adviseOnce(output.terminal);
+  const adviseOnDead = adviseOnce(output.terminal);
   const poll = async () => {
     const status = await readCurrentStatus(callManager);
     const brokerStatus = status.brokers.find(({ id }) => id === broker);
@@ -63,7 +64,8 @@ export async function drainBroker(
       counted(brokerStatus.led, "partition")
     } and holds ${replicasText}`;
     if (brokerStatus.held > 0) {
-      advise(status);
+      adviseOnRoom(roomAdviceOf(status));
+      adviseOnDead(drainAdviceOf(brokerStatus, status));
       return { text, done: false };
     }
     const awaitsVote = mayGiveUpVote(broker, status) && await movesVotes(callManager);

@@ -7,7 +7,7 @@ import type { Invocation } from "../../terminal/command.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { type ManagerCall, newRequestId, readCurrentStatus } from "../shared/managers_client.ts";
-import { roomAdviser } from "./room_advice.ts";
+import { adviseOnce, riseAdviceOf, roomAdviceOf } from "./waiting_advice.ts";
 
 export async function showReplicas(
   { args, ...output }: Invocation<unknown, { readonly count: string | undefined }>,
@@ -16,14 +16,16 @@ export async function showReplicas(
   if (args.count !== undefined) {
     const count = Number(args.count);
     await callManager(setReplicaCountMethod, { requestId: newRequestId(), count });
-    const advise = roomAdviser(output.terminal);
+    const adviseOnRoom = adviseOnce(output.terminal);
+    const adviseOnDead = adviseOnce(output.terminal);
     const poll = async () => {
       const status = await readCurrentStatus(callManager);
       if (status.replicaCount !== count) {
         const reason = `another command has set the number to ${status.replicaCount}`;
         throw new TrilogError("superseded", `Cannot wait for ${count} replicas: ${reason}`);
       }
-      advise(status);
+      adviseOnRoom(roomAdviceOf(status));
+      adviseOnDead(riseAdviceOf(status));
       const { text, summary } = replicaProgressOf(status);
       return { text, done: summary.complete };
     };

@@ -245,7 +245,8 @@ export async function deleteTopic(
   await callManager(deleteTopicMethod, { requestId: newRequestId(), name });
   await printResult(output, { topic: name }, `deleted topic ${name}`);
   if ("failure" in count || count.unfinished > 0) {
-    printError(output.terminal, `warning: this destroyed ${jobCountText(count)}`);
+    const warning = `this destroyed ${jobCountText(count)}`;
+    printError(output.terminal, output.json ? JSON.stringify({ warning }) : `warning: ${warning}`);
   }
   if (output.json) return;
   // An application may create its queue again at once, and then no error reveals the loss.

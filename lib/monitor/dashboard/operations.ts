@@ -17,7 +17,8 @@ import {
   movePartitionMethod,
   rebalanceMethod,
 } from "../../queue/protocol/mod.ts";
-import { neededBrokers, partitionRows } from "../explain/cluster_state.ts";
+import { partitionRows } from "../explain/cluster_state.ts";
+import { drainRefusalOf } from "../explain/drain_obstacles.ts";
 import { evidenceOf } from "../explain/evidence.ts";
 import { explainLoss } from "../explain/predicted_loss.ts";
 import { withBootstrapFlag } from "../explain/format_findings.ts";
@@ -213,15 +214,9 @@ function drainEffect(status: ClusterStatus, broker: string): Omit<Operation, "co
   const brokerStatus = status.brokers.find(({ id }) => id === broker);
   // This call throws if the broker is unknown.
   explainLoss([broker], evidenceOf(status));
-  const remainingBrokers = status.brokers.filter(({ id, alive, draining }) =>
-    alive && !draining && id !== broker
-  );
-  const needed = neededBrokers(status);
-  if (remainingBrokers.length < needed) {
-    const effect =
-      `The managers would refuse this now: ${remainingBrokers.length} other brokers are alive, and ` +
-      `${needed} are needed for the replicas of a partition.`;
-    return { effect, isRefused: true };
+  const refusal = drainRefusalOf(broker, status);
+  if (refusal !== null) {
+    return { effect: `The managers would refuse this now: ${refusal}.`, isRefused: true };
   }
   const effect =
     `The ${brokerStatus?.hosted ?? 0} replicas on ${broker} are copied to other brokers, and ` +

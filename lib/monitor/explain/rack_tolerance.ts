@@ -3,13 +3,14 @@
  * voters after the loss of any one rack. The result is advice, and no part of the cluster's state.
  */
 
+import { limits } from "../../base/limits.ts";
 import { listed } from "../../base/text/listed.ts";
 import { counted } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
 import { type ClusterStatus, isStorePartition } from "../../queue/protocol/mod.ts";
 import { votersOf } from "../../queue/protocol/cluster/voters.ts";
 import { isOutOfContact, isUserPartition } from "./cluster_state.ts";
-import { currentVoters, MIN_FAULT_TOLERANT_VOTERS, votingManagers } from "./growth.ts";
+import { currentVoters, MIN_FAULT_TOLERANT_VOTERS, serverOf, votingManagers } from "./growth.ts";
 
 /** The reason and the advice are sentences without their periods. */
 export type RackTolerance =
@@ -70,9 +71,29 @@ function stoppedWithout(lost: string, status: ClusterStatus): string[] {
   ];
 }
 
-function adviceFor({ brokers, managers }: ClusterStatus, stopped: readonly string[]): string {
+/**
+ * Returns the advice for servers in enough racks for three replicas, but so uneven that one rack must
+ * hold a majority of five. Otherwise it returns null.
+ */
+export function unevenRacksAdviceOf(status: ClusterStatus): string | null {
+  const { brokers, replicaCount } = status;
+  const usable = brokers.filter(({ draining }) => !draining);
+  if (replicaCount <= limits.partitionReplicas || usable.some(({ rack }) => !rack)) return null;
+  const serverCounts = [...Map.groupBy(usable, ({ rack }) => rack).values()]
+    .map((inRack) => new Set(inRack.map((broker) => serverOf(broker, status))).size);
+  const minority = Math.floor(replicaCount / 2);
+  const places = serverCounts.reduce((sum, count) => sum + Math.min(count, minority), 0);
+  if (serverCounts.length < MIN_FAULT_TOLERANT_VOTERS || places >= replicaCount) return null;
+  return `One rack must hold a majority of the ${replicaCount} replicas. Add a server in another ` +
+    `rack, or run \`trilog cluster replicas ${limits.partitionReplicas}\``;
+}
+
+function adviceFor(status: ClusterStatus, stopped: readonly string[]): string {
+  const { brokers, managers } = status;
   const racks = new Set(brokers.filter((one) => one.rack && !one.draining).map(({ rack }) => rack));
   if (racks.size < MIN_FAULT_TOLERANT_VOTERS) return "Run servers in three racks";
+  const unevenAdvice = unevenRacksAdviceOf(status);
+  if (unevenAdvice !== null) return unevenAdvice;
   if (brokers.some(({ alive }) => !alive) || managers.some(isOutOfContact)) {
     return "Start or remove the servers that are down";
   }

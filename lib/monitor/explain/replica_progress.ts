@@ -4,6 +4,7 @@ import { limits } from "../../base/limits.ts";
 import { counted } from "../../base/text/units.ts";
 import { type ClusterStatus, votersOf } from "../../queue/protocol/mod.ts";
 import { isPartOfServer, serverOf, votingManagers } from "./growth.ts";
+import { unevenRacksAdviceOf } from "./rack_tolerance.ts";
 
 /** `summary` is the command's JSON. `text` and `notes` are its lines. */
 export function replicaProgressOf(status: ClusterStatus) {
@@ -36,6 +37,10 @@ export function replicaProgressOf(status: ClusterStatus) {
       `add ${counted(replicaCount - voters, "manager")} with \`trilog cluster add-manager\`, ` +
         "so that the managers survive as many failures",
     );
+  }
+  const unevenAdvice = unevenRacksAdviceOf(status);
+  if (unevenAdvice !== null) {
+    notes.push(`warning: the loss of one rack would stop the cluster. ${unevenAdvice}`);
   }
   return {
     summary: {

@@ -78,15 +78,25 @@ export function countHeldReplicas(state: MetadataView, replicaId: string): numbe
  * empty, because no partition could be placed afterwards. With only two servers, either may be
  * drained if the minimum replication factor is one. The refusal states how many other servers have
  * a live broker, and how many are needed.
+ *
+ * Five replicas survive two dead servers, and the replacement of one must not wait for the other.
  */
 function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
   const brokers = [...state.brokers.values()];
-  const others = countServers(
-    brokers.filter((other) => other !== broker && other.alive && !state.draining.has(other.id)),
-  );
+  const remaining = brokers.filter((other) => other !== broker && !state.draining.has(other.id));
+  const others = countServers(remaining.filter(({ alive }) => alive));
   const isSmall = countServers(brokers) < limits.partitionReplicas;
   const needed = isSmall ? state.minReplicas : replicaCountOf(state);
   if (others >= needed) return;
+  if (hasRaisedReplicas(state)) {
+    if (!broker.alive && others >= needed - 1 && countServers(remaining) >= needed) return;
+    throw new TrilogError(
+      "not_enough_brokers",
+      `Cannot drain broker ${broker.id}: ${needed} replicas need ${needed} other running servers, ` +
+        `but the cluster has ${others}. Start or add a server, or run ` +
+        `\`trilog cluster replicas ${limits.partitionReplicas}\``,
+    );
+  }
   throw new TrilogError(
     "not_enough_brokers",
     `Cannot drain broker ${broker.id}: other brokers alive: ${others}; ` +

@@ -108,9 +108,24 @@ Deno.test("with five replicas, no drain or removal leaves fewer than five server
   assertThrows(
     () => cluster.run(drain, { broker: "b1", draining: true }),
     TrilogError,
-    "needs 5 other",
+    "Start or add a server, or run `trilog cluster replicas 3`",
   );
   assertThrows(() => cluster.run(removeBroker, { broker: "b5" }), TrilogError, "4 would remain");
+});
+
+Deno.test("with five replicas, one of two dead servers is replaced without waiting for the other", () => {
+  const cluster = new Planned("-----");
+  cluster.setCount(5);
+  cluster.plan();
+  cluster.finishMoves();
+  cluster.declareDead("r-b4", "r-b5");
+  const drainOf = (broker: string) => () => cluster.run(drain, { broker, draining: true });
+  assertThrows(drainOf("b5"), TrilogError, "the cluster has 3");
+  cluster.register("b6", "r-b6", "");
+  assertThrows(drainOf("b1"), TrilogError, "the cluster has 3");
+  drainOf("b5")();
+  assertEquals(cluster.plan(), ["12346"]);
+  assertThrows(drainOf("b4"), TrilogError, "the cluster has 4");
 });
 
 Deno.test("a new topic gets five replicas while two servers are down, but not while three are", () => {
