@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import contextvars
+import functools
 import sys
 import types
 from collections.abc import Iterable
@@ -187,6 +188,92 @@ def test_a_retry_gives_up_no_step_that_its_task_group_cancels(orders, shop):
             await shop.step(job, "unlock")
 
     assert (run_job(orders, None).state, shop.effects) == ("done", ["a", "b", "unlock"])
+
+
+async def unlocking(shop, job, work, wrap=lambda step: step):
+    try:
+        await work
+    finally:
+        await wrap(shop.step(job, "unlock"))
+
+
+async def beside(fail, work):
+    async with asyncio.TaskGroup() as group:
+        group.create_task(work)
+        group.create_task(fail())
+
+
+async def in_block(fail, work):
+    async with asyncio.TaskGroup() as group:
+        group.create_task(fail())
+        await work
+
+
+async def idle():
+    pass
+
+
+GROUPS = {
+    "branch": lambda fail, guard, ship: beside(fail, guard(ship)),
+    "block": lambda fail, guard, ship: in_block(fail, guard(ship)),
+    "gather": lambda fail, guard, ship: beside(fail, nested(guard(ship))),
+    "gather in block": lambda fail, guard, ship: in_block(fail, nested(guard(ship))),
+    "wait_for": lambda fail, guard, ship: beside(fail, asyncio.wait_for(guard(ship), 60)),
+    "two groups": lambda fail, guard, ship: beside(fail, beside(idle, guard(ship))),
+    "shield": lambda fail, guard, ship: beside(fail, guard(ship, asyncio.shield)),
+    "around": lambda fail, guard, ship: guard(beside(fail, ship)),
+    "around block": lambda fail, guard, ship: guard(in_block(fail, ship)),
+}
+
+
+def failing_once():
+    errors = [ConnectionError("503")]
+
+    async def fail():
+        await asyncio.sleep(0.01)
+        if errors:
+            raise errors.pop()
+
+    return fail
+
+
+@needs_task_groups
+@pytest.mark.parametrize("form", GROUPS)
+def test_a_task_group_is_retried_before_a_step_in_finally(orders, shop, form):
+    fail = failing_once()
+
+    @orders.handler
+    async def fulfil(job):
+        guard = functools.partial(unlocking, shop, job)
+        await GROUPS[form](fail, guard, shop.step(job, "ship", hangs=True))
+
+    run = run_job(orders, None)
+    assert (run.state, run.failures, shop.effects) == ("done", {}, ["ship", "unlock"])
+    assert list(map(str, run.errors)) == ["503"]
+
+
+@needs_task_groups
+@pytest.mark.parametrize(
+    ("error", "unlocks", "tries"),
+    [(ValueError, True, 3), (trilog.PermanentError, True, 1), (ValueError, False, 1)],
+)
+def test_a_handler_can_go_on_from_the_error_of_a_task_group(orders, shop, error, unlocks, tries):
+    calls = []
+
+    async def fail():
+        await asyncio.sleep(0.01)
+        raise error("no")
+
+    @orders.handler
+    async def fulfil(job):
+        ship = job.step("ship", lambda _: calls.append(1) or asyncio.Event().wait())
+        with contextlib.suppress(Exception):
+            await beside(fail, unlocking(shop, job, ship) if unlocks else ship)
+        await shop.step(job, "refund")
+
+    run = run_job(orders, None)
+    assert (run.state, list(run.failures), len(calls)) == ("done", ["ship"], tries)
+    assert shop.effects == ["unlock"] * unlocks + ["refund"]
 
 
 def test_a_failure_in_the_pool_of_a_step_does_not_block_that_step(orders, shop, monkeypatch):

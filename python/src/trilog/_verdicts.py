@@ -26,6 +26,10 @@ def verdict_of(attempt: Attempt, error: BaseException) -> Verdict:
     return max((_verdict_of_one(attempt, one) for one in members_of(error)), key=_severity_of)
 
 
+def verdict_of_all(attempt: Attempt, errors: list[BaseException]) -> Verdict:
+    return max((verdict_of(attempt, error) for error in errors), key=_severity_of)
+
+
 def is_final_failure(attempt: Attempt, error: BaseException) -> bool:
     if attempt.end_reason is not None:
         # The library has already made the job dead, as it does for a step that is too large.

@@ -114,6 +114,12 @@ class FailedSteps:
             return list(self._cancelled)
 
     @property
+    def has_cancelled(self) -> bool:
+        """Whether the handler's next call would give up a cancelled step."""
+        with self._lock:
+            return not all(self._cancelled.values())
+
+    @property
     def has_unpassed(self) -> bool:
         with self._lock:
             return any(one.raised and not one.is_passed for one in self._unstored.values())

@@ -295,6 +295,7 @@ class Steps:
     def go_on(self, name: str) -> None:
         """Is called before a new step, save or wait, which may compensate for a cancelled step."""
         if self.workflow is not None and self.sets_failure_aside and self.may_go_on:
+            self.workflow.retry_failing_group()
             for cancelled in self.workflow.failed.overtake(name):
                 self.names.note_failure(cancelled)
 
@@ -308,7 +309,7 @@ class Steps:
         except asyncio.CancelledError:
             # `Suspended` makes a task group cancel the other steps that the next run repeats.
             is_run_ending = self._is_ending or self._attempt.end_reason is not None
-            if not is_run_ending and self.workflow.failed.cancel(name):
+            if not is_run_ending and self.workflow.cancel(name):
                 self.names.release(name)
             raise
 

@@ -1,16 +1,20 @@
 """Decides what the failure of a workflow's step means, and when its handler learns of it."""
 
+import asyncio
 import contextlib
 import math
+import sys
+import weakref
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import NoReturn
 
 from .._attempt import Attempt
 from .._errors import Release, Retry, StepError, Suspended
-from .._verdicts import Verdict, verdict_of
+from .._verdicts import Verdict, chain_of, is_final_failure, members_of, verdict_of, verdict_of_all
 from .deferred_failures import DeferredFailures
 from .failed_steps import FailedStep, FailedSteps, failure_of
+from .task_groups import errors_of, failing_groups
 
 #: Identifies the run in which this branch has received a result that no interrupted run had.
 _past_interruption: ContextVar[object] = ContextVar("trilog_past_interruption", default=None)
@@ -25,6 +29,8 @@ class WorkflowRun:
         self.ending: BaseException | None = None
         #: Whether the handler can still react to a `StepError`.
         self.may_raise = True
+        #: The task groups whose errors have cancelled steps.
+        self._groups: weakref.WeakSet[object] = weakref.WeakSet()
 
     def note_result(self, index: float = math.inf) -> None:
         """Is called in the branch that receives a result. A new one has no index in the record."""
@@ -64,6 +70,43 @@ class WorkflowRun:
             failure = failure_of(verdict.cause, may_have_succeeded=may_have_run)
             self.failed.add(FailedStep(name, verdict, is_final, failure))
             del verdict  # The traceback of its error holds this frame.
+
+    def cancel(self, name: str) -> bool:
+        """Is called in the cancelled task of a step. Returns whether the step may run again."""
+        self._groups.update(failing_groups())
+        return self.failed.cancel(name)
+
+    def retry_failing_group(self) -> None:
+        """Ends the run if a task group is unwinding for an error that a retry may cure.
+
+        A call in a `finally` block would otherwise give up the healthy steps that it has cancelled.
+        """
+        errors = self._errors_of_groups() if self._attempt.end_reason is None else []
+        if errors and not any(map(self._outlasts_retry, errors)):
+            self.ending = verdict_of_all(self._attempt, errors).cause
+            del errors  # Their tracebacks may come to hold this frame.
+            raise Suspended
+
+    def _errors_of_groups(self) -> list[BaseException]:
+        if not (handled := chain_of(sys.exc_info()[1])) and not self._groups:
+            return []
+        groups = list(self._groups)
+        if any(isinstance(error, asyncio.CancelledError) for error in handled):
+            groups += failing_groups()
+        errors = [error for group in groups for error in errors_of(group)]
+        for error in handled if self.failed.has_cancelled else ():
+            members = list(members_of(error))
+            # The handler may compensate for a timeout, because a replay raises that again.
+            if error not in members and not any(isinstance(one, TimeoutError) for one in members):
+                errors += members
+        return errors
+
+    def _outlasts_retry(self, error: BaseException) -> bool:
+        if not isinstance(error, Exception):
+            return True
+        causes = [cause for member in members_of(error) for cause in chain_of(member)]
+        is_stored = any(isinstance(cause, StepError) for cause in causes)
+        return is_stored or self.dies_of(error) or is_final_failure(self._attempt, error)
 
     def is_behind(self, name: str | None = None) -> bool:
         """Whether the failure of another step than this one must be raised first."""
