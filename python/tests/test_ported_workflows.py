@@ -276,6 +276,23 @@ def test_a_handler_can_go_on_from_the_error_of_a_task_group(orders, shop, error,
     assert shop.effects == ["unlock"] * unlocks + ["refund"]
 
 
+def test_a_timeout_repeats_no_final_failure_that_has_waited_for_a_retry(client, name, work, shop):
+    queue, calls = client.workflow(name, timeout=1, backoff=0.01), []
+
+    def decline(_):
+        calls.append(1)
+        raise trilog.PermanentError("no")
+
+    @queue.handler
+    async def fulfil(job):
+        steps = [shop.step(job, "mail", busy=True), shop.step(job, "ship", hangs=True)]
+        await asyncio.gather(job.step("charge", decline), *steps, return_exceptions=True)
+
+    work(queue)
+    queue.add(None).result(PATIENCE)
+    assert (calls, sorted(shop.effects)) == ([1], ["mail", "ship"])
+
+
 def test_a_failure_in_the_pool_of_a_step_does_not_block_that_step(orders, shop, monkeypatch):
     monkeypatch.setattr(thread_order, "SUSPECTED_LOSER_PATIENCE", 0.01)
 

@@ -425,6 +425,8 @@ class AsyncJob(BaseJob[Input]):
                     except subprocess.CalledProcessError:
                         await asyncio.sleep(SIGNAL_SECONDS)
                         raise
+            if workflow.failed.must_defer:
+                await self._order.write(lambda: self._run(steps.defer_failures()))
             async with self._order.idle(for_wait=True, is_behind=lambda: workflow.is_behind(name)):
                 await self._run(steps.after_failure(name))
 

@@ -154,6 +154,12 @@ class FailedSteps:
             failures = [(step.name, step.failure) for step in stored]
             return failures + [(name, _CANCELLATION) for name in given_up]
 
+    @property
+    def must_defer(self) -> bool:
+        """Whether a final failure is waiting for the retry of another step."""
+        with self._lock:
+            return len({step.is_final for step in self._pending.values()}) == 2
+
     def defer(self) -> None:
         """Keeps the final failures that are not stored for the next run."""
         with self._lock:

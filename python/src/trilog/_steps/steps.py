@@ -189,6 +189,15 @@ class Steps:
             failed.defer()
         yield from self._save_deferred(failed.deferred)
 
+    def defer_failures(self) -> Operation[None]:
+        """A sibling may hang until the attempt times out, after which nothing can be saved."""
+        assert self.workflow is not None
+        if self.may_go_on and self._attempt.end_reason is None and self.workflow.failed.must_defer:
+            self.workflow.failed.defer()
+            # The end of the run repeats a write that has failed, and reports its error.
+            with contextlib.suppress(TrilogError):
+                yield from self._save_deferred(self.workflow.failed.deferred)
+
     def _save_deferred(self, deferred: deferred_failures.DeferredFailures) -> Operation[None]:
         """A job that dies still updates this cursor, although its run is over."""
         if (value := deferred.to_save()) is not None:
