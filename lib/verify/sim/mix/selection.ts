@@ -40,7 +40,7 @@ export function narrowed(seed: number, given: Selection): Selection {
   const selection = withTraffic(seed, given);
   const { workloads, level, shape, cluster } = selection;
   if ([workloads, level, shape, cluster].some((choice) => choice !== undefined)) return selection;
-  let rest = new Prng(seed ^ 0x5e91ca).next();
+  let rest = new Prng(seed ^ 0x5e96d0).next();
   const added = ADDED_WORKLOADS.find(([, share]) => (rest -= share) < 0);
   return added === undefined ? selection : { ...selection, addedWorkload: added[0] };
 }
