@@ -69,7 +69,7 @@ export class FollowerBatcher {
    * proposal.
    */
   beforeProposal(leader: BatchingLeader, nowMs: number): void {
-    const isBusy = nowMs - this.lastProposalMs < this.intervalMs;
+    const isBusy = nowMs - this.lastProposalMs < this.intervalMs / 2;
     this.lastProposalMs = nowMs;
     if (this.awaitsBatch && this.batchDueMs - nowMs > CHECK_INTERVAL_MS) this.scheduleCheck();
     const { role, deferredFollower, membership: { voters } } = leader.raft;
