@@ -127,6 +127,25 @@ Deno.test("a retry repeats a deferred failure, unless a compensation may have co
     ]);
   }));
 
+Deno.test("a StepError waits for a slow step in a race, unless it decides that race", () =>
+  smallScenario(async ({ client, wait }) => {
+    const orders = client.workflow("orders", QUICK);
+    const calls = { timer: [], rival: [] };
+    orders.process(async (job) => {
+      const step = (name, work) =>
+        job.step(name, () => Promise.try(work).finally(() => calls[job.data].push(name)));
+      const card = step("card", decline);
+      const never = new Promise(() => {});
+      const both = job.data === "timer"
+        ? Promise.all([card, Promise.race([step("ship", () => wait(35_000)), never])])
+        : Promise.race([card, step("hangs", () => never)]);
+      await both.catch(() => step("refund", () => {}));
+    }, { ...QUIET, concurrency: 2 });
+    await orders.addMany(Object.keys(calls).map((data) => ({ data })));
+    await wait(40_000);
+    assertEquals(calls, { timer: ["card", "ship", "refund"], rival: ["card", "refund"] });
+  }));
+
 Deno.test("each stored step or cursor restarts the timeout, and a timeout is never thrown", () =>
   smallScenario(async ({ client, wait }) => {
     const mails = client.workflow("mails", { ...QUICK, timeoutMs: 2_000 });

@@ -112,6 +112,17 @@ export class FailedSteps {
     return this.deferred.get(step);
   }
 
+  /**
+   * Whether an idle run would throw a failure that does not decide the race of a running step. A
+   * settled one does not count, because the handler has gone on and may never await it.
+   */
+  wouldThrowBeside(running: RaceWatch): boolean {
+    return !this.pending.some(awaitsRetry) &&
+      this.pending.some((step) =>
+        isThrowable(step) && !this.deferred.isSettled(step.name) && !running.races(step.race)
+      );
+  }
+
   /** Throws the earliest final failure. Returns false without one, or if a step awaits a retry. */
   throwNext(): boolean {
     const step = this.pending.find(isThrowable);

@@ -153,6 +153,13 @@ export class RaceWatch {
     return this.isOnlyUsedBy((reaction) => consumerOf(reaction) === "race");
   }
 
+  /** Whether this step and another are members of one race. */
+  races(other: RaceWatch): boolean {
+    return this.reactions.some(({ resolve }) =>
+      other.reactions.some((reaction) => reaction.resolve === resolve)
+    );
+  }
+
   /** Whether only wrappers use the step. A limiter looks the same as a timeout. */
   get isWrapped(): boolean {
     return this.isOnlyUsedBy((reaction) => consumerOf(reaction) === "wrapper");

@@ -211,7 +211,10 @@ export class RunState {
     if (this.isWorkflow && hasReturned && !race.hasLost && race.isRacing) this.advice.timerInRace();
     if (hasReturned || race.hasLost) return LOSER_PATIENCE_MS;
     const mayHaveTimedOut = this.phase === "failed" && !this.hasStepFailed && race.isWrapped;
-    return race.isRacing || mayHaveTimedOut ? SUSPECTED_LOSER_PATIENCE_MS : Infinity;
+    if (!race.isRacing && !mayHaveTimedOut) return Infinity;
+    // The step's timer may not have fired, and its effect must not follow a compensation.
+    const holdsFailureBack = this.phase === "running" && this.failed.wouldThrowBeside(race);
+    return holdsFailureBack ? Infinity : SUSPECTED_LOSER_PATIENCE_MS;
   }
 
   /** Returns the promise of a workflow's call that has failed. */
