@@ -64,7 +64,7 @@ const alter = managersCommand({
 
 const remove = managersCommand({
   name: "delete",
-  summary: "delete a topic and all of its messages, and report the unfinished jobs among them",
+  summary: "delete a topic and its messages, and report the unfinished jobs among them",
   examples: ["trilog topic delete logs", "trilog topic delete logs --json"],
   positionals: topicName,
   run: deleteTopic,

@@ -25,7 +25,8 @@ Deno.test("a new leader counts only its own entries as the lag of a silent follo
   const lags = () =>
     replicaLagsOf(processMetricFamilies(machine.broker!.process))
       .filter((lag) => lag.group === group).map(({ entries }) => entries);
-  assertEquals(lags(), []);
+  // A null lag says that the follower has not responded yet.
+  assertEquals(lags(), [null]);
   await write(110);
   const [lag] = lags();
   assert(lag > 110 && lag < 120, `${lag}`);

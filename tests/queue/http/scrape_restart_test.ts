@@ -9,10 +9,17 @@ async function missingServers(world: RestWorld): Promise<string[]> {
   return [...body.matchAll(/^trilog_up\{server="(\w+)".*\} 0$/gm)].map(([, name]) => name);
 }
 
+/** A new broker accepts no connection until it has received the cluster's users. */
+function withReadyBrokers(test: (world: RestWorld) => Promise<void>): Promise<void> {
+  return RestWorld.run({}, async (world) => {
+    while ((await missingServers(world)).length > 0) await world.sleep(100);
+    await test(world);
+  });
+}
+
 Deno.test("the first scrape after a power failure includes the restarted server", async () => {
-  await RestWorld.run({}, async (world) => {
+  await withReadyBrokers(async (world) => {
     const [broker] = world.cluster.deployment.brokers;
-    assertEquals(await missingServers(world), []);
     broker.stop("power");
     await world.sleep(100);
     broker.start();
@@ -22,7 +29,7 @@ Deno.test("the first scrape after a power failure includes the restarted server"
 });
 
 Deno.test("scrapes during an outage do not hide the server after its restart", async () => {
-  await RestWorld.run({}, async (world) => {
+  await withReadyBrokers(async (world) => {
     const [broker] = world.cluster.deployment.brokers;
     broker.stop("kill");
     for (let scrape = 0; scrape < 8; scrape += 1) {
@@ -36,7 +43,7 @@ Deno.test("scrapes during an outage do not hide the server after its restart", a
 });
 
 Deno.test("a scrape waits for a slow server, and reports one that stays silent", async () => {
-  await RestWorld.run({}, async (world) => {
+  await withReadyBrokers(async (world) => {
     const [broker] = world.cluster.deployment.brokers;
     broker.process.pause();
     const resumed = world.sleep(2_000).then(() => broker.process.resume());

@@ -29,7 +29,7 @@ async function fetch(client: RawKafkaClient, fetchOffset: number, options?: Fetc
 
 /** The first and last version of each API, by key, that Kafka clients are known to need. */
 const VERSIONS: Readonly<Record<number, readonly [from: number, to: number]>> = {
-  ...{ 0: [0, 13], 1: [4, 18], 2: [0, 11], 3: [0, 13], 8: [2, 10], 9: [1, 10] },
+  ...{ 0: [0, 13], 1: [4, 18], 2: [0, 11], 3: [0, 13], 8: [1, 10], 9: [1, 10] },
   ...{ 10: [0, 6], 11: [0, 9] },
   ...{ 12: [0, 4], 13: [0, 5], 14: [0, 5], 15: [0, 6], 16: [0, 5], 17: [0, 1], 18: [0, 5] },
   ...{ 19: [0, 7], 20: [0, 6], 21: [0, 2], 22: [0, 5], 23: [0, 4], 32: [0, 4], 33: [0, 2] },
