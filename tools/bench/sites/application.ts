@@ -2,7 +2,8 @@
  * This program adds and runs jobs at one site. Its arguments are the servers, the token file, the CA's
  * file and a load, whose result it prints as JSON:
  *
- *     speed SECONDS          measures a job's delay and then the highest rate, each for this long
+ *     speed SECONDS          measures the highest rate and then a job's delay, each for this long,
+ *                            and prints `begin` and `end` around each measurement
  *     steady RATE BACKLOG    adds delayed jobs, prints `ready`, and adds jobs until its input ends
  */
 
@@ -12,8 +13,9 @@ import { Client } from "../../../lib/queue/client/mod.ts";
 /** With this many queues, every site leads some of their partitions and coordinators. */
 const QUEUES = 12;
 const JOBS_IN_FLIGHT = 3_000;
-const PAUSE_MS = 100;
-const WARM_UP_MS = 1_500;
+/** The rate of new processes rises for several seconds, while their code is compiled. */
+const HEAVY_LOAD = { inFlight: JOBS_IN_FLIGHT, pauseMs: 0, warmUpMs: 10_000 };
+const LIGHT_LOAD = { inFlight: QUEUES / 2, pauseMs: 100, warmUpMs: 1_500 };
 const DRAIN_MS = 60_000;
 const WEEK_MS = 7 * 86_400_000;
 const PADDING = "x".repeat(100);
@@ -55,8 +57,13 @@ async function add(): Promise<{ started: Promise<number> }> {
 }
 
 /** Keeps some jobs in flight for a time, and returns the delays of those that started within it. */
-async function closedLoop(inFlight: number, pauseMs: number, forMs: number): Promise<number[]> {
-  const fromMs = nowMs() + WARM_UP_MS;
+async function closedLoop(
+  { inFlight, pauseMs, warmUpMs }: typeof HEAVY_LOAD,
+  forMs: number,
+): Promise<number[]> {
+  const fromMs = nowMs() + warmUpMs;
+  setTimeout(() => console.log("begin"), warmUpMs);
+  setTimeout(() => console.log("end"), warmUpMs + forMs);
   const delays: number[] = [];
   await Promise.all(Array.from({ length: inFlight }, async () => {
     while (nowMs() < fromMs + forMs) {
@@ -81,8 +88,8 @@ async function roundTripMs(address: string): Promise<number> {
 
 async function speed(seconds: number): Promise<SpeedResult> {
   // The rate comes first, so that the delays are those of compiled code.
-  const { length } = await closedLoop(JOBS_IN_FLIGHT, 0, seconds * 1_000);
-  const delaysMs = await closedLoop(QUEUES / 2, PAUSE_MS, seconds * 1_000);
+  const { length } = await closedLoop(HEAVY_LOAD, seconds * 1_000);
+  const delaysMs = await closedLoop(LIGHT_LOAD, seconds * 1_000);
   const roundTripsMs = await Promise.all(servers.split(",").map(roundTripMs));
   return { roundTripsMs, delaysMs, jobsPerSecond: length / seconds };
 }

@@ -4,7 +4,7 @@
  * needs root, curl, and Debian's vde-switch and vde-wirefilter. It fails if a cluster holds a needless
  * election, reports a false finding or loses a job.
  *
- *     --only PART,...    of speed (90 s), faults (ten minutes) and backups (60 s)
+ *     --only PART,...    of speed (two minutes), faults (ten minutes) and backups (60 s)
  *     --trips A/B/C      measures only these round trips, in milliseconds, and writes nothing
  */
 
@@ -19,7 +19,7 @@ import { type RoundTrips, SITES, Sites } from "./sites.ts";
 
 const NEARBY: RoundTrips = [2, 2, 2];
 const ARRANGEMENTS: readonly RoundTrips[] = [NEARBY, [30, 30, 30], [80, 80, 80], [2, 30, 80]];
-const SPEED_SECONDS = 4;
+const SPEED_SECONDS = 6;
 const LOAD_TIMEOUT_MS = 120_000;
 /** The managers spread the leaders of new partitions within this time. */
 const SETTLE_MS = 8_000;
@@ -51,11 +51,18 @@ function quantiles(times: readonly number[], ...parts: number[]): string {
 }
 
 async function measureSpeed(sites: Sites): Promise<Row> {
-  const { roundTripsMs, delaysMs, jobsPerSecond } = await resultOf<SpeedResult>(
-    sites.startApplication(0, "speed", `${SPEED_SECONDS}`),
-  );
+  const application = sites.startApplication(0, "speed", `${SPEED_SECONDS}`);
+  const pids = [application, ...sites.servers].map(({ pid }) => pid);
+  const spentAt = async (line: RegExp) => {
+    await application.line("stdout", line, { timeoutMs: LOAD_TIMEOUT_MS });
+    return spentMicros(pids);
+  };
+  const before = await spentAt(/^begin$/);
+  // A rate that other programs have lowered shows as few cores at a small distance.
+  const cores = (await spentAt(/^end$/) - before) / 1e6 / SPEED_SECONDS;
+  const { roundTripsMs, delaysMs, jobsPerSecond } = await resultOf<SpeedResult>(application);
   const measured = roundTripsMs.slice(1).map((ms) => ms.toFixed(1)).join(", ");
-  return [measured, quantiles(delaysMs, 0.5, 0.95), formatInteger(jobsPerSecond)];
+  return [measured, quantiles(delaysMs, 0.5, 0.95), formatInteger(jobsPerSecond), cores.toFixed(1)];
 }
 
 /** Watches a cluster under load and then at rest, and asks for its findings from every site. */
@@ -87,7 +94,13 @@ async function measureFaults(sites: Sites): Promise<Row> {
     await sites.burn(site);
     await sleep(OUTAGE_MS);
     results.push(await resultOf(application));
+    const beganMs = nowMs();
     await sites.rebuild(site);
+    const longestMs = Math.max(...results[site].jobs.map(({ delayMs }) => delayMs));
+    console.error(
+      `site ${site + 1}: the longest delay was ${formatInteger(longestMs)} ms, ` +
+        `and the rebuild took ${formatInteger(nowMs() - beganMs)} ms`,
+    );
   }
   const sumOf = (field: "failedAdds" | "lostJobs") =>
     results.reduce((sum, one) => sum + one[field], 0);
@@ -161,6 +174,7 @@ if (import.meta.main) {
         "measured from the first site",
         "delay, ms: median / 95 %",
         "jobs/s",
+        "cores in use",
       ];
       await report(mark(part), titles, await rowsOf(chosen, measureSpeed));
     } else if (part === "faults") {

@@ -79,7 +79,10 @@ export class Sites {
       ...["--header", `Authorization: Bearer ${token}`, `https://${addressOf(0)}/metrics`],
     ]);
     const counts = [...text.matchAll(/^trilog_leader_changes_total\S* (\d+)$/gm)];
-    if (counts.length !== SITES.length) throw new Error("a server has not reported its elections");
+    if (counts.length !== SITES.length) {
+      const lines = text.split("\n").filter((line) => /^trilog_(up|leader_changes)/.test(line));
+      throw new Error(`a server has not reported its elections:\n${lines.join("\n")}`);
+    }
     return counts.reduce((sum, [, count]) => sum + Number(count), 0);
   }
 
