@@ -142,7 +142,7 @@ Deno.test("a topic is not said to lack a group while a coordinator does not resp
   await world.produce("jobs", "a");
   await world.cluster.run(11_000);
   assertEquals((await metrics(world)).without_group, 1);
-  const queueClient = world.leaderOf("jobs")!.machine.broker!["queue"];
+  const queueClient = world.leaderOf("jobs")!.machine.broker!["client"];
   const send = queueClient.partitionRequest.bind(queueClient);
   queueClient.partitionRequest = (topic, partition, ...rest) =>
     partition === 5 ? Promise.reject(new Error("no response")) : send(topic, partition, ...rest);
