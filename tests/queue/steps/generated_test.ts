@@ -18,6 +18,10 @@ Deno.test("a sample of generated workflows does the same wherever it is interrup
   assertEquals((await judgeCases(inTypeScript, sampleOfCases(100, true))).problems, []);
 });
 
+Deno.test("a workflow that has passed a failure and a hung step can wait", async () => {
+  assertEquals((await sweep(inTypeScript, 3_770, 1, 1, true)).problems, []);
+});
+
 if (IS_FULL_SWEEP) {
   Deno.test("5,000 generated workflows do the same wherever they are interrupted", async () => {
     assertEquals((await sweep(inTypeScript, 1, 5_000, 1, true)).problems, []);

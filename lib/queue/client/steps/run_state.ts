@@ -212,8 +212,10 @@ export class RunState {
     if (hasReturned || race.hasLost) return LOSER_PATIENCE_MS;
     const mayHaveTimedOut = this.phase === "failed" && !this.hasStepFailed && race.isWrapped;
     if (!race.isRacing && !mayHaveTimedOut) return Infinity;
-    // The step's timer may not have fired, and its effect must not follow a compensation.
-    const holdsFailureBack = this.phase === "running" && this.failed.wouldThrowBeside(race);
+    // The step's timer may not have fired, and its effect must not follow a compensation. A
+    // handler that has reached a wait may have passed both the timer and the failure.
+    const holdsFailureBack = this.phase === "running" && this.openWait === null &&
+      this.failed.wouldThrowBeside(race);
     return holdsFailureBack ? Infinity : SUSPECTED_LOSER_PATIENCE_MS;
   }
 
