@@ -192,7 +192,9 @@ unpacking.test("a short command repairs the modules that it loads, even if their
   const program = [...Deno.readDirSync(directory)].find(({ name }) => /^trilog-\w+$/.test(name))!;
   const modules = [...Deno.readDirSync(join(directory, program.name))]
     .map(({ name }) => join(directory, program.name, name));
-  const shared = modules.find((path) => Deno.readTextFileSync(path).includes("function utf8("))!;
+  const shared = modulesOf(join(directory, program.name), "produce")
+    .map((name) => join(directory, program.name, name))
+    .find((path) => Deno.readTextFileSync(path).includes("function utf8("))!;
   const onDemand = modules.find((path) => path.includes("/kv_node-"))!;
   for (const [command, path] of [["produce", shared], ["kv", onDemand]]) {
     const text = Deno.readTextFileSync(path);
