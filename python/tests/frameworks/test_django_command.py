@@ -21,7 +21,7 @@ FILES = {
 import os, sys
 os.environ["DJANGO_SETTINGS_MODULE"] = sys.argv.pop(1)
 import project
-project.loaded.append("too late to patch" if "urllib3" in sys.modules else "manage")
+project.loaded.append("too late to patch" if "httptools" in sys.modules else "manage")
 from django.core.management import execute_from_command_line
 execute_from_command_line()
 """,
