@@ -12,25 +12,28 @@ import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_ca
 export function serveKeySearch(options: JobServiceOptions): void {
   const handle = groupHandler(options);
   const { clock, client, limits: { listedJobs, selectedJobs } } = options;
-  const searchOf = (group: GroupCall, { key }: KeyQuery): KeySearchOptions => ({
-    clock,
-    messages: new QueueMessages(client),
-    current() {
+  const searchOf = async (group: GroupCall, query: KeyQuery): Promise<KeySearchOptions> => {
+    const current = () => {
       // A key is part of a message, which the inspect permission does not reveal.
-      if (key !== null) group.requireToConsume();
+      if (query.key !== null) group.requireToConsume();
       return group.current();
-    },
-    awaitScan: (sharePartition, offset) =>
-      group.coordinator.catchUp(group.name, { sharePartition, offset }),
-  });
-  handle(listJobsByKeyMethod, async (group, query) => {
+    };
+    current();
     if (query.cursor === null) await group.addMissingPartitions(query);
+    return {
+      clock,
+      messages: new QueueMessages(client),
+      current,
+      awaitScan: (sharePartition, offset) =>
+        group.coordinator.catchUp(group.name, { sharePartition, offset }),
+    };
+  };
+  handle(listJobsByKeyMethod, async (group, query) => {
     const limit = Math.max(1, Math.min(query.limit, listedJobs));
-    return await listJobsByKey(searchOf(group, query), { ...query, limit });
+    return listJobsByKey(await searchOf(group, query), { ...query, limit });
   });
   handle(selectJobsByKeyMethod, async (group, query) => {
-    if (query.cursor === null) await group.addMissingPartitions(query);
     const limit = Math.max(1, Math.min(query.limit, selectedJobs));
-    return await selectJobsByKey(searchOf(group, query), { ...query, limit });
+    return selectJobsByKey(await searchOf(group, query), { ...query, limit });
   });
 }
