@@ -107,8 +107,7 @@ is_intact() (
   LC_ALL=C
   export LC_ALL
   case $1 in
-    @SHORT_COMMANDS@
-    *) modules='*.js' sum='@PROGRAM_SUM@' ;;
+    @SHORT_COMMANDS@*) modules='*.js' sum='@PROGRAM_SUM@' ;;
   esac
   cd "$program" && [ -f "$deno" ] && [ -x "$deno" ] || exit
   for file in "$cache" "$program" "$deno" $modules; do

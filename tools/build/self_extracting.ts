@@ -57,7 +57,7 @@ export async function buildSelfExtracting(build: Build): Promise<string> {
   const archive = Deno.readFileSync(archivePath);
   const branches = await Promise.all(SHORT_COMMANDS.map((command) => branchOf(command, build)));
   const stub = stubWith({
-    SHORT_COMMANDS: branches.join("\n    "),
+    SHORT_COMMANDS: branches.map((branch) => `${branch}\n    `).join(""),
     PROGRAM_HASH: shortHash(sums),
     PROGRAM_SUM: await checksumOf(sumsPath),
     ARCHIVE_SIZE: archive.length,
