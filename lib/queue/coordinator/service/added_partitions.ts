@@ -12,7 +12,7 @@ import { logFailure } from "../../../base/logging/failure_log.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
 import { restoredTopicsMethod } from "../../protocol/mod.ts";
 import { isTopicDeletedError } from "../leadership.ts";
-import type { GroupMachine, WorkGroup } from "../machine.ts";
+import type { GroupMachine } from "../machine.ts";
 import type { GroupRegistration } from "../work_groups/group_registration.ts";
 
 export interface TopicFollower {
@@ -55,16 +55,18 @@ export async function followTopic(
 export async function followLatestTopics(
   follower: TopicFollower,
   clock: Clock,
-  group: WorkGroup,
+  name: string,
   mayConsume: (topic: string) => boolean,
 ): Promise<void> {
   const refresh = follower.client.latestMetadata(METADATA_TIMEOUT_MS)
     .then(() => true, ignoreBecause("jobs can be found without the managers", false));
   // Without the managers, looking up a topic that is not cached would wait until its timeout.
   if (!await resolvesWithin(clock, METADATA_TIMEOUT_MS, refresh) || !await refresh) return;
+  const group = follower.machine.group(name);
+  if (group === undefined) return;
   const current = group.sharePartitions.values().map(({ topic }) => topic);
   for (const topic of new Set([...current, ...group.deletedTopics ?? []])) {
-    await followTopic(follower, group.name, topic, mayConsume(topic)).catch((thrown) => {
+    await followTopic(follower, name, topic, mayConsume(topic)).catch((thrown) => {
       if (!isTopicDeletedError(thrown)) throw thrown;
     });
   }

@@ -166,12 +166,12 @@ export class GroupCall {
 
   /** Prepares a list or a bulk action, which must include the jobs of partitions that are new. */
   async addMissingPartitions(query: Pick<JobQuery, "state" | "error">): Promise<void> {
-    const { group } = this.current();
+    this.current();
     if (!matchesNewJobs(query)) return;
     const { access, client, clock } = this.options;
     const { partition: { machine }, coordinator: { registration }, call: { principal } } = this;
     const mayConsume = (topic: string) => access.allows(principal, "consume", topic);
-    await followLatestTopics({ client, machine, registration }, clock, group, mayConsume);
+    await followLatestTopics({ client, machine, registration }, clock, this.name, mayConsume);
   }
 
   /**
