@@ -44,7 +44,7 @@ const AT_EVERY_WIDTH: Readonly<Record<string, Check>> = {
   async "a result of the search opens its section"(reader, device) {
     await reader.search("disk is full");
     await reader.inspect(`search-${device}`);
-    await reader.page.locator("a.result").first().click();
+    await reader.page.locator("a.result", { hasText: "A disk is full" }).first().click();
     await reader.page.waitForURL(/troubleshooting\.html#a-disk-is-full$/);
   },
 
