@@ -117,14 +117,19 @@ export class SegmentRepair {
   ): Generator<void, Uint8Array, void> {
     const { logDir, segmentFile } = this;
     const { number } = segmentFile;
-    using old = openSegment(logDir, segmentFile);
+    using opened = new DisposableStack();
+    const old = opened.use(openSegment(logDir, segmentFile));
     // The free space is checked first, because a copy that fails would temporarily use up the space
     // that all other logs need.
     if ((logDir.disk.freeBytes() ?? Infinity) < segmentFile.bytes) {
       throw new TrilogError("disk_full", `Cannot repair ${old.path}: no space left for a copy`);
     }
     const written = new LogIndex(segmentFile.first - 1, null, old.header.baseMembership, 0);
-    const content = this.content(old, supplied, lastIndexAtClose);
+    // Some file systems refuse to replace an open file, so it is closed as soon as it has been read.
+    const content = followedBy(
+      this.content(old, supplied, lastIndexAtClose),
+      () => opened.dispose(),
+    );
     let records = 1;
     segmentFile.bytes = yield* rewriteSegment(logDir, old, segmentFile.bytes, content, (record) => {
       written.addRecord(number, record, old.path);
@@ -180,4 +185,9 @@ export class SegmentRepair {
 
 function recordOf({ index, term, kind, timeMs, data }: Entry): RecordFields {
   return { kind: RecordKind.entry, entryKind: kind, index, term, timeMs, payload: data };
+}
+
+function* followedBy<T>(values: Iterable<T>, onEnd: () => void): Generator<T> {
+  yield* values;
+  onEnd();
 }

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
-import { join } from "@std/path";
+import { basename, join } from "@std/path";
 import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
@@ -169,7 +169,7 @@ Deno.test("a recovery is completed after a crash, whether or not its copy was co
   // This simulates a crash before the old replica was set aside.
   await cluster.kill("b1");
   const [aside] = setAsides(cluster, "b1");
-  const moved = join(directory, aside, "groups", old.slice(old.lastIndexOf("/") + 1));
+  const moved = join(directory, aside, "groups", basename(old));
   Deno.renameSync(moved, old);
   cluster.start("b1");
   assertEquals(cluster.hosted("b1")!.manifest.epoch, 2);
