@@ -229,6 +229,8 @@ export const REPLICA_COUNT_LEVEL = SEVENTH_LEVEL;
 export const DISK_USAGE_LEVEL = SEVENTH_LEVEL;
 /** A client merges the messages of several requests into one batch, with or without job ids. */
 export const MERGED_REQUESTS_LEVEL = SEVENTH_LEVEL;
+/** The entry that switches debouncing on adds the jobs that were admitted before it to the backlog. */
+export const ADMITTED_BACKLOG_LEVEL = SEVENTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 7;

@@ -10,6 +10,7 @@ import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
+  ADMITTED_BACKLOG_LEVEL,
   COORDINATOR_LEVEL,
   DEBOUNCE_LEVEL,
   FORMER_LEASE_LEVEL,
@@ -609,6 +610,10 @@ export class GroupMachine implements StateMachine {
       deletedTopics,
       sharePartitions,
     });
+    const beginsDebouncing = Boolean(settings.debounce) && !before?.settings.debounce;
+    if (beginsDebouncing && levelOf(context) >= ADMITTED_BACKLOG_LEVEL) {
+      for (const { table } of sharePartitions.values()) table.extendBacklog(table.next);
+    }
     const results = this.results.of(name);
     this.results.setKept(name, (settings.keepResultsMs ?? 0) > 0);
     if (settings.history?.topic !== before?.settings.history?.topic) {

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { FOURTH_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { FOURTH_LEVEL, HIGHEST_LEVEL, SIXTH_LEVEL } from "../../../lib/base/levels.ts";
 import { KeyLocks } from "../../../lib/queue/coordinator/work_groups/dispatch/key_locks.ts";
 import { maySupersede } from "../../../lib/queue/coordinator/work_groups/superseding.ts";
 import {
@@ -21,6 +21,7 @@ import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordina
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { World } from "../../cli/backup/world.ts";
 import { failure, scenario } from "../results/scenario.ts";
+import { ask, filled, TAKE } from "./work_world.ts";
 
 const QUIET = { onError() {} };
 const debounce = { quietMs: 5_000, longestMs: 20_000 };
@@ -28,8 +29,8 @@ const ONCE_MORE = { quietMs: 0, longestMs: 60_000 };
 const edits = (count: number, key = "doc") =>
   Array.from({ length: count }, (_, data) => ({ data, key }));
 
-async function onOneServer(test) {
-  const world = await World.start(1, { managers: 1, brokers: 1 });
+async function onOneServer(test, level = HIGHEST_LEVEL) {
+  const world = await World.start(1, { managers: 1, brokers: 1 }, level);
   const { client } = world;
   await world.settle(test({ world, client, wait: (ms) => sleep(client.clock, ms) }));
 }
@@ -296,8 +297,8 @@ Deno.test("a backlog is never thinned, whether it was scanned or not, and also a
   }
 });
 
-Deno.test("overlapping calls that switch debouncing off and on leave the existing jobs alone", () =>
-  onOneServer(async ({ client }) => {
+Deno.test("overlapping calls that switch debouncing off and on leave the existing jobs alone", async () => {
+  const test = async ({ client }) => {
     const [queue, group] = [client.queue("q", { debounce }), client.jobs("q")];
     await queue.add(0, { key: "doc" });
     await queue.counts();
@@ -307,7 +308,18 @@ Deno.test("overlapping calls that switch debouncing off and on leave the existin
     await last.result();
     await worker.stop();
     assertEquals(ran, [0, 2]);
-  }));
+  };
+  for (const level of [SIXTH_LEVEL, HIGHEST_LEVEL]) await onOneServer(test, level);
+});
+
+Deno.test("the entry that switches debouncing on adds the admitted jobs to the backlog", async () => {
+  const world = filled(3);
+  world.level = HIGHEST_LEVEL;
+  await ask(world, "a", TAKE);
+  const settings = { ...world.machine.group("g")!.settings, debounce, ordered: true };
+  world.apply({ kind: "set_group", group: "g", settings });
+  assertEquals(world.table().backlogEnd, 3);
+});
 
 Deno.test("a group from feature level 4 is debounced after the upgrade, apart from its backlog", async () => {
   const world = await World.start(1, { managers: 1, brokers: 1 }, FOURTH_LEVEL);
