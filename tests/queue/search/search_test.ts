@@ -167,6 +167,18 @@ Deno.test("a job is found with its errors as soon as it has finished", () =>
     await worker.stop();
   }));
 
+Deno.test("a job is found in a topic that has been deleted and created again", () =>
+  scenario(async ({ client }) => {
+    await client.createTopic("q", { partitions: 1 });
+    await client.jobs("q").configure({ topics: ["q"] });
+    await client.deleteTopic("q");
+    await client.createTopic("q", { partitions: 1 });
+    const producer = client.producer();
+    await producer.send("q", { value: "1" });
+    await producer.stop();
+    assertEquals((await client.jobs("q").search({})).jobs.length, 1);
+  }));
+
 Deno.test("a job is found in a partition that has just been added", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q");

@@ -1,6 +1,5 @@
 /** This module serves the requests of a search that go to a coordinator, and checks their permissions. */
 
-import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { topicsOrAny } from "../../access/group_visibility.ts";
 import { noSuchWorkGroup } from "../../protocol/mod.ts";
@@ -18,8 +17,7 @@ import { JobMatcher, requireValidFilter } from "../../protocol/topics/search_mat
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import { SearchTurns } from "../../replica/search_turns.ts";
 import { isTopicDeletedError } from "../leadership.ts";
-import type { WorkGroup } from "../machine.ts";
-import { followTopic, type TopicFollower } from "../service/added_partitions.ts";
+import { followLatestTopics } from "../service/added_partitions.ts";
 import { GroupCall, groupHandler, type JobServiceOptions } from "../service/group_call.ts";
 import { currentSharePartitions } from "../work_groups/job_search.ts";
 import type { GroupSearch } from "./group_search.ts";
@@ -28,7 +26,6 @@ import { searchUnfinished } from "./unfinished_search.ts";
 
 /** It is below the timeout of the caller's attempt, so that the caller learns the reason. */
 const MESSAGES_TIMEOUT_MS = 2_500;
-const METADATA_TIMEOUT_MS = 1_000;
 const NOTHING = {
   messages: [],
   absent: [],
@@ -53,7 +50,13 @@ export function serveSearch(options: JobServiceOptions): void {
           .every((topic) => options.access.allows(call.principal, "inspect", topic))
       );
     const { registration } = coordinator;
-    await addNewPartitions({ client: options.client, machine, registration }, visible());
+    // A search covers only the partitions that a group has, and their regular check may come too late.
+    await followLatestTopics(
+      { client: options.client, machine, registration },
+      options.clock,
+      visible().map(({ name }) => name),
+      (topic) => options.access.allows(call.principal, "consume", topic),
+    );
     // A deposed leader could take a finished job for an unfinished one, which would then be listed twice.
     await coordinator.confirmLeadership();
     const callOf = (name: string) => new GroupCall(options, partition, coordinator, name, call);
@@ -77,24 +80,6 @@ export function serveSearch(options: JobServiceOptions): void {
     searchResultsMethod,
     (group, request) => searchResults(groupSearchOf(options, turns, group, request), request),
   );
-}
-
-/** A search covers only the partitions that a group has, and their regular check may come too late. */
-async function addNewPartitions(
-  follower: TopicFollower,
-  groups: readonly WorkGroup[],
-): Promise<void> {
-  if (groups.length === 0) return;
-  await follower.client.latestMetadata(METADATA_TIMEOUT_MS).catch(
-    ignoreBecause("a search works without the managers"),
-  );
-  for (const { name, sharePartitions } of groups) {
-    for (const topic of new Set(sharePartitions.values().map(({ topic }) => topic))) {
-      await followTopic(follower, name, topic).catch((thrown) => {
-        if (!isTopicDeletedError(thrown)) throw thrown;
-      });
-    }
-  }
 }
 
 function searchedGroupOf({ access }: JobServiceOptions, call: GroupCall): SearchedGroup {

@@ -48,27 +48,34 @@ export async function followTopic(
   if (!isBeingRestored && lacksSome()) await registration.addPartitions(group, topic);
 }
 
+/** Refreshes the cached topics, and returns false if the managers are slow or unreachable. */
+export async function tryToRefreshTopics(client: Client, clock: Clock): Promise<boolean> {
+  const refresh = client.latestMetadata(METADATA_TIMEOUT_MS)
+    .then(() => true, ignoreBecause("the cached topics are used instead", false));
+  return await resolvesWithin(clock, METADATA_TIMEOUT_MS, refresh) && await refresh;
+}
+
 /**
- * Gives a group every partition that its next worker would give it, so that a query leaves no job
- * out. `mayConsume` tells whether the caller could be such a worker.
+ * Gives groups every partition that their next workers would give them, so that a query leaves no
+ * job out. `mayConsume` tells whether the caller could be such a worker.
  */
 export async function followLatestTopics(
   follower: TopicFollower,
   clock: Clock,
-  name: string,
+  names: readonly string[],
   mayConsume: (topic: string) => boolean,
 ): Promise<void> {
-  const refresh = follower.client.latestMetadata(METADATA_TIMEOUT_MS)
-    .then(() => true, ignoreBecause("jobs can be found without the managers", false));
   // Without the managers, looking up a topic that is not cached would wait until its timeout.
-  if (!await resolvesWithin(clock, METADATA_TIMEOUT_MS, refresh) || !await refresh) return;
-  const group = follower.machine.group(name);
-  if (group === undefined) return;
-  const current = group.sharePartitions.values().map(({ topic }) => topic);
-  for (const topic of new Set([...current, ...group.deletedTopics ?? []])) {
-    await followTopic(follower, name, topic, mayConsume(topic)).catch((thrown) => {
-      if (!isTopicDeletedError(thrown)) throw thrown;
-    });
+  if (names.length === 0 || !await tryToRefreshTopics(follower.client, clock)) return;
+  for (const name of names) {
+    const group = follower.machine.group(name);
+    if (group === undefined) continue;
+    const current = group.sharePartitions.values().map(({ topic }) => topic);
+    for (const topic of new Set([...current, ...group.deletedTopics ?? []])) {
+      await followTopic(follower, name, topic, mayConsume(topic)).catch((thrown) => {
+        if (!isTopicDeletedError(thrown)) throw thrown;
+      });
+    }
   }
 }
 

@@ -171,7 +171,7 @@ export class GroupCall {
     const { access, client, clock } = this.options;
     const { partition: { machine }, coordinator: { registration }, call: { principal } } = this;
     const mayConsume = (topic: string) => access.allows(principal, "consume", topic);
-    await followLatestTopics({ client, machine, registration }, clock, this.name, mayConsume);
+    await followLatestTopics({ client, machine, registration }, clock, [this.name], mayConsume);
   }
 
   /**

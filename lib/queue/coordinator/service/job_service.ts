@@ -3,7 +3,6 @@
  * settings, and read and back up the errors and results of its jobs.
  */
 
-import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import {
   DEBOUNCE_LEVEL,
@@ -15,7 +14,6 @@ import {
   PER_KEY_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../base/levels.ts";
-import { resolvesWithin } from "../../../base/async/retry.ts";
 import { formatJobAddress } from "../../client/jobs/job_address.ts";
 import {
   changeJobsMethod,
@@ -54,15 +52,13 @@ import {
 import { listResults } from "../work_groups/results/job_status.ts";
 import { awaitStatus } from "./job_status_service.ts";
 import { restorableResults, savedIds, savedResults } from "./result_backup_service.ts";
-import { followTopic } from "./added_partitions.ts";
+import { followTopic, tryToRefreshTopics } from "./added_partitions.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
 import { serveKeySearch } from "./key_search_service.ts";
 import { withoutOriginals, withoutReported } from "./rerun_lookup.ts";
 import { serveRetirements } from "./retirement_service.ts";
 import { noSuchPartition } from "./work_service.ts";
 import { followWorkflowSetting, serveHeldIds } from "./held_id_service.ts";
-
-const REFRESH_MS = 1_000;
 
 function serveResults(options: JobServiceOptions): void {
   const handle = groupHandler(options);
@@ -150,7 +146,8 @@ export function serveJobs(options: JobServiceOptions): void {
       permissions.requireToConfigure(request)
     );
     const { coordinator } = group;
-    if (request.topics.length > 0) await tryToRefreshTopics(options);
+    // A group would otherwise be given the partitions of a deleted topic, not those of its successor.
+    if (request.topics.length > 0) await tryToRefreshTopics(options.client, options.clock);
     if (request.limits.history?.value) await requirePlainHistoryTopics(options, request);
     const wasWorkflow = group.partition.machine.group(group.name)?.settings.workflow ?? false;
     await coordinator.registration.configure(atClusterLevel(options, group, request), authorize);
@@ -191,18 +188,6 @@ export function serveJobs(options: JobServiceOptions): void {
     });
     return {};
   });
-}
-
-/**
- * Refreshes the cached topics, unless the managers are slow or unreachable. A group would otherwise
- * be given the partitions of a deleted topic in place of those of its successor.
- */
-async function tryToRefreshTopics({ clock, client }: JobServiceOptions): Promise<void> {
-  await resolvesWithin(
-    clock,
-    REFRESH_MS,
-    client.latestMetadata(REFRESH_MS).catch(ignoreBecause("the cached topics are used")),
-  );
 }
 
 /** Refuses a history in another queue, whose workers would run its entries, or in a compacted topic. */
