@@ -17,10 +17,23 @@ function withDisks(...usedMib: number[]) {
 
 Deno.test("the missing space is what a disk must gain to stay below 85 % with its copy", () => {
   assertEquals(missingRoomOf(withDisks(20, 20, 20, 82)), null);
-  assertEquals(missingRoomOf(withDisks(20, 20, 20, 60), ["b1"]), null);
+  assertEquals(missingRoomOf(withDisks(20, 20, 20, 55), ["b1"]), null);
   assertEquals(missingRoomOf(withDisks(20, 20, 20), ["b1"]), null, "no space would help");
   const missing = missingRoomOf(withDisks(20, 20, 20, 82), ["b1"]);
-  assertEquals([Math.round(missing.missingBytes / MIB), missing.servers[0].server], [20, "b4"]);
+  assertEquals([Math.round(missing.missingBytes / MIB), missing.servers[0].server], [28, "b4"]);
+});
+
+Deno.test("a copy needs room for the growth of the spare file, unless that has its full size", () => {
+  const isMissing = (unitBytes: number) => {
+    const disk = (used: number) => ({
+      usedBytes: used * unitBytes,
+      freeBytes: (100 - used) * unitBytes,
+    });
+    const brokers = [20, 20, 20, 64].map((used, at) => broker(`b${at + 1}`, disk(used)));
+    const partitions = [partition({ sizeBytes: 20 * unitBytes })];
+    return missingRoomOf(cluster({ brokers, partitions }), ["b1"]) !== null;
+  };
+  assertEquals([isMissing(MIB), isMissing(1024 * MIB)], [true, false]);
 });
 
 Deno.test("a rise to five replicas needs space on two more servers", () => {

@@ -23,7 +23,7 @@ const lackOfSpace = (findings) => findings.find(({ code }) => code === "replicas
 Deno.test("the missing bytes are named before a loss, and change no exit status", () => {
   for (const explain of [explainCluster, (evidence) => explainLoss(["b2"], evidence)]) {
     const findings = explain(brokersWith(76, 4));
-    assertMatch(lackOfSpace(findings).text, /not all be rebuilt.*lack 1[23][.\d]*MiB.*\(b4: /);
+    assertMatch(lackOfSpace(findings).text, /not all be rebuilt.*lack 20[.\d]*MiB.*\(b4: /);
     assertEquals(findings.filter(isProblem), []);
     assertEquals(lackOfSpace(explain(brokersWith(50, 4))), undefined);
     // No space would let three servers rebuild a lost one.

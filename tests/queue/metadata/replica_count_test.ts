@@ -168,13 +168,13 @@ Deno.test("lowering during a rise keeps the voters", () => {
 Deno.test("lost replicas are rebuilt only below 85 %, counting the copies that heartbeats do not show yet", () => {
   const cluster = new Planned("----", 3);
   cluster.declareDead("r-b3");
-  cluster.used = { 4: 60 };
+  cluster.used = { 4: 55 };
   assertEquals(cluster.plan(replacing), ["124", "124", "123"]);
   assertEquals(cluster.plan(replacing), ["124", "124", "123"], "the copies are running");
   cluster.finishMoves();
   assertEquals(cluster.plan(replacing), ["124", "124", "123"], "the heartbeat is older");
   cluster.heartbeats += 2;
-  cluster.used = { 4: 74 };
+  cluster.used = { 4: 70 };
   assertEquals(cluster.plan(replacing), ["124", "124", "124"]);
 });
 

@@ -12,14 +12,12 @@ import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import type { DiskReport } from "../../../consensus/net/disk_report.ts";
 import type { Disk } from "../../../consensus/storage/disk.ts";
 import { SpareDisk } from "../../../consensus/storage/spare_disk.ts";
-import { type DiskUsage, UNKNOWN_USAGE } from "../../protocol/cluster/disk_room.ts";
+import { type DiskUsage, SPARE_SHARE, UNKNOWN_USAGE } from "../../protocol/cluster/disk_room.ts";
 import type { Marks } from "../../../base/marks.ts";
 
 const MIB = 1024 * 1024;
 /** A broker that stores less has too little to free, and needs no spare file. */
 const MIN_STORED_BYTES = MIB;
-/** The spare file takes at most this fraction of the stored bytes. */
-const SHARE_OF_STORED = 1 / 3;
 /** The space for two segments is at least this much, because job outcomes need room as well. */
 const MIN_SEGMENTS_BYTES = 4 * MIB;
 /** The logs are measured again when this fraction of their size has been written. */
@@ -176,7 +174,7 @@ export class DiskSpace {
     const neededBytes = Math.max(MIN_SEGMENTS_BYTES, 2 * segmentBytes) + checkpointBytes;
     this.wantedSpareBytes = storedBytes < MIN_STORED_BYTES
       ? 0
-      : Math.min(neededBytes, Math.floor(storedBytes * SHARE_OF_STORED));
+      : Math.min(neededBytes, Math.floor(storedBytes * SPARE_SHARE));
     this.storedBytes = storedBytes;
     this.writtenBytes = 0;
     this.hasChanged = false;

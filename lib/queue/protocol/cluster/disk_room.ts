@@ -23,6 +23,10 @@ export const UNKNOWN_USAGE: DiskUsage = { usedBytes: null, freeBytes: null };
 
 /** The space that a replica takes besides its log, mostly for its reserve (`storage/reserve.ts`). */
 const REPLICA_OVERHEAD_BYTES = 40 * 1024;
+/** A broker's spare file takes at most this fraction of its stored bytes. */
+export const SPARE_SHARE = 1 / 3;
+/** The size at which the spare file stops growing if segments have their default size. */
+const FULL_SPARE_BYTES = 128 * 1024 * 1024;
 
 interface ServerDisk {
   usedBytes: number;
@@ -55,18 +59,20 @@ export class DiskRoom {
   }
 
   /**
-   * Returns how many bytes may still be copied to a broker before its disk is nearly full. The result
-   * is negative if the disk and its reserved copies are beyond that.
+   * Returns the space that is left before a broker's disk is nearly full, once its reserved copies and
+   * `addedBytes` have arrived. The result is negative if the disk is beyond that.
    */
-  roomBytes(replicaId: string): number {
+  roomBytes(replicaId: string, addedBytes = 0): number {
     const disk = this.disks.get(replicaId);
     if (disk === undefined) return Infinity;
     const { usedBytes, freeBytes, reservedBytes } = disk;
-    return limits.nearlyFullDiskRatio * (usedBytes + freeBytes) - usedBytes - reservedBytes;
+    const copiedBytes = reservedBytes + addedBytes;
+    const neededBytes = usedBytes + copiedBytes + spareGrowthOf(usedBytes, copiedBytes);
+    return limits.nearlyFullDiskRatio * (usedBytes + freeBytes) - neededBytes;
   }
 
   fits(replicaId: string, sizeBytes: number): boolean {
-    return sizeBytes + REPLICA_OVERHEAD_BYTES < this.roomBytes(replicaId);
+    return this.roomBytes(replicaId, sizeBytes + REPLICA_OVERHEAD_BYTES) > 0;
   }
 
   reserve(replicaId: string, sizeBytes: number): void {
@@ -80,4 +86,10 @@ export class DiskRoom {
     return disk !== undefined &&
       disk.usedBytes >= limits.criticalDiskRatio * (disk.usedBytes + disk.freeBytes);
   }
+}
+
+/** The spare file grows with the copies. On a small disk, that is a large part of the room. */
+function spareGrowthOf(usedBytes: number, copiedBytes: number): number {
+  const spareBytes = usedBytes * SPARE_SHARE / (1 + SPARE_SHARE);
+  return Math.min(copiedBytes * SPARE_SHARE, Math.max(0, FULL_SPARE_BYTES - spareBytes));
 }
