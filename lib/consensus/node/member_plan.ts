@@ -273,9 +273,23 @@ export function planCommand(
   const { nodes } = view.status.membership;
   const [id] = identitiesOf({ nodes }, name);
   if (id === undefined) return invite({ name, address, replaces: null, replaced: [] }, view);
-  if (nodes[id].address === address) return stateOf(id, view);
+  if (nodes[id].address === address) {
+    return refuseLastingLearner(command, id, view) ?? stateOf(id, view);
+  }
   const advice = `replace ${name} with ${name}=${address} if that member is dead`;
   return refuse(refusal(command, `a member at ${nodes[id].address} has that name; ${advice}`));
+}
+
+/** An interchangeable server votes only if there is a vacancy, so the command would wait for ever. */
+function refuseLastingLearner(command: MemberChange, id: ReplicaId, view: MemberView): Step | null {
+  const { growth, status } = view;
+  const { voters } = status.membership;
+  if (growth === undefined || !isMembershipStable(status) || voters.includes(id)) return null;
+  const hasVacancy = voters.length < (growth.chosenVoters?.() ?? DEFAULT_VOTERS);
+  if (hasVacancy || !voters.every((voter) => isAlive(voter, view))) return null;
+  const reason = `it has joined as a learner, because ${voters.length} other servers vote. ` +
+    "It gets a vote when a voter is lost or drained, or when the cluster keeps more replicas";
+  return refuse(refusal(command, reason));
 }
 
 /** Plans a replacement. The invitation record distinguishes a retry from a new command. */

@@ -261,6 +261,19 @@ Deno.test("a learner that replaces a member votes only when it is alive and has 
   }
 });
 
+Deno.test("adding a server that will stay a learner is refused, instead of waiting for ever", () => {
+  const addition = (members: string, setting: Setting) => {
+    const command = { action: "add", name: "d", address: "d", replaces: null } as const;
+    return textOf(plan.planCommand(command, viewOf(members, setting)));
+  };
+  assertMatch(addition("a b c + d", { growth }), /^invalid_membership: .*3 other servers vote/);
+  assertEquals(addition("a b d + c", { growth }), "voter");
+  const mayVoteSoon = [{}, { growth, silent: { c: 1_000 } }, {
+    growth: { ...growth, chosenVoters: () => 5 },
+  }];
+  for (const setting of mayVoteSoon) assertEquals(addition("a b c + d", setting), "learner");
+});
+
 Deno.test("a voter replaces a member only if that costs no fault tolerance", () => {
   for (const members of ["a b c d", "a b d + c"]) {
     assertEquals(replacement(members, false), "invited");
