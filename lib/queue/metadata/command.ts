@@ -24,6 +24,8 @@ interface CommandBase<Fields, State> {
   readonly name: string;
   /** The feature level that introduced the command. The default is the first level. */
   readonly since?: number;
+  /** What a refusal below that level says after "Cannot", if users can meet one. */
+  readonly act?: string;
   readonly fields: t.Codec<Fields>;
   /**
    * Returns the text of the command's audit entry. Only administrative operations define it. It
@@ -121,13 +123,13 @@ function inTerm<Fields extends object, Reply, State>(
  * feature level than `level`. The replicas would refuse such a command as malformed.
  */
 export function refuseUnsupported<Fields>(
-  { name, fields: codec, since = FIRST_LEVEL }: Command<Fields, unknown>,
+  { name, fields: codec, since = FIRST_LEVEL, act = `run ${name}` }: Command<Fields, unknown>,
   fields: Fields,
   level: number,
 ): void {
-  if (since > level) throw levelTooLowError(`run ${name}`, since, level);
+  if (since > level) throw levelTooLowError(act, since, level);
   codec.encode(fields, level, (field, needed) => {
-    throw levelTooLowError(`run ${name}`, needed, level, field);
+    throw levelTooLowError(act, needed, level, field);
   });
 }
 

@@ -5,7 +5,6 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { REPLICA_COUNT_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { setReplicaCountMethod } from "../protocol/cluster/maintenance.ts";
 import { change } from "./command.ts";
@@ -14,7 +13,7 @@ import type { MetadataView } from "./state.ts";
 
 export const setReplicaCount = change({
   name: "cluster.set_replica_count",
-  since: REPLICA_COUNT_LEVEL,
+  ...setReplicaCountMethod.later!,
   audit: ({ count }) => `set the number of replicas to ${count}`,
   fields: setReplicaCountMethod.fields,
   apply(state, { count }) {
