@@ -108,7 +108,7 @@ var settingDifferences = []Accepted{{
 	},
 }, {
 	API: "CreateTopics", Field: "Topics.ErrorCode",
-	When:   "More than 2 in-sync replicas, messages above 16 MiB and dead-letter topics of share groups are refused.",
+	When:   "More in-sync replicas than a majority, messages above 16 MiB and dead-letter topics of share groups are refused.",
 	Reason: "trilog could not honour them. The topic is not created, and the error names the setting.",
 	Applies: func(d Difference) bool {
 		_, value, _ := strings.Cut(d.Note, "=")
