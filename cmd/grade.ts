@@ -75,7 +75,7 @@ export const command = defineCommand({
     },
     out: {
       type: "path",
-      help: "folder for the results (default: grades, or grades/repeat with --submission)",
+      help: "folder for the results (default: grades, or a subfolder with --submission)",
     },
     pseudonyms: {
       type: "boolean",

@@ -16,6 +16,7 @@ import { writeFiles } from "../languages/deno_files.ts";
 import { type Language, languageOf, LANGUAGES, offers } from "../languages/language.ts";
 import { type Course, course } from "./deno_course.ts";
 import { denoPath } from "./deno_runtime.ts";
+import { KV_FILE, type Part, RAFT_FILE } from "./entry_modules.ts";
 import { gradesPage } from "./page.ts";
 import { type PlayerOptions, playScenarios } from "./player_process.ts";
 import { type Preparation, prepare } from "./preparation.ts";
@@ -37,9 +38,6 @@ import {
   ambiguityOf,
   classWarning,
   copySubmission,
-  KV_FILE,
-  type Part,
-  RAFT_FILE,
   type Submission,
   submissionsIn,
 } from "./submissions.ts";
@@ -86,8 +84,10 @@ export interface GradeOptions {
 type GradeFlags = Omit<GradeOptions, "out"> & { readonly out: string | undefined };
 
 const DEFAULT_OUT = "grades";
-/** The subfolder of the results for runs of single students, which must not replace the class's. */
+/** The subfolders of the results for single students, which must not replace the class's. */
+const REGRADE_FOLDER = "regraded";
 const REPEAT_FOLDER = "repeat";
+const MAX_JOINED_NAMES_LENGTH = 80;
 
 /** What the grading of all submissions has in common. */
 interface Session {
@@ -107,11 +107,12 @@ export async function grade(
   report: (graded: GradedSubmission, place: RepeatPlace) => Promise<void>,
   warn: (line: string) => void = () => {},
 ): Promise<GradedSubmission[]> {
-  const found = submissionsIn(folder, options.out);
+  const { assignments, playerSource, languages } = await course();
+  const starters = Object.values(languages).flatMap(({ starter }) => Object.values(starter));
+  const found = submissionsIn(folder, options.out, starters);
   const warning = classWarning(folder, found);
   if (warning !== null) warn(warning);
   const submissions = selectSubmissions(found, options.submission ?? []);
-  const { assignments, playerSource, languages } = await course();
   const selected = selectScenarios(
     assignments,
     options.assignment ?? [],
@@ -148,8 +149,20 @@ function placeOf({ name, path }: Submission, folder: string, options: GradeOptio
   return {
     folder,
     submission: name,
-    out: isRepetition ? options.out : join(options.out, REPEAT_FOLDER),
+    out: isRepetition ? options.out : join(options.out, REPEAT_FOLDER, name),
   };
+}
+
+/** Each student has one folder for a new grading, and another for runs of single scenarios. */
+export function defaultOut(
+  { submission = [], only = [] }: Pick<GradeOptions, "submission" | "only">,
+): string {
+  if (submission.length === 0) return DEFAULT_OUT;
+  const [first, ...others] = submission.toSorted();
+  const joined = [first, ...others].join("+");
+  const isTooLong = others.length > 0 && joined.length > MAX_JOINED_NAMES_LENGTH;
+  const name = isTooLong ? `${first}+${others.length}` : joined;
+  return `${DEFAULT_OUT}/${only.length === 0 ? REGRADE_FOLDER : REPEAT_FOLDER}/${name}`;
 }
 
 /**
@@ -202,7 +215,14 @@ async function gradeOne(submission: Submission, session: Session): Promise<Grade
         marks.push(await gradeScenario(result, assignment, submission, session));
       }
     }
-    return { name: submission.name, ...entry !== null && { language }, marks };
+    const { name, ignored } = submission;
+    return {
+      name,
+      ...entry !== null && { language },
+      firstSeed: player.firstSeed,
+      ...ignored.length > 0 && { ignored },
+      marks,
+    };
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }
@@ -222,7 +242,8 @@ async function playAssignment(
   };
   if (pathOf(part) === null) {
     const reason = `there is no ${part === "raft" ? RAFT_FILE : KV_FILE}`;
-    return scenarios.map((scenario) => unfinishedScenario(scenario, reason));
+    const resultOf = part === "raft" && submission.isLoose ? ungradedScenario : unfinishedScenario;
+    return scenarios.map((scenario) => resultOf(scenario, reason));
   }
   const ambiguity = ambiguityOf(submission, "raft") ?? ambiguityOf(submission, part);
   if (ambiguity !== null) return scenarios.map((scenario) => ungradedScenario(scenario, ambiguity));
@@ -293,8 +314,7 @@ export async function gradeFolder(
       "Cannot use --language without --hand-out: a submission's files determine its language",
     );
   }
-  const isWholeFolder = (flags.submission ?? []).length === 0;
-  const out = flags.out ?? (isWholeFolder ? DEFAULT_OUT : `${DEFAULT_OUT}/${REPEAT_FOLDER}`);
+  const out = flags.out ?? defaultOut(flags);
   const graded = await grade(folder, { ...flags, out }, async (entry, place) => {
     await printLines(terminal, json ? [printableJson(entry)] : summaryOf(entry, place));
   }, (line) => terminal.writeError(`${printable(line)}\n`));

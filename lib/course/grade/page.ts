@@ -9,6 +9,7 @@ import { escaped } from "../../verify/failure/view.ts";
 import {
   exceptionText,
   type GradedSubmission,
+  ignoredNote,
   notGradedReason,
   passedCount,
   type ScenarioGrade,
@@ -32,7 +33,8 @@ export function gradesPage(graded: readonly GradedSubmission[]): string {
 <title>Grades</title><link rel="icon" href="data:,">
 <style>${SHARED_FILES["/web/style.css"]}${STYLE}</style></head><body><main>
 <h1>${counted(graded.length, "submission")}, ${counted(marks.length, "scenario")}</h1>
-<p class="small soft">Click an underlined cross to replay the failed run.</p>
+<p class="small soft">${seedsText(graded)}Click an underlined cross to replay the failed run.
+The number of passed scenarios is no measure of how complete a solution is.</p>
 <div class="scroll" tabindex="0"><table class="grades">
 <thead><tr><th rowspan="2" scope="col">Submission</th><th rowspan="2" scope="col">Passed</th>
 ${groups.join("")}<th rowspan="2" scope="col">First failure</th></tr><tr>${
@@ -43,6 +45,14 @@ ${groups.join("")}<th rowspan="2" scope="col">First failure</th></tr><tr>${
 `;
 }
 
+function seedsText([first]: readonly GradedSubmission[]): string {
+  const count = first?.marks.at(0)?.seeds;
+  if (count === undefined) return "";
+  const last = first.firstSeed + count - 1;
+  const seeds = count === 1 ? `seed ${last}` : `seeds ${first.firstSeed} to ${last}`;
+  return `Each scenario was run with the ${seeds}. `;
+}
+
 function rowOf(submission: GradedSubmission): string {
   const reason = notGradedReason(submission);
   const count = reason !== null
@@ -50,10 +60,11 @@ function rowOf(submission: GradedSubmission): string {
     : `${passedCount(submission)} of ${submission.marks.length}`;
   const cells = submission.marks.map(cellOf).join("");
   const first = reason ?? submission.marks.find(({ passed }) => !passed)?.message ?? "";
+  const notes = [first, ignoredNote(submission) ?? ""].filter((text) => text !== "");
   return `<tr><th scope="row">${
     escaped(submission.name)
   }</th><td class="number">${count}</td>${cells}` +
-    `<td class="reason small">${escaped(first)}</td></tr>`;
+    `<td class="reason small">${notes.map(escaped).join("<br>")}</td></tr>`;
 }
 
 function cellOf(mark: ScenarioGrade): string {

@@ -1,5 +1,6 @@
 /** This module defines the results of grading, and formats them as CSV and for Gradescope. */
 
+import { listed } from "../../base/text/listed.ts";
 import type { Recording } from "../../verify/failure/recording.ts";
 import type { Language } from "../languages/language.ts";
 import { OWN_FOLDER, repeatCommand } from "./repeat_command.ts";
@@ -110,7 +111,17 @@ export interface GradedSubmission {
   readonly name: string;
   /** The language of the submission's Raft, if it has one. */
   readonly language?: Language;
+  /** The seed of each scenario's first run. The others count up from it. */
+  readonly firstSeed: number;
+  /** The files that may be a solution too, but were not graded, if there are any. */
+  readonly ignored?: readonly string[];
   readonly marks: readonly ScenarioGrade[];
+}
+
+export function ignoredNote({ ignored }: GradedSubmission): string | null {
+  return ignored === undefined
+    ? null
+    : `ignored, because another file takes precedence: ${listed(ignored)}`;
 }
 
 export function passedCount({ marks }: GradedSubmission): number {
@@ -158,8 +169,13 @@ function csvCell(value: string | number): string {
 }
 
 /** Returns the contents of the `results.json` file that Gradescope's autograder reads. */
-export function gradescopeOf({ marks, language }: GradedSubmission): object {
+export function gradescopeOf(graded: GradedSubmission): object {
+  const { marks, language, firstSeed } = graded;
+  const output = ignoredNote(graded);
   return {
+    ...output !== null && { output },
+    // Gradescope does not show this key to students.
+    extra_data: { first_seed: firstSeed, seeds: marks.at(0)?.seeds },
     tests: marks.map((mark) => ({
       name: `${mark.assignment}: ${mark.name}`,
       ...mark.notGraded ? {} : { score: mark.passed ? 1 : 0 },

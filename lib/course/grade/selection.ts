@@ -4,7 +4,8 @@ import { TrilogError } from "../../base/errors.ts";
 import { suggestion } from "../../base/text/suggest.ts";
 import { languageOf, offers } from "../languages/language.ts";
 import type { Course } from "./deno_course.ts";
-import type { Part, Submission } from "./submissions.ts";
+import type { Part } from "./entry_modules.ts";
+import type { Submission } from "./submissions.ts";
 
 /** The names of scenarios, by assignment. */
 export type Selection = ReadonlyMap<string, readonly string[]>;
@@ -59,11 +60,14 @@ export function selectSubmissions(
   submissions: readonly Submission[],
   names: readonly string[],
 ): readonly Submission[] {
-  const known = submissions.map(({ name }) => name);
+  const namesOf = ({ name, aliases = [] }: Submission) => [name, ...aliases];
+  const known = submissions.flatMap(namesOf);
   const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined) {
     const reason = `the folder has none of that name${suggestion(unknown, known)}`;
     throw new TrilogError("usage", `Cannot grade the submission ${unknown}: ${reason}`);
   }
-  return submissions.filter(({ name }) => names.length === 0 || names.includes(name));
+  return submissions.filter((one) =>
+    names.length === 0 || namesOf(one).some((name) => names.includes(name))
+  );
 }

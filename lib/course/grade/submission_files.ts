@@ -18,6 +18,7 @@ export interface SubmittedFile {
 export class UnusableSubmission extends Error {}
 
 export const ARCHIVE = /\.zip$/i;
+export const SOURCE_FILE = /\.(ts|js|mjs|go|py)$/i;
 const MAX_FILES = 1_000;
 const MAX_BYTES = 16 * 1024 * 1024;
 /** An archive may be larger than its modules, because it often contains a repository. */
@@ -45,6 +46,13 @@ export function singleFile(path: string, stem: string): SubmittedFile {
 
 export function fileAt(source: string, path: string): SubmittedFile {
   return { path, bytes: Deno.statSync(source).size, read: () => Deno.readFileSync(source) };
+}
+
+/** Returns "" for a file that is no source file, or that is too large to be graded. */
+export function sourceText({ path, bytes, read }: SubmittedFile): string {
+  if (!SOURCE_FILE.test(path) || bytes > MAX_BYTES) return "";
+  const data = read();
+  return new TextDecoder(data[0] === 0xff && data[1] === 0xfe ? "utf-16le" : "utf-8").decode(data);
 }
 
 /** Lists a zip file without its entries that point outside it. Nothing is inflated until it is read. */
@@ -78,11 +86,14 @@ function unzip(data: Uint8Array, filter: EntryFilter): Record<string, Uint8Array
   }
 }
 
+export function exceedsLimits(sources: readonly SubmittedFile[]): boolean {
+  return sources.length > MAX_FILES ||
+    sources.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_BYTES;
+}
+
 /** Copies the source files into a new folder. Throws `UnusableSubmission` if they are too large. */
 export function copySources(sources: readonly SubmittedFile[], to: string): void {
-  if (
-    sources.length > MAX_FILES || sources.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_BYTES
-  ) {
+  if (exceedsLimits(sources)) {
     throw new UnusableSubmission(
       `the submission has more than ${MAX_FILES} modules, or more than 16 MiB of modules`,
     );

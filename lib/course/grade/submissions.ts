@@ -1,8 +1,9 @@
 /**
  * This module finds the submissions in a folder, and the modules in each that the grader loads. A
- * submission is a subfolder, a zip file, a single file, or the folder itself. Whatever else a
- * student may have handed in is a submission that cannot be graded, so that no student is left out
- * of the grades. This is one of the few files that may use `Deno`.
+ * submission is a subfolder, a zip file, a single file, one student's files in a flat export, or
+ * the folder itself. Whatever else a student may have handed in is a submission that cannot be
+ * graded, so that no student is left out of the grades.
+ * This is one of the few files that may use `Deno`.
  */
 
 import { existsSync } from "@std/fs";
@@ -12,6 +13,18 @@ import { listed } from "../../base/text/listed.ts";
 import { systemErrorReason } from "../../terminal/system_errors.ts";
 import { languageOf, LANGUAGES } from "../languages/language.ts";
 import {
+  DEFINED_NAMES,
+  definesRaft,
+  ENTRY_NAMES,
+  type EntryModules,
+  entryModules,
+  isEntry,
+  KV_FILE,
+  type Part,
+  RAFT_FILE,
+} from "./entry_modules.ts";
+import { uploadedFiles, uploadsByStudent } from "./flat_export.ts";
+import {
   ARCHIVE,
   copySources,
   fileAt,
@@ -19,63 +32,76 @@ import {
   filesInFolder,
   isToolOutput,
   singleFile,
+  SOURCE_FILE,
   type SubmittedFile,
   unusableReason,
   UnusableSubmission,
 } from "./submission_files.ts";
 
-/** The parts of the course, each of which has its own entry module. */
-export type Part = "raft" | "keyValue";
-
-export interface Submission {
+export interface Submission extends Omit<EntryModules, "files"> {
+  /** Lists the files again, so that the zip files of a whole class need not stay in memory. */
+  readonly files: () => EntryModules["files"];
   readonly name: string;
-  /** The path of the submission's folder or of its single file. */
+  /** The path of the submission's folder, or of one of its loose files. */
   readonly path: string;
-  /**
-   * The paths inside the submission that may be the entry module of each part. More than one is an
-   * ambiguity.
-   */
-  readonly entries: Readonly<Record<Part, readonly string[]>>;
+  /** The names of its files in a flat export, without extensions. Each selects the submission. */
+  readonly aliases?: readonly string[];
+  /** Whether it consists of loose source files, which need not be all that the student handed in. */
+  readonly isLoose?: boolean;
   /** The reason why nothing of the submission can be graded, or null. */
   readonly problem: string | null;
 }
 
-export const RAFT_FILE = "raft.ts";
-export const KV_FILE = "kv.ts";
-
-/** The names that the starter files have. They take precedence over others beside and below them. */
-const STANDARD_NAMES: Readonly<Record<Part, readonly string[]>> = {
-  raft: [RAFT_FILE, "raft.go", "raft.py"],
-  keyValue: [KV_FILE],
-};
-const ENTRY_PATTERNS: Readonly<Record<Part, RegExp>> = {
-  raft: /(^|\/)raft\.(ts|js|mjs|go|py)$/i,
-  keyValue: /(^|\/)kv\.(ts|js|mjs)$/i,
-};
-/** Matches a file that is a Raft submission by itself. */
-const SINGLE_MODULE = /\.(ts|js|mjs|go|py)$/i;
 /** Matches the files that lie beside submissions without being one. */
 const NO_SUBMISSION =
   /\.d\.ts$|^(readme(\.\w+)?|thumbs\.db|desktop\.ini|go\.mod|deno\.(jsonc?|lock)|package(-lock)?\.json)$/i;
-const ENTRY_NAMES = `${STANDARD_NAMES.raft.join(", ")} or ${KV_FILE}`;
-const NO_ENTRIES: Submission["entries"] = { raft: [], keyValue: [] };
+const NO_MODULES = { files: () => [], entries: { raft: [], keyValue: [] }, ignored: [] };
 const MAX_NAMED_FILES = 5;
 
 /**
- * Returns the submissions in a folder, sorted by name. `out` is the folder for the results. Throws
- * `invalid_argument` if no submission has an entry module.
+ * Returns the submissions in a folder, sorted by file name. `out` is the folder for the results,
+ * and `starters` are the texts of the starter files. Throws `invalid_argument` if no submission has
+ * an entry module.
  */
-export function submissionsIn(folder: string, out: string | null = null): Submission[] {
-  const all = entriesOf(folder);
-  if (isOneSubmission(folder, all)) return [inspect(basename(Deno.realPathSync(folder)), folder)];
+export function submissionsIn(
+  folder: string,
+  out: string | null = null,
+  starters: readonly string[] = [],
+): Submission[] {
+  const all = entriesOf(folder).filter(({ name }) => !isToolOutput(name));
+  if (isOneSubmission(folder, all)) {
+    return [inspect(basename(Deno.realPathSync(folder)), folder, starters)];
+  }
   const entries = all.filter(({ name, isFile }) =>
-    !isToolOutput(name) && !(isFile ? NO_SUBMISSION.test(name) : isResults(join(folder, name), out))
+    !(isFile ? NO_SUBMISSION.test(name) : isResults(join(folder, name), out))
   );
-  const found = entries.map((entry) => {
+  const students = [
+    ...uploadsByStudent(folder, all.filter(({ isFile }) => isFile).map(({ name }) => name)),
+  ];
+  const found = entries.flatMap((entry): Submission[] => {
     const [name, path] = [nameOf(entry, entries), join(folder, entry.name)];
-    if (!entry.isSymlink) return inspect(name, path);
-    const problem = "it is a symbolic link, which the grader does not follow";
-    return { name, path, entries: NO_ENTRIES, problem };
+    if (entry.isSymlink) {
+      const problem = "it is a symbolic link, which the grader does not follow";
+      return [{ name, path, ...NO_MODULES, problem }];
+    }
+    const exported = students.find(([, uploads]) => uploads.some((one) => one.name === entry.name));
+    if (exported === undefined) {
+      return [{
+        ...inspect(name, path, starters),
+        isLoose: entry.isFile && SOURCE_FILE.test(path),
+      }];
+    }
+    const [student, uploads] = exported;
+    const members = entries.filter((other) => uploads.some((one) => one.name === other.name));
+    if (entry !== members[0]) return [];
+    const aliases = members.map((member) => nameOf(member, entries));
+    const sources = aliases.filter((_, at) => SOURCE_FILE.test(members[at].name));
+    // A single source file keeps the name that it has outside an export.
+    const single = [sources, aliases].find(({ length }) => length === 1)?.[0];
+    const isTaken = entries.some((other) => nameOf(other, entries) === student);
+    const list = () => unwrapped(uploadedFiles(folder, uploads));
+    const submission = inspect(single ?? (isTaken ? name : student), path, starters, list);
+    return [{ ...submission, aliases, isLoose: true }];
   });
   if (found.some(({ problem }) => problem === null)) return found;
   const example = found.length === 0 ? "" : ` (${found[0].name}: ${found[0].problem})`;
@@ -105,10 +131,15 @@ function isOneSubmission(folder: string, entries: readonly Deno.DirEntry[]): boo
  * Returns a warning if a folder is graded as one submission although it may hold a class, in which
  * one student has handed in a file with a standard name.
  */
-export function classWarning(folder: string, [{ path }]: readonly Submission[]): string | null {
+export function classWarning(
+  folder: string,
+  [{ path, entries }]: readonly Submission[],
+): string | null {
   if (path !== folder) return null;
+  const isGraded = (name: string) =>
+    entries.raft.length === 1 && entries.raft[0].startsWith(`${name}/`);
   const others = entriesOf(folder).filter(({ name, isDirectory }) =>
-    (isDirectory || ARCHIVE.test(name)) && !isToolOutput(name) &&
+    (isDirectory || ARCHIVE.test(name)) && !isGraded(name) && !isToolOutput(name) &&
     inspect(name, join(folder, name)).entries.raft.length > 0
   ).map(({ name }) => name);
   if (others.length === 0) return null;
@@ -143,35 +174,29 @@ function entriesOf(folder: string): Deno.DirEntry[] {
     const reason = thrown instanceof Deno.errors.NotFound
       ? "there is no such folder"
       : thrown instanceof Deno.errors.NotADirectory
-      ? "it is not a folder; name the folder that contains your files, as in `trilog grade .`"
+      ? ARCHIVE.test(folder)
+        ? "it is a zip file; unpack it first, and name the folder with its contents"
+        : "it is not a folder; name the folder that contains your files, as in `trilog grade .`"
       : systemErrorReason(thrown);
     throw new TrilogError("invalid_argument", `Cannot grade ${folder}: ${reason}`);
   }
 }
 
-function inspect(name: string, path: string): Submission {
+function inspect(
+  name: string,
+  path: string,
+  starters: readonly string[] = [],
+  list = () => filesOf(path),
+): Submission {
   try {
-    const paths = filesOf(path).map((file) => file.path).sort();
-    const entries = { raft: candidates("raft", paths), keyValue: candidates("keyValue", paths) };
-    return { name, path, entries, problem: paths.some(isEntry) ? null : noEntryReason(paths) };
+    const modules = entryModules(list(), starters);
+    const paths = modules.files.map((file) => file.path).sort();
+    const hasEntry = Object.values(modules.entries).flat().length > 0;
+    const files = () => entryModules(list(), starters).files;
+    return { name, path, ...modules, files, problem: hasEntry ? null : noEntryReason(paths) };
   } catch (thrown) {
-    return { name, path, entries: NO_ENTRIES, problem: unusableReason(thrown) };
+    return { name, path, ...NO_MODULES, problem: unusableReason(thrown) };
   }
-}
-
-function isEntry(path: string): boolean {
-  return Object.values(ENTRY_PATTERNS).some((pattern) => pattern.test(path));
-}
-
-function candidates(part: Part, paths: readonly string[]): string[] {
-  const all = paths.filter((path) => ENTRY_PATTERNS[part].test(path));
-  // A zip file usually wraps the student's folder in another, which must not change the choice.
-  const top = all.map((path) => path.slice(0, path.lastIndexOf("/") + 1))
-    .find((folder) => all.every((path) => path.startsWith(folder))) ?? "";
-  // Earlier releases ignored other languages beside this file.
-  if (all.includes(top + RAFT_FILE)) return [top + RAFT_FILE];
-  const standard = all.filter((path) => STANDARD_NAMES[part].includes(path.slice(top.length)));
-  return standard.length > 0 ? standard : all;
 }
 
 function noEntryReason(paths: readonly string[]): string {
@@ -186,15 +211,18 @@ function someOf(paths: readonly string[]): string {
 
 function filesOf(path: string): SubmittedFile[] {
   const { isFile, isDirectory } = Deno.statSync(path);
-  if (isFile && SINGLE_MODULE.test(path)) return [singleFile(path, "raft")];
+  if (isFile && SOURCE_FILE.test(path)) return [singleFile(path, "raft")];
   if (isFile && ARCHIVE.test(path)) return filesInArchive(fileAt(path, basename(path)));
   if (!isDirectory) {
     throw new UnusableSubmission(
       `${basename(path)} is not a folder, a zip file or a source file that the grader can run`,
     );
   }
-  // Learning platforms put the file that a student uploads into a folder with the student's name.
-  const files = filesInFolder(path);
+  return unwrapped(filesInFolder(path));
+}
+
+/** Learning platforms keep a zip file that a student uploads among that student's files. */
+function unwrapped(files: SubmittedFile[]): SubmittedFile[] {
   const archives = files.filter((file) => ARCHIVE.test(file.path));
   const isWrapper = archives.length === 1 && !files.some((file) => isEntry(file.path));
   return isWrapper ? filesInArchive(archives[0]) : files;
@@ -207,13 +235,19 @@ export function ambiguityOf({ entries }: Submission, part: Part): string | null 
 }
 
 /** Copies the sources of a submission. Returns the reason why it cannot be graded, or null. */
-export function copySubmission({ path, entries, problem }: Submission, to: string): string | null {
+export function copySubmission(submission: Submission, to: string): string | null {
+  const { entries, isLoose, problem } = submission;
   if (problem !== null) return problem;
   const patterns = Object.values(entries).flat().map((one) => LANGUAGES[languageOf(one)].sources);
   const isSource = (file: SubmittedFile) => patterns.some((pattern) => pattern.test(file.path));
   try {
-    copySources(filesOf(path).filter(isSource), to);
-    return null;
+    const files = submission.files();
+    copySources(files.filter(isSource), to);
+    const isNoRaft = isLoose && files.length === 1 && entries.raft.length === 1 &&
+      !definesRaft(files[0]);
+    if (!isNoRaft) return null;
+    const missing = DEFINED_NAMES[languageOf(files[0].path)];
+    return `the file is no Raft, because it does not define ${missing}`;
   } catch (thrown) {
     return unusableReason(thrown);
   }

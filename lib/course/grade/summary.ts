@@ -3,7 +3,13 @@
 import { counted } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
 import { OWN_FOLDER, repeatCommand, type RepeatPlace } from "./repeat_command.ts";
-import { exceptionText, type GradedSubmission, notGradedReason, passedCount } from "./results.ts";
+import {
+  exceptionText,
+  type GradedSubmission,
+  ignoredNote,
+  notGradedReason,
+  passedCount,
+} from "./results.ts";
 
 const MAX_EXCEPTIONS = 3;
 const MAX_FAILURE_CHARACTERS = 1_000;
@@ -14,6 +20,11 @@ const MAX_FAILURE_CHARACTERS = 1_000;
  * control characters are escaped, and only the first line starts at the margin.
  */
 export function summaryOf(graded: GradedSubmission, place: RepeatPlace = OWN_FOLDER): string[] {
+  const note = ignoredNote(graded);
+  return [...scoreLines(graded, place), ...note === null ? [] : [printable(`  ${note}`)]];
+}
+
+function scoreLines(graded: GradedSubmission, place: RepeatPlace): string[] {
   const { name, marks } = graded;
   const ungraded = marks.filter(({ notGraded }) => notGraded).length;
   const reason = notGradedReason(graded);

@@ -6,6 +6,7 @@ import { RULES } from "../../verify/failure/rules.ts";
 import type { Language } from "../languages/language.ts";
 import { BrokenRule, type CourseRule, ruleText } from "./course_rules.ts";
 import { NoProgressError } from "./no_progress.ts";
+import { usedRealTimer } from "./real_timers.ts";
 import type { Scenario } from "./world.ts";
 
 const TIMER_HINT = "start the election timer with options.clock.after, not with setTimeout";
@@ -22,16 +23,20 @@ export function failureMessage(
   failure: Failure | null,
   language: Language = "typescript",
 ): string {
-  if (!(cause instanceof AssertionError)) return reason;
+  const timer = language === "typescript" ? usedRealTimer() : null;
+  const timerHints = timer === null ? [] : [
+    `the submission calls ${timer}, which does not follow the simulated clock, so use options.clock.after`,
+  ];
+  if (!(cause instanceof AssertionError)) return [reason, ...timerHints].join("; ");
   const names = Object.keys(RULES) as (keyof typeof RULES)[];
   const revealed = names.find((name) => RULES[name] === failure?.rule);
   const checked = cause instanceof BrokenRule ? cause.rule : undefined;
   const isRestatement = revealed === checked && !(cause instanceof NoProgressError);
   const explanation = failure === null || revealed === undefined || isRestatement ? [] : [
     failure.sentence.slice(0, -`, ${RULES[revealed].source}`.length),
-    ...failure.hasNoCandidate && language === "typescript" ? [TIMER_HINT] : [],
+    ...failure.hasNoCandidate && language === "typescript" && timer === null ? [TIMER_HINT] : [],
   ];
-  const observed = [readable(reason), ...explanation].join("; ");
+  const observed = [readable(reason), ...explanation, ...timerHints].join("; ");
   const broken = [...new Set<CourseRule | undefined>([revealed, checked])]
     .flatMap((name) => name === undefined ? [] : [name]);
   const tested = scenario.rule === undefined || broken.includes(scenario.rule)

@@ -21,6 +21,7 @@ import { assignments } from "./assignments.ts";
 import { exceptionOf } from "./exceptions.ts";
 import { type Implementation, referenceImplementation } from "./implementation.ts";
 import { lockDown } from "./lockdown.ts";
+import { watchRealTimers } from "./real_timers.ts";
 import { playSeeds, type RunHost } from "./runs.ts";
 import { readLine, writeLine } from "./standard_streams.ts";
 import type { World } from "./world.ts";
@@ -65,6 +66,7 @@ function print(...args: unknown[]): void {
 
 for (const level of ["log", "info", "debug", "warn", "error"] as const) console[level] = print;
 Object.assign(Math, { random: () => current.random.next() });
+watchRealTimers(pathToFileURL(folder).href);
 lockDown();
 
 const host: RunHost = {

@@ -13,7 +13,7 @@ const SUBMISSIONS = {
   ada: solution(),
   ben: solution(VOTES_TWICE),
   cem: solution(MISSPELT),
-  dora: "Deno.exit(0);",
+  dora: "export function make() { Deno.exit(0); }",
   emil: 'export { make } from "trilog/raft";',
 };
 

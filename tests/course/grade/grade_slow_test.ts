@@ -189,6 +189,16 @@ Deno.test("one run can be repeated with its output, also if it passes or never e
   assertEquals([stopped.marks[0].seed, stopped.lines[1]], [9, "bob:     0.000 s  looping"]);
 });
 
+Deno.test("a real timer is named, and a loose service has no zeros for Raft", async () => {
+  const folder = temporaryDirectory();
+  const timed = solution(VOTES_TWICE) + "clearInterval(setInterval(() => {}, 100));";
+  Deno.writeTextFileSync(join(folder, "ann_1_10_raft.ts"), timed);
+  Deno.writeTextFileSync(join(folder, "bob_2_11_kv.ts"), "export class KvServer {}");
+  const [ann, bob] = await gradeIn(folder, join(folder, "out"), { only: ["many elections"] });
+  assertMatch(ann.marks[0].message!, /calls setInterval, which does not follow the simulated/);
+  assertEquals([bob.marks[0].notGraded, bob.marks[0].message], [true, "there is no raft.ts"]);
+});
+
 Deno.test("grading one student again leaves the results of the class alone", async () => {
   const cwd = temporaryDirectory();
   for (const name of ["class", "grades"]) Deno.mkdirSync(join(cwd, name));
@@ -200,5 +210,5 @@ Deno.test("grading one student again leaves the results of the class alone", asy
   ];
   assert((await new Deno.Command(Deno.execPath(), { args, cwd }).output()).success);
   assertEquals(Deno.readTextFileSync(join(cwd, "grades/grades.csv")), "the class");
-  assertStringIncludes(Deno.readTextFileSync(join(cwd, "grades/repeat/grades.csv")), "ann,1,1");
+  assertStringIncludes(Deno.readTextFileSync(join(cwd, "grades/repeat/ann/grades.csv")), "ann,1,1");
 });

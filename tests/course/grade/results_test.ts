@@ -1,6 +1,7 @@
 /** These tests check the CSV and Gradescope formats of grades. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { gradesPage } from "../../../lib/course/grade/page.ts";
 import { csvOf, type GradedSubmission, gradescopeOf } from "../../../lib/course/grade/results.ts";
 
 Deno.test("results are written in formats that spreadsheets and Gradescope can read", () => {
@@ -17,9 +18,10 @@ Deno.test("results are written in formats that spreadsheets and Gradescope can r
     calledFrom: [],
   };
   const graded: GradedSubmission[] = [
-    { name: '=Ada "A", L.', marks: [{ ...mark, name: "agreement", passed: true }] },
+    { name: '=Ada "A", L.', firstSeed: 2, marks: [{ ...mark, name: "agreement", passed: true }] },
     {
       name: "José",
+      firstSeed: 2,
       marks: [{
         ...mark,
         ...{ name: "agreement", passed: false, failed: [2, 4], message: "no agreement" },
@@ -31,10 +33,13 @@ Deno.test("results are written in formats that spreadsheets and Gradescope can r
     csvOf(graded),
     `\uFEFFsubmission,agreement,passed\r\n"'=Ada ""A"", L.",1,1\r\nJosé,0,0\r\n`,
   );
+  assertStringIncludes(gradesPage(graded), "with the seeds 2 to 6.");
+  const extra_data = { first_seed: 2, seeds: 5 };
   const result = { name: "log: agreement", max_score: 1 };
   assertEquals(graded.map(gradescopeOf), [
-    { tests: [{ ...result, score: 1, status: "passed", output: "5 seeds passed" }] },
+    { extra_data, tests: [{ ...result, score: 1, status: "passed", output: "5 seeds passed" }] },
     {
+      extra_data,
       tests: [{
         ...result,
         ...{ score: 0, status: "failed", output: "no agreement\nat raft.ts:7\nfailed seeds: 2, 4" },

@@ -6,7 +6,8 @@ import { zipSync } from "fflate";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { installedDeno } from "../../../lib/course/grade/deno_runtime.ts";
-import { selectScenarios } from "../../../lib/course/grade/selection.ts";
+import { defaultOut } from "../../../lib/course/grade/grading.ts";
+import { selectScenarios, selectSubmissions } from "../../../lib/course/grade/selection.ts";
 import {
   ambiguityOf,
   classWarning,
@@ -58,6 +59,79 @@ Deno.test("every student has a module to grade or a reason, and nothing else is 
     "hal: hw/raft.ts",
     "ida: it is unclear which of a/raft.ts and b/raft.ts is the solution; keep only one",
     "jon: it contains no raft.ts, raft.go, raft.py or kv.ts, but only notes.txt",
+  ]);
+});
+
+const RAFT = "export function make() {}\n";
+
+function rowsOf(files: Record<string, string>, starters: string[] = []): string[] {
+  return submissionsIn(folderWith(files), null, starters).map((one) => {
+    const copy = join(temporaryDirectory(), "copy");
+    const outcome = copySubmission(one, copy) ?? ambiguityOf(one, "raft") ?? one.entries.raft;
+    return [`${one.name}: ${outcome}`, ...one.ignored].join(", not ");
+  });
+}
+
+Deno.test("a flat export has one submission for each student, with the original file names", () => {
+  const folder = folderWith({
+    "doe_11_901_raft.ts": "replaced",
+    "doe_LATE_11_907_raft-1.ts": `import "./part-1.ts"; ${RAFT}`,
+    ...{ "doe_11_902_codec-2.ts": "", "doe_11_903_part-1.ts": "", "doe_11_904_trilog.d.ts": "" },
+    ...{ "roe_12_905_mine.ts": RAFT, "roe_12_906_report.pdf": "" },
+    ...{ "lab_1_2027_ann.ts": RAFT, "lab_1_2027_bob.ts": RAFT },
+  });
+  const found = submissionsIn(folder);
+  assertEquals(found.map(({ name, files }) => [name, ...files().map(({ path }) => path).sort()]), [
+    ["doe_11", "codec.ts", "part-1.ts", "raft.ts", "trilog.d.ts"],
+    ["lab_1_2027_ann", "raft.ts"],
+    ["lab_1_2027_bob", "raft.ts"],
+    ["roe_12_905_mine", "raft.ts", "report.pdf"],
+  ]);
+  const copy = join(temporaryDirectory(), "copy");
+  assertEquals(copySubmission(selectSubmissions(found, ["doe_11_901_raft"])[0], copy), null);
+  assertMatch(Deno.readTextFileSync(join(copy, "raft.ts")), /^import/);
+});
+
+Deno.test("a Raft is recognised by its content where its name does not tell", () => {
+  const files = { "ann/raft (1).ts": RAFT, "bob/a.ts": RAFT, "bob/b.ts": RAFT, "cyd.ts": RAFT };
+  assertEquals(rowsOf({ ...files, "codec.ts": "// make sure" }), [
+    "ann: raft.ts",
+    "bob: it is unclear which of a.ts and b.ts is the solution; keep only one",
+    "codec: the file is no Raft, because it does not define the function make",
+    "cyd: raft.ts",
+  ]);
+});
+
+Deno.test("an untouched starter yields to another solution, and an ignored one is named", () => {
+  const starter = `// to do\n${RAFT}`;
+  const rows = rowsOf({
+    ...{ "ann/raft.ts": `\uFEFF${starter.replaceAll("\n", "\r\n")}`, "ann/raft.py": "" },
+    ...{ "bob/raft.ts": starter, "bob/src/raft.ts": RAFT, "cyd/raft.ts": starter },
+    ...{ "dev/raft.ts": RAFT, "dev/raft.py": "", "dev/raft (1).ts": RAFT },
+  }, [starter]);
+  assertEquals(rows, [
+    "ann: raft.py",
+    "bob: src/raft.ts",
+    "cyd: raft.ts",
+    "dev: raft.ts, not raft.py, not raft (1).ts",
+  ]);
+});
+
+Deno.test("the zip file of a whole class is refused with the advice to unpack it", () => {
+  const path = join(folderWith({ "class.zip": zipOf("ann/raft.ts") }), "class.zip");
+  assertThrows(() => submissionsIn(path), TrilogError, "unpack it first");
+});
+
+Deno.test("regrades and repeated runs of different students have different folders", () => {
+  const flags = [{}, { submission: ["a"] }, { submission: ["b"] }, {
+    submission: ["a"],
+    only: ["x"],
+  }];
+  assertEquals(flags.map(defaultOut), [
+    "grades",
+    "grades/regraded/a",
+    "grades/regraded/b",
+    "grades/repeat/a",
   ]);
 });
 

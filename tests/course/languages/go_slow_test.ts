@@ -142,7 +142,7 @@ Deno.test("a failure of a Go program names the student's line", { ignore }, asyn
 
 Deno.test("an unknown interface gets a message that names the known one", { ignore }, async () => {
   const { byName } = await gradeFiles({
-    "none.go": "package raft\nfunc New() {}\n",
+    "none/raft.go": "package raft\nfunc New() {}\n",
     "other.go": "package raft\nfunc Make(addresses []string) int { return 0 }\n",
   }, { only: ["initial election"] });
   assertMatch(failuresOf(byName.none)[0], /no function Make\(peers, me, persister, applyCh\)/);

@@ -116,7 +116,7 @@ Deno.test("an infinite loop in Python ends at the limit", { ignore }, async () =
 Deno.test("Python does not run without --unsandboxed", async () => {
   const directory = temporaryDirectory();
   const mark = join(directory, "ran");
-  const files = { "ann.py": `open(${JSON.stringify(mark)}, "w")` };
+  const files = { "ann/raft.py": `open(${JSON.stringify(mark)}, "w")` };
   const { byName } = await gradeFiles(files, { only: ["initial election"], unsandboxed: false });
   assertMatch(summaryOf(byName.ann)[0], /^ann: not graded: Python has no sandbox.*--unsandboxed/);
   assertEquals([...Deno.readDirSync(directory)], []);

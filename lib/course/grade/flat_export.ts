@@ -1,0 +1,69 @@
+/**
+ * This module reassembles the submissions in a flat export, in which a learning platform such as
+ * Canvas has put every uploaded file into one folder, as `STUDENT_[LATE_]USERID_FILEID_NAME`.
+ */
+
+import { join } from "@std/path";
+import { definesRaft, isEntry } from "./entry_modules.ts";
+import { fileAt, sourceText, type SubmittedFile } from "./submission_files.ts";
+
+export interface Upload {
+  /** The file's name in the export. */
+  readonly name: string;
+  readonly id: number;
+  /** The name that the file had when it was uploaded, possibly with a resubmission's suffix. */
+  readonly uploadedAs: string;
+}
+
+const EXPORTED_NAME = /^(.+?)_(?:LATE_)?(\d+)_(\d+)_(.+)$/i;
+/** The platform appends a number to a name that the student has used before. */
+const RESUBMISSION = /-\d+(?=\.\w+$)/;
+
+/** Returns the uploads among the files of a folder by student, the newest first. */
+export function uploadsByStudent(folder: string, names: readonly string[]): Map<string, Upload[]> {
+  const students = new Map<string, Upload[]>();
+  for (const name of names) {
+    const match = EXPORTED_NAME.exec(name);
+    if (match === null) continue;
+    const student = `${match[1]}_${match[2]}`;
+    const uploads = [...students.get(student) ?? [], { name, id: +match[3], uploadedAs: match[4] }];
+    students.set(student, uploads.sort((left, right) => right.id - left.id));
+  }
+  return new Map([...students].filter(([, uploads]) => isOneStudent(folder, uploads)));
+}
+
+/** Names such as `lab_1_2027_ann.ts` and `lab_1_2027_bob.ts` only look like those of an export. */
+function isOneStudent(folder: string, uploads: readonly Upload[]): boolean {
+  const originalNames = uploads.flatMap(({ name, uploadedAs }) => {
+    const original = uploadedAs.replace(RESUBMISSION, "");
+    return !isEntry(original) && isRaft(join(folder, name)) ? [original] : [];
+  });
+  const distinct = new Set(uploads.map(({ uploadedAs }) => uploadedAs));
+  return distinct.size === uploads.length && new Set(originalNames).size <= 1;
+}
+
+function isRaft(path: string): boolean {
+  try {
+    return definesRaft(fileAt(path, path));
+  } catch (thrown) {
+    // The student's row reports the error when the file is read again.
+    if (thrown instanceof Deno.errors.PermissionDenied) return false;
+    throw thrown;
+  }
+}
+
+/** Returns a student's files under their original names. A replaced upload keeps its number. */
+export function uploadedFiles(folder: string, uploads: readonly Upload[]): SubmittedFile[] {
+  const files = uploads.map(({ name, uploadedAs }) => fileAt(join(folder, name), uploadedAs));
+  const texts = files.map(sourceText);
+  const taken = new Set<string>();
+  return files.flatMap((file) => {
+    // A module that is imported as `./part-1.ts` had that name from the start.
+    const isImported = texts.some((text) => text.includes(`./${file.path}`));
+    const original = isImported ? file.path : file.path.replace(RESUBMISSION, "");
+    const path = [original, file.path].find((name) => !taken.has(name));
+    if (path === undefined) return [];
+    taken.add(path);
+    return [{ ...file, path }];
+  });
+}
