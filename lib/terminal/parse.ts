@@ -7,6 +7,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { TrilogError } from "../base/errors.ts";
 import { type Command, positionalName } from "./command.ts";
 import { type Flag, flagName, type FlagValue, quoted, readFlag } from "./flags.ts";
+import { COMMENT_ADVICE } from "../base/text/shell_words.ts";
 import { suggestion } from "../base/text/suggest.ts";
 
 /** The flags that every command accepts. */
@@ -77,8 +78,24 @@ function unknownSubcommand(
       `Cannot run ${line}: a subcommand is required; expected one of ${names.join(", ")}`,
     );
   }
+  if (word === "#") return commentError(line);
   const hint = suggestion(word, names) || `; expected ${names.join(", ")}`;
   return usageError(`Cannot run ${line} ${word}: there is no such command${hint}`);
+}
+
+function commentError(commandName: string): TrilogError {
+  return usageError(`Cannot run ${commandName}: unexpected argument "#"; ${COMMENT_ADVICE}`);
+}
+
+/**
+ * Returns whether an argument `#` starts a comment that the shell has passed on. `position` counts
+ * the arguments before it. It may also be a name, such as that of a Kafka group, or a value.
+ */
+function startsComment(command: Command, position: number, next: string | undefined): boolean {
+  if (command.needsNoDashes) return position === 0;
+  const positional = Object.values(command.positionals ?? {}).at(position);
+  if (positional === undefined || positional.rest) return true;
+  return positional.optional === true && next !== undefined && !next.startsWith("-");
 }
 
 /** Parses all flags and arguments. Flags that are not given are looked up in `environment`. */
@@ -166,6 +183,9 @@ function checkFlags(
       index += taken.length;
       allowsDashes = true;
       continue;
+    }
+    if (word === "#" && startsComment(command, others.length, words[index + 1])) {
+      throw commentError(command.name);
     }
     if (!word.startsWith("-") || word === "-") {
       others.push(word);
@@ -280,6 +300,7 @@ function positionalValues(
     index += 1;
   }
   if (index < words.length) {
+    if (words.includes("#")) throw commentError(command.name);
     const hint = command.words === undefined
       ? ""
       : `; to pass a command, put it after --, as in: -- ${words.slice(index).join(" ")}`;

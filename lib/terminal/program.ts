@@ -9,6 +9,7 @@ import type { Command, Context, Interruption, Permission } from "./command.ts";
 import { withEscapedLines } from "./escaping.ts";
 import { commandHelp, type CommandPurposes, programHelp } from "./help.ts";
 import { hasFlag, parseCommand, type Parsed, resolveCommand, usageError } from "./parse.ts";
+import { COMMENT_ADVICE } from "../base/text/shell_words.ts";
 import { suggestion } from "../base/text/suggest.ts";
 import { printableJson } from "../base/text/visible.ts";
 import { systemFailure } from "./system_errors.ts";
@@ -118,6 +119,12 @@ async function dispatch(
     return print(options.terminal, `trilog ${options.version}`);
   }
   onParsed(parsed);
+  // A user's own command may need the word, as `grep '#' FILE` does, so it cannot be refused.
+  if (parsed.words.slice(0, -1).includes("#")) {
+    const warning =
+      `# is passed on as an argument. If it was meant as a comment, ${COMMENT_ADVICE}`;
+    printError(options.terminal, `warning: ${warning}`);
+  }
   if (command.run === undefined) throw usageError(`Cannot run ${path.join(" ")}: see --help`);
   options.keepOnlyPermissions?.(command.permissions ?? []);
   const interruption = command.interruption ?? "immediate";

@@ -185,6 +185,25 @@ Deno.test("missing and superfluous arguments are refused by name", () => {
   );
 });
 
+Deno.test("a comment that the shell passes on is refused, but # may be a name or a value", () => {
+  const shapes = {
+    none: {},
+    required: { positionals: { name: { help: "" } } },
+    optional: { positionals: { name: { help: "", optional: true } } },
+    rest: { positionals: { name: { help: "", rest: true } } },
+    words: { words: "", needsNoDashes: true },
+  };
+  const parse = (shape, ...words) =>
+    parseCommand(defineCommand({ name: "c", ...bare, ...shapes[shape] }), words, () => undefined);
+  for (const shape of Object.keys(shapes)) {
+    assertThrows(() => parse(shape, "#", "note"), TrilogError, "leave out # and the rest", shape);
+  }
+  assertThrows(() => parse("rest", "a", "#", "--json"), TrilogError, "leave out #");
+  assertEquals(parse("required", "#").args.name, "#");
+  assertEquals(parse("optional", "#", "--json").args.name, "#");
+  assertEquals(parse("words", "set", "k", "#").words, ["set", "k", "#"]);
+});
+
 Deno.test("one error names all missing flags", () => {
   const flags = {
     id: { type: "name", required: true, help: "own name" },

@@ -66,6 +66,14 @@ Deno.test("a command runs with its values and its status is the program's", asyn
   assertEquals((await run(["greet", "ann", "--json"])).stdout, `{"tone":"warm","note":"n"}\n`);
 });
 
+Deno.test("a comment among the words of a user's command gets a warning", async () => {
+  const commands = only(({ words }) => words.length, { words: "a command" });
+  const { status, stderr } = await run(["try", "--", "ls", "#", "note"], { commands });
+  assertEquals(status, 3);
+  assertStringIncludes(stderr, "warning: # is passed on");
+  assertEquals((await run(["try", "--", "grep", "#"], { commands })).stderr, "");
+});
+
 Deno.test("an unknown command is wrong usage with a suggestion", async () => {
   assertEquals(await run(["gret", "ann"]), {
     status: 2,

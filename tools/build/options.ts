@@ -1,5 +1,6 @@
 /** This module reads the flags of the build, which `run.ts` describes. */
 
+import { COMMENT_ADVICE } from "../../lib/base/text/shell_words.ts";
 import { type Form, FORMS, isWindows } from "./paths.ts";
 
 const VALUE_FLAGS = ["target", "form", "output", "modules", "deno"] as const;
@@ -39,6 +40,7 @@ function valuesIn(words: readonly string[]): Map<string, string> {
   while (rest.length > 0) {
     const word = rest.shift()!;
     if (word === "--no-trial") continue;
+    if (word === "#") throw new UsageError(`unknown argument #; ${COMMENT_ADVICE}`);
     const name = VALUE_FLAGS.find((name) => word.split("=")[0] === `--${name}`);
     if (name === undefined) {
       throw new UsageError(`unknown argument ${word}; did you mean --target?`);

@@ -1,16 +1,19 @@
 /** This module writes commands that a user can paste into the usual shell of this system. */
 
+import { type Shell, shellWord } from "../text/shell_words.ts";
 import { OS, type Os } from "./deno_os.ts";
 
-/** On Windows, the result is for PowerShell. */
+function shellOf(os: Os): Shell {
+  return os === "windows" ? "windows" : "posix";
+}
+
+export const LOCAL_SHELL: Shell = shellOf(OS);
+
+/** On Windows, a program whose name needs quotes is written for PowerShell. */
 export function shellCommand(words: readonly string[], os: Os = OS): string {
-  const [plain, quote] = os === "windows"
-    ? [/^[\w/\\:=-][\w./\\:=-]*$/, "''"]
-    : [/^[\w./:=,@-]+$/, `'\\''`];
-  const line = words.map((word) => plain.test(word) ? word : `'${word.replaceAll("'", quote)}'`)
-    .join(" ");
+  const line = words.map((word) => shellWord(word, shellOf(os))).join(" ");
   // PowerShell would only print a quoted first word.
-  return os === "windows" && line.startsWith("'") ? `& ${line}` : line;
+  return os === "windows" && /^['"]/.test(line) ? `& ${line}` : line;
 }
 
 /** How a user runs a command line where trilog expects a program, for messages. */

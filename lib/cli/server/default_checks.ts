@@ -5,6 +5,7 @@
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
+import { LOCAL_SHELL } from "../../base/platform/shells.ts";
 import { flagWord } from "../../base/text/shell_words.ts";
 import type { Member } from "../../terminal/flags.ts";
 import type { NodePlan } from "./node_defaults.ts";
@@ -71,7 +72,9 @@ export function takeoverError(plan: NodePlan): TrilogError {
     "invalid_argument",
     `the running cluster already has a member ${id}, whose data is not in the default directory ` +
       `${data}. Start it in the folder where it ran before, or give its directory with --data. ` +
-      `If its data is lost, add ${flagWord("data", data)} to rebuild it from the others`,
+      `If its data is lost, add ${
+        flagWord("data", data, LOCAL_SHELL)
+      } to rebuild it from the others`,
   );
 }
 

@@ -1,6 +1,7 @@
 /** This module writes what a node that relies on defaults prints at its start. */
 
 import { listed } from "../../base/text/listed.ts";
+import { LOCAL_SHELL } from "../../base/platform/shells.ts";
 import { flagWord } from "../../base/text/shell_words.ts";
 import { flagName } from "../../terminal/flags.ts";
 import type { RunningPeer } from "./default_checks.ts";
@@ -91,6 +92,6 @@ function flagWords(rawFlags: RawFlags, names: readonly string[]): string[] {
   return names.flatMap((name) => {
     const value = rawFlags[name];
     if (BOOLEAN_FLAGS.includes(name)) return value === "true" ? `--${flagName(name)}` : [];
-    return value === undefined ? [] : flagWord(flagName(name), value);
+    return value === undefined ? [] : flagWord(flagName(name), value, LOCAL_SHELL);
   });
 }

@@ -1,6 +1,7 @@
 /**
  * PURE. This module builds the shell commands that a diagnosis recommends as remedies. The commands
  * can be pasted as they are, except that the user must replace the placeholders in capital letters.
+ * A server's command is quoted for the system of that server, which its data directory reveals.
  */
 
 import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/protocol/mod.ts";
@@ -8,7 +9,7 @@ import type { Evidence, ServerFlags } from "./evidence.ts";
 import { isPartOfServer, serverOf } from "./growth.ts";
 import { joinListFor } from "./join_lists.ts";
 import { isSuspended } from "./outage.ts";
-import { flagWord, shellWord } from "../../base/text/shell_words.ts";
+import { flagWord, type Shell, shellOfPath, shellWord } from "../../base/text/shell_words.ts";
 
 /** Without the others' values of these flags, a new server would be refused or less protected. */
 const SHARED_FLAGS = ["token-file", "insecure", "tls-ca", "memory", "start-closed"];
@@ -35,18 +36,19 @@ export function startBrokerCommand(
   const { status, directories, flags } = evidence;
   const { managers } = status;
   const { listen = address, ...otherFlags } = flags?.get(id) ?? inferredFlags(id, status);
-  const listenFlags = [flagText("listen", listen), ...rack === "" ? [] : [flagText("rack", rack)]];
+  const shell = shellOfPath(directories?.get(id));
+  const listenFlags = flagTexts({ listen, ...rack === "" ? {} : { rack } }, shell);
   const otherAddresses = managers.map((manager) => manager.address).filter((candidate) =>
     candidate !== address
   );
   // If a manager has the broker's address, both belong to one `trilog server`, whose data directory
   // has a subdirectory for each role.
   const args = otherAddresses.length === managers.length
-    ? ["broker", flagWord("id", id), ...listenFlags, `--managers ${otherAddresses.join()}`]
+    ? ["broker", flagWord("id", id, shell), ...listenFlags, `--managers ${otherAddresses.join()}`]
     : ["server", ...listenFlags, ...joinFlags(joinListFor(address, evidence))];
   const directory = directories?.get(id) ?? "DIR";
   const data = args[0] === "server" ? directory.replace(/[/\\]broker$/, "") : directory;
-  return ["trilog", ...args, ...flagTexts({ data, ...otherFlags })].join(" ");
+  return ["trilog", ...args, ...flagTexts({ data, ...otherFlags }, shell)].join(" ");
 }
 
 /**
@@ -63,7 +65,7 @@ export function startManagerCommand(
   const { listen = address, http = pages?.get(id), ...otherFlags } = flags?.get(id) ?? {};
   const data = directories?.get(id) ?? "DIR";
   const all = { id, listen, peers, ...http === undefined ? {} : { http }, data, ...otherFlags };
-  return ["trilog manager", ...flagTexts(all)].join(" ");
+  return ["trilog manager", ...flagTexts(all, shellOfPath(data))].join(" ");
 }
 
 /**
@@ -77,13 +79,15 @@ function inferredFlags(id: string, status: ClusterStatus): ServerFlags {
   return numbers.length === 0 ? {} : { cores: String(Math.max(...numbers)) };
 }
 
-function flagTexts(flags: ServerFlags): string[] {
-  return Object.entries(flags).map(([name, value]) => flagText(name, value));
+function flagTexts(flags: ServerFlags, shell: Shell): string[] {
+  return Object.entries(flags).map(([name, value]) => flagText(name, value, shell));
 }
 
-function flagText(name: string, value: string): string {
-  if (value === "true") return shellWord(`--${name}`);
-  return value === "false" ? shellWord(`--${name}=false`) : flagWord(name, value);
+function flagText(name: string, value: string, serverShell: Shell): string {
+  // The flags may be known while the data directory is not.
+  const shell = serverShell === "posix" ? shellOfPath(value) : serverShell;
+  if (value === "true") return shellWord(`--${name}`, shell);
+  return value === "false" ? shellWord(`--${name}=false`, shell) : flagWord(name, value, shell);
 }
 
 function joinFlags(addresses: readonly string[]): string[] {
@@ -95,18 +99,19 @@ function joinFlags(addresses: readonly string[]): string[] {
  * server, whose place in the list the new one takes.
  */
 export function joinServerCommand(
-  { status: { managers, brokers }, flags }: StartEvidence,
+  { status: { managers, brokers }, flags, directories }: StartEvidence,
   excludedId?: string,
 ): string {
   const addresses = managers.map(({ id, address }) => id === excludedId ? "HOST:PORT" : address);
   const known = managers.map(({ id }) => flags?.get(id)).find((one) => one !== undefined) ?? {};
+  const shell = shellOfPath(directories?.values().next().value);
   const inherited = Object.entries(known).flatMap(([name, value]) => {
-    if (SHARED_FLAGS.includes(name)) return flagText(name, value);
-    return CERTIFICATE_FLAGS.includes(name) ? flagText(name, "FILE") : [];
+    if (SHARED_FLAGS.includes(name)) return flagText(name, value, shell);
+    return CERTIFICATE_FLAGS.includes(name) ? flagText(name, "FILE", shell) : [];
   });
   const command = `trilog server --listen HOST:PORT --join ${addresses.join()} --data DIR`;
   const rack = brokers.find(({ id }) => id === excludedId)?.rack || "ZONE";
-  const rackFlags = brokers.some(({ rack }) => rack !== "") ? [flagText("rack", rack)] : [];
+  const rackFlags = brokers.some(({ rack }) => rack !== "") ? [flagText("rack", rack, shell)] : [];
   return [command, ...rackFlags, ...inherited].join(" ");
 }
 

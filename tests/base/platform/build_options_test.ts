@@ -16,6 +16,10 @@ Deno.test("the build ignores no argument", () => {
   }
 });
 
+Deno.test("a comment that the shell passes on is explained", () => {
+  assertThrows(() => parseOptions(["#", "builds"]), UsageError, "leave out # and the rest");
+});
+
 Deno.test("a flag takes its last value, and needs one", () => {
   const { output, hasTrial } = parseOptions(["--output", "a", "--no-trial", "--output=b=c"]);
   assertEquals([output, hasTrial], ["b=c", false]);

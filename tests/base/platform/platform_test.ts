@@ -91,7 +91,7 @@ Deno.test("a printed command is quoted for the shell of the system", () => {
   const words = ["C:\\Ann's files\\trilog.exe", "--peers", "a=1,b=2", "--data", "d\\m1"];
   assertEquals(
     shellCommand(words, "windows"),
-    "& 'C:\\Ann''s files\\trilog.exe' --peers 'a=1,b=2' --data d\\m1",
+    `& "C:\\Ann's files\\trilog.exe" --peers "a=1,b=2" --data d\\m1`,
   );
   assertEquals(shellCommand(["/a'b", "a=1,b=2"], "linux"), `'/a'\\''b' a=1,b=2`);
 });

@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { resolve } from "@std/path";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
+import { LOCAL_SHELL } from "../../../lib/base/platform/shells.ts";
 import { shellWord } from "../../../lib/base/text/shell_words.ts";
 import { flagsMetric } from "../../../lib/cli/server/reported_flags.ts";
 import { serverCommandFlags } from "../../../lib/cli/server/server.ts";
@@ -25,7 +26,7 @@ const SUCCESSOR = "--join m1:9001,HOST:PORT --data DIR";
 
 /** Returns a flag with the absolute form of a path, which has a drive on Windows. */
 function pathFlag(flag: string, path: string): string {
-  return `${flag} ${shellWord(resolve(path))}`;
+  return `${flag} ${shellWord(resolve(path), LOCAL_SHELL)}`;
 }
 
 /** Returns the history that two successive leaders record, of which the second gets no metrics. */
@@ -103,5 +104,14 @@ Deno.test("the number of cores is inferred for a server whose flags are not know
   assertEquals(
     startManagerCommand(server, { status }),
     `trilog server --listen m2:9001 ${SERVER} --cores 3`,
+  );
+});
+
+Deno.test("the command of a server on Windows is quoted for its shells", () => {
+  const directories = new Map([["m2", "C:\\Ann Lee\\first\\broker"]]);
+  const flags = new Map([["m2", { "token-file": "C:\\token" }]]);
+  assertEquals(
+    startBrokerCommand(server, { status, directories, flags }).split(" --data ")[1],
+    `"C:\\Ann Lee\\first" --token-file C:\\token`,
   );
 });
