@@ -11,6 +11,10 @@ export const command = defineCommand({
     "partition's replicas. If a message is refused, the command stops immediately. On\n" +
     "Ctrl-C, it sends the lines that it has already read and then exits.\n" +
     "\n" +
+    "With --input text, the default on Windows, CRLF ends a line, a byte order mark\n" +
+    "is removed, UTF-16 is converted, and other encodings than UTF-8 are refused.\n" +
+    "--input bytes sends raw bytes on every system.\n" +
+    "\n" +
     "With --input json, each line is a JSON object in the format that `consume\n" +
     "--json` prints. The field value is required and may be null. The fields key,\n" +
     "headers, partition, time and encoding are optional. Other fields are ignored\n" +

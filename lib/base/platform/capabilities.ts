@@ -10,6 +10,8 @@ export const SYSTEM_HAS = {
   signals: OS !== "windows",
   /** Files are executable by their mode, and scripts name their interpreter after `#!`. */
   shebangs: OS !== "windows",
+  /** The shells pipe and save text as plain lines. Those of Windows add CR, or write UTF-16. */
+  plainLines: OS !== "windows",
   cgroups: OS === "linux",
   /** `LD_PRELOAD` replaces functions of the C library. */
   preloading: OS === "linux",

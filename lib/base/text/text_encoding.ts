@@ -86,6 +86,11 @@ export async function* detectUtf16(
   }
 }
 
+/** Whether text begins with the byte order mark of UTF-8 or UTF-16. */
+export function hasBom(bytes: Uint8Array): boolean {
+  return [UTF8_BOM, ...UTF16_BOMS].some((mark) => beginsWith(bytes, mark));
+}
+
 function withoutBom(bytes: Uint8Array): Uint8Array {
   return beginsWith(bytes, UTF8_BOM) ? bytes.subarray(UTF8_BOM.length) : bytes;
 }

@@ -7,7 +7,8 @@ import { unlessAborted } from "../../base/async/abort.ts";
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { detectUtf16, textChunks } from "../../base/text/text_encoding.ts";
+import { SYSTEM_HAS } from "../../base/platform/capabilities.ts";
+import { textChunks } from "../../base/text/text_encoding.ts";
 import { readTime } from "../../base/time/times.ts";
 import { compressions } from "../../queue/batch/compression.ts";
 import type { SizeLimits } from "../../queue/batch/size_limits.ts";
@@ -35,6 +36,7 @@ import {
   withSchedule,
 } from "./message_readers.ts";
 import { produceJobs } from "./job_lines.ts";
+import { onlyText, plainText, warningOfWindowsText } from "./line_input.ts";
 import { TopicLimit } from "./topic_limit.ts";
 import { produceUnique, readOnlyMessage } from "./unique_job.ts";
 
@@ -45,9 +47,10 @@ export const produceFlags = {
   partition: { type: "integer", min: 0, help: "send all messages to this partition" },
   input: {
     type: "choice",
-    choices: ["lines", "json", "jobs"],
+    choices: ["lines", "text", "bytes", "json", "jobs"],
     default: "lines",
-    help: `input format: with "lines", each line is a message's value; with "json", each ` +
+    help: `input format: with "lines", each line is a message's value, read as "text" on ` +
+      `Windows and as "bytes" elsewhere; with "json", each ` +
       `line is a JSON object; with "jobs", that object may also have an id, a priority and a delay`,
   },
   keySeparator: {
@@ -211,21 +214,31 @@ function produceJobLines(
  * message in base64, or as text with some escape sequences.
  */
 function maxLineBytes({ input, keySeparator }: ProduceFlags, max: SizeLimits): number {
-  if (input !== "lines") return 2 * max.recordBytes;
+  if (isJson(input)) return 2 * max.recordBytes;
   return keySeparator === undefined ? max.valueBytes : max.recordBytes;
 }
 
-/**
- * Returns the input stream. JSON and keyed lines are treated as text, and plain lines as raw bytes.
- */
-function inputOf({ input, keySeparator }: ProduceFlags, terminal: Terminal) {
-  if (input !== "lines" || keySeparator !== undefined) return textChunks(terminal.stdin);
-  return detectUtf16(terminal.stdin, () => {
-    const reason =
-      "standard input looks like UTF-16; it is sent as raw bytes, so lines will not be split " +
-      "correctly";
-    printError(terminal, `warning: ${reason} (iconv -f UTF-16 -t UTF-8 converts it)`);
-  });
+function isJson(input: ProduceFlags["input"]): boolean {
+  return input === "json" || input === "jobs";
+}
+
+function isText(input: ProduceFlags["input"]): boolean {
+  return input === "text" || (input === "lines" && !SYSTEM_HAS.plainLines);
+}
+
+/** Returns the input stream. By default, keyed lines are decoded, but keep their line endings. */
+function inputOf(
+  { input, keySeparator }: ProduceFlags,
+  terminal: Terminal,
+): AsyncIterable<Uint8Array> {
+  const { stdin } = terminal;
+  if (input === "bytes") return stdin;
+  if (isJson(input)) return textChunks(stdin);
+  if (isText(input)) return plainText(stdin);
+  return warningOfWindowsText(
+    keySeparator === undefined ? stdin : textChunks(stdin),
+    (warning) => printError(terminal, `warning: ${warning}`),
+  );
 }
 
 /** Returns the reader for the input format that the flags select. */
@@ -235,8 +248,10 @@ function readerOf(
 ): MessageReader {
   const headers = header.map(parseHeader);
   const common = { headers, ...(partition === undefined ? {} : { partition }) };
-  if (input === "lines") {
-    return lineReader(keySeparator === undefined ? undefined : separatorOf(keySeparator), common);
+  if (!isJson(input)) {
+    const separator = keySeparator === undefined ? undefined : separatorOf(keySeparator);
+    const read = lineReader(separator, common);
+    return isText(input) ? onlyText(read) : read;
   }
   const warn = (warning: string) => printError(terminal, `warning: ${warning}`);
   if (keySeparator === undefined) return jsonReader(common, warn);

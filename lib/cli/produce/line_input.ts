@@ -1,0 +1,97 @@
+/** This module prepares the input of `trilog produce` whose lines are the messages' values. */
+
+import { concatBytes, EMPTY_BYTES, textOf } from "../../base/encoding/bytes.ts";
+import { TrilogError } from "../../base/errors.ts";
+import {
+  detectUtf16,
+  hasBom,
+  isUtf16,
+  textChunks,
+  unmarkedUtf16Error,
+} from "../../base/text/text_encoding.ts";
+import type { MessageReader } from "./message_readers.ts";
+
+const NEWLINE = 10;
+const CARRIAGE_RETURN = 13;
+/** This many bytes reveal a byte order mark or UTF-16. */
+const START_BYTES = 4;
+
+/** Yields a text as UTF-8 without a byte order mark, and with LF in place of CRLF. */
+export async function* plainText(
+  input: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void, void> {
+  const chunks = detectUtf16(textChunks(input), () => {
+    throw unmarkedUtf16Error("standard input", "malformed");
+  });
+  /** A CR at the end of a chunk waits for the next byte. */
+  let held: Uint8Array = EMPTY_BYTES;
+  for await (const chunk of chunks) {
+    const bytes = concatBytes([held, chunk]);
+    const end = bytes.length - (bytes.at(-1) === CARRIAGE_RETURN ? 1 : 0);
+    held = bytes.subarray(end);
+    const kept = new Uint8Array(end);
+    let length = 0;
+    for (let at = 0; at < end; at += 1) {
+      if (bytes[at] !== CARRIAGE_RETURN || bytes[at + 1] !== NEWLINE) kept[length++] = bytes[at];
+    }
+    yield kept.subarray(0, length);
+  }
+}
+
+/** Wraps a reader to refuse a line that is not UTF-8. */
+export function onlyText(read: MessageReader): MessageReader {
+  return (line) => {
+    try {
+      textOf(line);
+    } catch (cause) {
+      const reason = "it is not UTF-8. Save it as UTF-8, or send it unchanged with --input bytes";
+      throw new TrilogError("invalid_argument", `Cannot read message: ${reason}`, { cause });
+    }
+    return read(line);
+  };
+}
+
+/**
+ * Yields the chunks unchanged, and warns once if the first line looks like text from Windows. Later
+ * lines are not examined, because binary data may contain CRLF anywhere.
+ */
+export async function* warningOfWindowsText(
+  input: AsyncIterable<Uint8Array>,
+  warn: (warning: string) => void,
+): AsyncGenerator<Uint8Array, void, void> {
+  let start: Uint8Array = EMPTY_BYTES;
+  let lastByte: number | undefined;
+  let isExamined = false;
+  const examine = (hasCrlf: boolean) => {
+    isExamined = true;
+    const warning = warningOf(start, hasCrlf);
+    if (warning !== null) warn(warning);
+  };
+  for await (const chunk of input) {
+    if (!isExamined) {
+      start = concatBytes([start, chunk.subarray(0, START_BYTES - start.length)]);
+      const end = chunk.indexOf(NEWLINE);
+      if (end >= 0) examine((chunk[end - 1] ?? lastByte) === CARRIAGE_RETURN);
+      lastByte = chunk.at(-1) ?? lastByte;
+    }
+    yield chunk;
+  }
+  if (!isExamined) examine(false);
+}
+
+function warningOf(start: Uint8Array, hasCrlf: boolean): string | null {
+  if (isUtf16(start)) {
+    const remedy = hasBom(start)
+      ? "--input text"
+      : `iconv -f UTF-16${start[0] === 0 ? "BE" : "LE"} -t UTF-8`;
+    return "standard input looks like UTF-16; it is sent as raw bytes, so lines will not be split " +
+      `correctly (${remedy} converts it)`;
+  }
+  const causes = [
+    ...hasBom(start) ? ["a byte order mark, which stays in the first message"] : [],
+    ...hasCrlf ? ["CRLF line endings, so its messages end with a carriage return"] : [],
+  ];
+  if (causes.length === 0) return null;
+  return `standard input has ${causes.join(", and ")}; use --input text to remove such bytes, ` +
+    "or --input bytes to keep them without this warning";
+}

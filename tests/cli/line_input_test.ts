@@ -1,0 +1,43 @@
+/** These tests give `trilog produce` lines as the programs of Windows write them. */
+
+import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { concatBytes, utf8 } from "../../lib/base/encoding/bytes.ts";
+import { onlyText, plainText, warningOfWindowsText } from "../../lib/cli/produce/line_input.ts";
+import { utf16 } from "../support/utf16.ts";
+
+const read = async (chunks) => concatBytes(await Array.fromAsync(chunks));
+const cut = (bytes, at) => ReadableStream.from([bytes.subarray(0, at), bytes.subarray(at)]);
+const TEXT = "größe\r\n\r\na\rb\r\n";
+
+Deno.test("text from Windows gives the same lines as a clean one, wherever it is cut", async () => {
+  for (const bytes of [utf8(TEXT), utf8(`\ufeff${TEXT}`), utf16(TEXT)]) {
+    for (let at = 0; at <= bytes.length; at += 1) {
+      assertEquals(await read(plainText(cut(bytes, at))), utf8("größe\n\na\rb\n"));
+    }
+  }
+});
+
+Deno.test("text in another encoding is refused with its cause", async () => {
+  await assertRejects(() => read(plainText(cut(utf16(TEXT).subarray(2), 8))), Error, "UTF-16");
+  assertThrows(() => onlyText(() => null)(Uint8Array.of(0xf6, 10)), Error, "--input bytes");
+});
+
+Deno.test("raw lines stay unchanged, and those from Windows get one warning", async () => {
+  const cases = [
+    [utf8("a\nb\r\n"), /^$/],
+    [utf8(TEXT), /^.* has CRLF .*--input text.*$/],
+    [utf8("\ufeffa"), /^.* byte order mark.*--input text.*$/],
+    [utf8(`\ufeff${TEXT}`), /^.* byte order mark.* CRLF .*$/],
+    [utf16(TEXT), /^.* UTF-16.*--input text.*$/],
+  ];
+  for (const [bytes, expected] of cases) {
+    for (let at = 0; at <= bytes.length; at += 1) {
+      const warnings = [];
+      assertEquals(
+        await read(warningOfWindowsText(cut(bytes, at), (text) => warnings.push(text))),
+        bytes,
+      );
+      assertMatch(warnings.join("\n"), expected);
+    }
+  }
+});
