@@ -64,10 +64,10 @@ test("the README's commands build trilog and install its library in a clean copy
   const [first, install, underFaults] = blocksOf("README.md");
   const [serve, runTests] = first.split("\n");
   // .ci/run runs this command, whose tests run the demo.
-  assertMatch(runTests, /^npx -y deno@[\d.]+ task test +#/);
+  assertMatch(runTests, /^npx -y deno@[\d.]+ task test$/);
   // tests/runner/basics_slow_test.ts and docs/chaos.md run short forms of the first two.
   assertEquals(
-    [...underFaults.matchAll(/^npx -y deno@[\d.]+ (.*?) +#/gm)].map(([, words]) => words),
+    [...underFaults.matchAll(/^npx -y deno@[\d.]+ (.*)$/gm)].map(([, words]) => words),
     ["test -A", "test -A -- --chaos kill,partition", "task demo"],
   );
   assertEquals(blocksOf("docs/operations/install.md")[0], install);
@@ -80,7 +80,7 @@ test("the README's commands build trilog and install its library in a clean copy
   const [example] = blocksOf("docs/example/README.md");
   // The package has just been built with the same command.
   const [build, ...steps] = example.split("\n");
-  assertStringIncludes(install, `\n${build} `);
+  assertStringIncludes(install, `\n${build}\n`);
   const packaged = await run(
     harness,
     copy,

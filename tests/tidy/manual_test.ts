@@ -57,6 +57,21 @@ Deno.test("a code block that no test would run is reported", () => {
   }
 });
 
+/** Returns the lines of a page's shell blocks that have a comment. */
+function commentedLinesOf(markdown: string): string[] {
+  return partsOf(markdown)
+    .filter((part) => part.kind === "block" && [...SHELL, "powershell"].includes(part.language))
+    .flatMap(({ text }) => text.match(/^(.*[ \t])?#.*/gm) ?? []);
+}
+
+Deno.test("a newcomer's commands have no comments, which zsh and cmd.exe pass as arguments", () => {
+  assertEquals(commentedLinesOf("```sh\n# a\nb # c\nd#e\n```\n"), ["# a", "b # c"]);
+  assertEquals(
+    ["README.md", "docs/operations/install.md"].map(readPage).flatMap(commentedLinesOf),
+    [],
+  );
+});
+
 Deno.test("shown output matches other durations and times, but no other counts", () => {
   const pattern = new RegExp(`^${patternOfOutput(["10 sent  in 3ms at 2026-01-02T03:04:05Z"])}$`);
   assertEquals(pattern.test("10 sent in 1.2s at 2027-11-12T13:14:15.678Z\n"), true);

@@ -10,7 +10,15 @@ import { repositoryPath } from "../../runner/durations.ts";
 export const ROOT = join(import.meta.dirname!, "../../..");
 
 const HIDDEN_STEPS = ["run", "prelude", "postlude"] as const;
-const ANNOTATIONS = ["file", "append", "program", "tested by", "not run", "eventually"] as const;
+const ANNOTATIONS = [
+  "file",
+  "append",
+  "program",
+  "tested by",
+  "not run",
+  "eventually",
+  "last command",
+] as const;
 
 type Annotation = typeof ANNOTATIONS[number];
 

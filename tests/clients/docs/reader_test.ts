@@ -14,6 +14,8 @@ Deno.test("a correct page passes", { ignore }, async () => {
     block("sh", "NAME=ann", "for n in 1 2; do", "  echo $n >>numbers", "done"),
     block("console", "$ echo $NAME \\", "  took 12ms", "ann took 1.5s", "$ cat numbers", "1", "2"),
     block("console", "$ seq 5", "1", "...", "5", "$ cat <<E", "a", "E", "a"),
+    "<!-- last command: exits with 4 -->",
+    block("console", "$ true", "$ (exit 4)"),
     block("console", "$ (exit 3)  # exits with 3", "$ echo Cannot go; false", "Cannot go"),
     "<!-- file: a/b.txt -->\n",
     block("text", "it's"),

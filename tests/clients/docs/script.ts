@@ -24,6 +24,8 @@ interface Command {
   readonly prompt: string | undefined;
   readonly text: string;
   readonly output: string[];
+  /** A comment that the reader does not see. */
+  readonly hiddenComment?: string;
 }
 
 function quoted(text: string): string {
@@ -58,11 +60,17 @@ export function commandsOf(block: CodeBlock): Command[] {
     if (!/^\s*(#.*)?$/.test(text)) commands.push({ line, prompt, text, output: [] });
   }
   for (const { output } of commands) while (output.at(-1) === "") output.pop();
-  return commands;
+  const hiddenComment = block.annotations["last command"];
+  return commands.map((command) =>
+    command === commands.at(-1) ? { ...command, hiddenComment } : command
+  );
 }
 
-function callOf({ line, prompt, text, output }: Command, isRepeated: boolean): string {
-  const comments = text.match(/(?<=\s)# .*/g)?.join("\n") ?? "";
+function callOf(
+  { line, prompt, text, output, hiddenComment }: Command,
+  isRepeated: boolean,
+): string {
+  const comments = hiddenComment ?? text.match(/(?<=\s)# .*/g)?.join("\n") ?? "";
   const shown = [quoted(output.join("\n")), quoted(patternOfOutput(output))].join(" ");
   const start = `_at ${line} ${quoted(text)} ${shown};`;
   if (prompt !== undefined) return `${start} _type_at ${prompt}`;
