@@ -38,6 +38,7 @@ from ._steps.steps import Steps
 from ._steps.task_order import TaskOrder
 from ._steps.thread_order import ThreadOrder
 from ._steps.wait_calls import WaitCalls
+from ._steps.workflow_run import WorkflowRun
 from ._transport import Transport
 from ._verdicts import SIGNAL_SECONDS, is_final_failure
 
@@ -240,6 +241,8 @@ class Job(BaseJob[Input]):
     ) -> Any:
         steps, patience = self._steps, self._order.patience_of_new_step
         with steps.trying(name) as workflow:
+            if workflow.rethrown.missing is not None:
+                self._await_rethrown(workflow)
             with self._order.running() as begin_write, workflow.catching(name, retries) as begin:
                 if steps.has_failures:
                     self._order.write(lambda: self._run(steps.store_failures()))
@@ -254,6 +257,14 @@ class Job(BaseJob[Input]):
             ):
                 self._run(steps.after_failure(name))
 
+    def _await_rethrown(self, workflow: WorkflowRun) -> None:
+        with contextlib.ExitStack() as holding:
+            holding.enter_context(workflow.rethrown.holding())
+            with self._order.idle(for_wait=True):
+                # The end of this block wakes the threads that have let this call go first.
+                holding.close()
+                workflow.require_rethrown()
+
     def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """Stores a cursor, which is a JSON value that the job can overwrite.
 
@@ -261,7 +272,10 @@ class Job(BaseJob[Input]):
         concurrent saves, the one that was called last counts.
         """
         with self._steps.retrying_errors():
+            messages = list(messages)
             operation = self._steps.save(name, value, messages)
+            if workflow := self._steps.holder_of_save(name, messages):
+                self._await_rethrown(workflow)
             with self._order.running() as begin_write:
                 begin_write()
                 self._run(operation)
@@ -415,6 +429,8 @@ class AsyncJob(BaseJob[Input]):
     ) -> Any:
         steps = self._steps
         with steps.trying(name) as workflow:
+            if workflow.rethrown.missing is not None:
+                await self._await_rethrown(workflow)
             async with self._order.running():
                 with workflow.catching(name, retries) as begin:
                     if steps.has_failures:
@@ -430,11 +446,19 @@ class AsyncJob(BaseJob[Input]):
             async with self._order.idle(for_wait=True, is_behind=lambda: workflow.is_behind(name)):
                 await self._run(steps.after_failure(name))
 
+    async def _await_rethrown(self, workflow: WorkflowRun) -> None:
+        with workflow.rethrown.holding():
+            async with self._order.idle(for_wait=True):
+                workflow.require_rethrown()
+
     async def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """See `Job.save`."""
         with self._steps.retrying_errors():
             async with self._accepting_cancellation():
+                messages = list(messages)
                 operation = self._steps.save(name, value, messages)
+                if workflow := self._steps.holder_of_save(name, messages):
+                    await self._await_rethrown(workflow)
                 async with self._order.running():
                     await self._order.write(lambda: self._run(operation))
         if self._steps.must_drain:

@@ -10,6 +10,7 @@ import type { Job } from "../workers/job.ts";
 import {
   awaitingRepair,
   awaitsRepair,
+  noteOf,
   PermanentError,
   UnreportedOutcomeError,
 } from "../workers/job_errors.ts";
@@ -157,7 +158,8 @@ function printFailure(error: Error, job: Job): void {
   }
   const isFinal = job.isLastAttempt || error instanceof PermanentError || awaitsRepair(error);
   const consequence = isFinal ? "will not be retried" : "will be retried";
+  const reason = error.message + noteOf(error);
   printWarning(
-    `Job ${labelOf(job)} failed in attempt ${job.attempt} and ${consequence}: ${error.message}`,
+    `Job ${labelOf(job)} failed in attempt ${job.attempt} and ${consequence}: ${reason}`,
   );
 }

@@ -79,6 +79,10 @@ export class RunEnding {
     if (step === undefined && state.order.isBusy) await state.idle();
     const storing = state.phase === "returned" ? failed.storeWithSettled() : failed.store();
     if (storing !== null) await storing;
+    if (state.phase === "returned" && state.rethrown.isAnyMissing && state.mistake === null) {
+      return await this.die(state.rethrown.refuse());
+    }
+    if (error !== null && step === undefined) state.rethrown.noteThrown(error);
     if (state.phase === "returned" || job.endReason !== null || state.mistake?.mayBeInStep) return;
     const isReleased = (state.requested ?? step?.requeue)?.outcome === "release";
     const isDead = error instanceof PermanentError || (job.isLastAttempt && !isReleased);
@@ -90,6 +94,7 @@ export class RunEnding {
     const { state, state: { failed, host: { job } } } = this;
     state.isOver = true;
     const error = failed.causeOfDeath(thrown);
+    state.rethrown.noteThrown(error);
     const forgetting = job.endReason === null ? failed.forgetDeferred() : null;
     if (forgetting !== null) await forgetting;
     job.reject({ error }).catch(ignoreLostReport);

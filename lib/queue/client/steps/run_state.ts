@@ -15,6 +15,7 @@ import { Interruptions } from "./interruptions.ts";
 import { MessageList } from "./message_list.ts";
 import { MessageScopes } from "./message_scopes.ts";
 import { RaceWatch } from "./race_watch.ts";
+import { RethrownFailures } from "./rethrown_failures.ts";
 import { QueueAdvice, StepAdvice } from "./step_advice.ts";
 import type { StepFailure } from "./step_error.ts";
 import type { StepHost } from "./step_host.ts";
@@ -67,6 +68,7 @@ export class RunState {
   readonly failures: CallFailures;
   readonly interruptions: Interruptions;
   readonly failed: FailedSteps;
+  readonly rethrown: RethrownFailures;
   readonly races: TimerRaces;
   readonly scopes: MessageScopes = new MessageScopes((predicate) => this.warn(predicate));
   openWait: OpenWait | null = null;
@@ -101,6 +103,7 @@ export class RunState {
       (text) => this.write(this.saveOf(FAILURES_CURSOR, text), []),
     );
     this.failed = new FailedSteps(deferred, (name, error) => this.storeFailure(name, error));
+    this.rethrown = new RethrownFailures(deferred);
   }
 
   get hasHandlerEnded(): boolean {
@@ -134,6 +137,7 @@ export class RunState {
       this.host.job.ownLog.recordStoredResult();
       this.interruptions.noteResult(position);
       if (!error) return value;
+      this.rethrown.noteReceived(name);
       throw stepErrorOf(name, { ...error, mayHaveSucceeded: error.may_have_succeeded });
     });
   }
@@ -149,6 +153,14 @@ export class RunState {
       if (!this.isAwaitingIdle) this.advice.stopWatchingSteps();
       return call();
     });
+  }
+
+  /** Begins a new call once the run has received the failures that earlier runs have rethrown. */
+  afterRethrown<Value>(call: () => Promise<Value>): Promise<Value> {
+    if (!this.isWorkflow || !this.rethrown.isAnyMissing) return call();
+    const held = this.rethrown.hold();
+    void this.reactToFailures();
+    return held.then(call);
   }
 
   /** Starts something that must be stored before the job is suspended or its attempt ends. */
@@ -191,9 +203,9 @@ export class RunState {
     this.advice.stopWatchingSteps();
     this.isAwaitingIdle = false;
     const step = this.failed.toRepeat;
-    if (step === null || this.hasHandlerEnded) return;
+    if (this.hasHandlerEnded || (step === null && !this.rethrown.isHoldingCalls)) return;
     this.phase = "failed";
-    this.endRun({ error: step.thrown, step });
+    this.endRun(step === null ? { error: this.rethrown.refuse() } : { error: step.thrown, step });
   }
 
   private throwNextFailure(): boolean {
@@ -275,6 +287,7 @@ export class RunState {
 
   private async storeFailure(name: string, error: StepFailure): Promise<void> {
     await this.store({ kind: "step", name, error });
+    this.rethrown.noteReceived(name);
     const reason = printable(`${error.name}: ${error.message}`);
     this.warn(`goes on without step ${visible(name)}, which will not be retried: ${reason}`);
   }

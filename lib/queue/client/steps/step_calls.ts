@@ -38,7 +38,8 @@ export class StepCalls {
     if (state.setsFailureAside) {
       const retries = state.checked(() => this.retriesOf(name, options));
       const trace = state.advice.traceOfCall();
-      return await state.afterRaces(() => this.tryStep(name, run, retries, race, trace));
+      const tryStep = () => this.tryStep(name, run, retries, race, trace);
+      return await state.afterRaces(() => state.afterRethrown(tryStep));
     }
     if (options?.retries !== undefined) state.advice.ignoredRetries(name, state.isWorkflow);
     const task = { race };

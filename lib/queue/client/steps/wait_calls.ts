@@ -83,7 +83,7 @@ export class WaitCalls {
     const { state } = this;
     const wait = state.openWait = { name: call.name, race: null, followsFailure: false };
     try {
-      const send = () => this.sendWhenIdle(wait, call, children);
+      const send = () => state.afterRethrown(() => this.sendWhenIdle(wait, call, children));
       if (children) return await state.afterRaces(send);
       // Any other wait has no effect, so it may leave behind a step that hangs.
       state.races.noteCall();

@@ -75,6 +75,9 @@ class Names:
             self._used.add(name)
         return ended
 
+    def is_stored(self, name: str) -> bool:
+        return name in self._ended
+
     def release(self, name: str) -> None:
         """Lets the handler repeat a call that has failed."""
         self._used.discard(name)

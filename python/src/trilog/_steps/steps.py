@@ -31,6 +31,7 @@ from .failures import Failures
 from .messages import MessageList, Scope, Scopes
 from .names import Ended, Names, step_key
 from .outgoing import Outgoing
+from .rethrown_failures import failed_steps_in
 from .workflow_run import WorkflowRun
 from .writes import storable, write
 
@@ -130,6 +131,7 @@ class Steps:
                 # Nothing more is stored, so that a retry of the dead job runs its steps again.
                 self._attempt.has_unstored_failure = self._is_over = True
                 workflow.failed.reveal_causes()
+            workflow.note_handler_error(error)
             workflow.may_raise = False
         if isinstance(error, asyncio.CancelledError) and end_reason is not None:
             # No step can be stored any more, and a task that stayed would look like a hung handler.
@@ -166,6 +168,7 @@ class Steps:
         for name, failure in failures:
             yield from self.store("step", name, {"error": failure})
             failed.mark_stored(name)
+            self.workflow.rethrown.received.add(name)
             reason = escaped(f"{failure['name']}: {failure['message']}")
             self._warn(f"goes on without step {name!r}, which will not be retried: {reason}")
 
@@ -181,6 +184,11 @@ class Steps:
             return
         if not isinstance(error, Exception):
             return
+        # A settled failure may be rethrown before any call has stored it.
+        is_settled = any(map(failed.deferred.is_settled, failed_steps_in(error)))
+        if is_settled and not self._is_over and not self._is_ending:
+            yield from self.store_failures()
+            workflow.note_handler_error(error)
         if self._is_over or is_final_failure(self._attempt, error):
             failed.deferred.drop_unsettled()
         else:
@@ -224,6 +232,8 @@ class Steps:
         if (workflow := self.workflow) is None:
             return error if hidden is None or self._is_permanent(error) else hidden
         ending, workflow.ending, workflow.may_raise = workflow.ending, None, False
+        if error is None and ending is None:
+            ending = workflow.rethrown.refusal()
         if error is None and ending is None and (step := workflow.failed.to_repeat):
             reason = f"which its handler did not await, and which has failed: {step.verdict.cause}"
             self._warn(f"is done without step {step.name!r}, {reason}")
@@ -278,6 +288,8 @@ class Steps:
         if ended.error is None:
             return ended.value
         self._note_step_error(name)
+        if self.workflow is not None:
+            self.workflow.rethrown.received.add(name)
         raise replayed_error_of(name, ended.error)
 
     def note_result(self, index: float = math.inf) -> None:
@@ -300,6 +312,13 @@ class Steps:
         """Whether the calling code is a workflow's handler, and is outside its steps."""
         is_handler = self.scopes.has_handler_begun and not self.scopes.is_called_by_step
         return self.workflow is not None and is_handler
+
+    def holder_of_save(self, name: str, messages: list[NewMessage]) -> WorkflowRun | None:
+        """Returns the run if the save must wait for a failure that an earlier run has rethrown."""
+        if self.workflow is None or self.workflow.rethrown.missing is None:
+            return None
+        # Saves are not replayed, so an unchanged handler repeats them on its way to the failure.
+        return None if self.names.is_stored(name) and not messages else self.workflow
 
     def go_on(self, name: str) -> None:
         """Is called before a new step, save or wait, which may compensate for a cancelled step."""

@@ -1,0 +1,77 @@
+/**
+ * This module keeps a job that has rethrown a stored failure from going on under a handler that no
+ * longer receives it. "Rethrown failures" in DESIGN.md gives the reasons.
+ */
+
+import { visible } from "../../../base/text/visible.ts";
+import { addNote, awaitingRepair, PermanentError } from "../workers/job_errors.ts";
+import type { DeferredFailures } from "./deferred_failures.ts";
+import { StepError } from "./step_error.ts";
+
+/** Returns the steps whose errors are a thrown value, or are among its causes and members. */
+function failedStepsIn(thrown: unknown): string[] {
+  const errors = new Set([thrown]);
+  for (const error of errors) {
+    errors.add((error as Error | null | undefined)?.cause);
+    if (error instanceof AggregateError) { for (const member of error.errors) errors.add(member); }
+  }
+  return [...errors].filter((error) => error instanceof StepError).map(({ step }) => step);
+}
+
+export class RethrownFailures {
+  /** The steps whose failures earlier runs have rethrown. */
+  private readonly earlier: ReadonlySet<string>;
+  /** Those of them that this run has not received. */
+  private readonly missing: Set<string>;
+  /** The steps whose stored failures this run has received. */
+  private readonly received = new Set<string>();
+  private readonly heldCalls: (() => void)[] = [];
+  private isRefused = false;
+
+  constructor(private readonly cursor: DeferredFailures) {
+    this.earlier = new Set(cursor.rethrown);
+    this.missing = new Set(cursor.rethrown);
+  }
+
+  get isAnyMissing(): boolean {
+    return this.missing.size > 0;
+  }
+
+  get isHoldingCalls(): boolean {
+    return this.heldCalls.length > 0;
+  }
+
+  /** Resolves once no failure is missing, and never after a refusal. */
+  hold(): Promise<void> {
+    return new Promise((resolve) => this.heldCalls.push(resolve));
+  }
+
+  noteReceived(step: string): void {
+    this.received.add(step);
+    if (this.isRefused || !this.missing.delete(step) || this.isAnyMissing) return;
+    for (const resolve of this.heldCalls.splice(0)) resolve();
+  }
+
+  /** Is called with the error that has ended the handler. The caller saves the cursor. */
+  noteThrown(thrown: unknown): void {
+    const steps = failedStepsIn(thrown).filter((step) => this.received.has(step));
+    for (const step of steps) this.cursor.addRethrown(step);
+    const repeated = steps.find((step) => this.earlier.has(step));
+    if (repeated === undefined) return;
+    addNote(
+      thrown as object,
+      `The failure of step ${visible(repeated)} was stored in an earlier run, and no retry ` +
+        "repeats that step. Run the job again with `trilog job rerun`",
+    );
+  }
+
+  /** Returns the error with which the job dies if its handler goes on while a failure is missing. */
+  refuse(): PermanentError {
+    this.isRefused = true;
+    const [step] = this.missing;
+    const message = "Cannot continue the job: it has gone on from the failure of step " +
+      `${visible(step)} and may have compensated for it, but this handler no longer calls that ` +
+      "step before it goes on. Run the job again with `trilog job rerun`, or cancel it";
+    return awaitingRepair(new PermanentError(message));
+  }
+}
