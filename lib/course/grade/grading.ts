@@ -129,8 +129,12 @@ export async function grade(
     const name = names[at] ?? submission.name;
     const entry = await gradeOne({ ...submission, name }, session);
     graded.push(entry);
-    write(options.out, `gradescope/${name}.json`, JSON.stringify(gradescopeOf(entry), null, 2));
-    await report(entry, placeOf(submission, folder, options));
+    write(
+      options.out,
+      `gradescope/${name}.json`,
+      JSON.stringify(gradescopeOf(entry, options.limit), null, 2),
+    );
+    await report(entry, { ...placeOf(submission, folder, options), limitMs: options.limit });
   }
   const sorted = graded.toSorted((left, right) => left.name < right.name ? -1 : 1);
   write(options.out, "grades.csv", csvOf(sorted));

@@ -63,6 +63,8 @@ interface Progress {
   /** The latest run that the player has begun. */
   run: { readonly begin: string; readonly seed: number } | null;
   uncaught: SubmissionException | null;
+  /** The reason why the latest run is slow, if the player knows one. */
+  slowness: string | null;
   expiry: Expiry | null;
 }
 
@@ -104,11 +106,15 @@ export async function playScenarios(
   return allResults;
 }
 
-function expiryMessage(expiry: Expiry, { limitMs, totalMs }: PlayerOptions): string {
+function expiryMessage(
+  expiry: Expiry,
+  { limitMs, totalMs }: PlayerOptions,
+  slowness: string | null = null,
+): string {
   const seconds = limitMs / 1_000;
   switch (expiry) {
     case "limit":
-      return `no progress within ${seconds} s: check for an infinite loop`;
+      return `no progress within ${seconds} s: ${slowness ?? "check for an infinite loop"}`;
     case "total":
       return `the submission exceeded its time limit of ${roundedDuration(totalMs)} (--total)`;
     case "starved":
@@ -126,7 +132,13 @@ async function runPlayer(
   const { limitMs, totalMs, spent, firstSeed, onOutput } = options;
   const token = randomIdentity();
   const process = startPlayer(options, files);
-  const progress: Progress = { results: [], run: null, uncaught: null, expiry: null };
+  const progress: Progress = {
+    results: [],
+    run: null,
+    uncaught: null,
+    slowness: null,
+    expiry: null,
+  };
   const watchdog = new Watchdog({
     clock: systemClock,
     limitMs,
@@ -147,10 +159,11 @@ async function runPlayer(
       const time = `${(report.atMs / 1_000).toFixed(3).padStart(9)} s`;
       for (const line of report.printed.split("\n")) onOutput?.(`${time}  ${line}`);
     } else if ("uncaught" in report) progress.uncaught = report.uncaught;
+    else if ("slowness" in report) progress.slowness = report.slowness;
     else if ("begin" in report) {
       const isReplay = report.begin === progress.run?.begin && report.seed <= progress.run.seed;
       if (!isReplay) onOutput?.(`"${report.begin}" with seed ${report.seed}:`);
-      [progress.run, progress.uncaught] = [report, null];
+      [progress.run, progress.uncaught, progress.slowness] = [report, null, null];
       watchdog.restart(report.processorMs);
     } else if (report.name === scenarios[progress.results.length]?.name) {
       progress.results.push(report);
@@ -162,7 +175,7 @@ async function runPlayer(
   const [{ code }, errorText] = await Promise.all([process.status, errors]);
   const reason = progress.expiry === null
     ? errorSummary(errorText) || `the submission ended the process with status ${code}`
-    : expiryMessage(progress.expiry, options);
+    : expiryMessage(progress.expiry, options, progress.slowness);
   return { ...progress, reason };
 }
 

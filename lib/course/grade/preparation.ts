@@ -19,6 +19,7 @@ import {
 
 /** The folder for our own files of the submission's language, beside the submission's copy. */
 export const SUPPORT_FOLDER = "support";
+const MAX_COMPILE_ERRORS = 10;
 const MAX_LOCATIONS = 5;
 const MAX_MESSAGE_CHARACTERS = 500;
 
@@ -53,9 +54,18 @@ export async function prepare(
       return { resultOf: (scenario) => ungradedScenario(scenario, thrown.message) };
     }
     if (!(thrown instanceof BuildError)) throw thrown;
-    const message = thrown.message.slice(0, MAX_MESSAGE_CHARACTERS);
-    const stack = thrown.locations.slice(0, MAX_LOCATIONS);
-    const exception = { name: "compile error", message, stack, seed: null };
+    const [{ message, stack }, ...others] = [thrown, ...thrown.others].slice(0, MAX_COMPILE_ERRORS)
+      .map((error) => ({
+        message: error.message.slice(0, MAX_MESSAGE_CHARACTERS),
+        stack: error.locations.slice(0, MAX_LOCATIONS),
+      }));
+    const exception = {
+      name: "compile error",
+      message,
+      stack,
+      seed: null,
+      ...others.length > 0 && { others },
+    };
     return {
       resultOf: (scenario) => unfinishedScenario(scenario, `compile error: ${message}`, exception),
     };

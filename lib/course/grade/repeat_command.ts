@@ -1,5 +1,6 @@
 /** This module writes the command that repeats one failed run. */
 
+import { formatDuration } from "../../base/text/units.ts";
 import type { Language } from "../languages/language.ts";
 
 /** Where a submission is, as the reader of the command would name it. */
@@ -9,13 +10,15 @@ export interface RepeatPlace {
   readonly submission?: string;
   /** A folder for the results that keeps them from replacing those of the whole class. */
   readonly out?: string;
+  /** The `--limit` that the user gave, without which the run could end differently. */
+  readonly limitMs?: number | undefined;
 }
 
 /** The place for a student, who runs the command in the folder of their own files. */
 export const OWN_FOLDER: RepeatPlace = { folder: "." };
 
 export function repeatCommand(
-  { folder, submission, out }: RepeatPlace,
+  { folder, submission, out, limitMs }: RepeatPlace,
   scenario: string,
   seed: number,
   language?: Language,
@@ -24,6 +27,7 @@ export function repeatCommand(
     ...["trilog", "grade", folder.startsWith("-") ? `./${folder}` : folder],
     ...submission === undefined ? [] : [`--submission=${submission}`],
     ...["--only", scenario, "--seed", `${seed}`, "--seeds", "1", "--show-output"],
+    ...limitMs === undefined ? [] : ["--limit", formatDuration(limitMs)],
     ...language === "python" ? ["--unsandboxed"] : [],
     ...out === undefined ? [] : [`--out=${out}`],
   ].map(shellWord).join(" ");

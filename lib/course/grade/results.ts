@@ -31,6 +31,8 @@ export interface SubmissionException {
   readonly stack: readonly string[];
   /** The seed of the run. It is null if the exception occurred while the files were loaded. */
   readonly seed: number | null;
+  /** The further errors of a failed build. */
+  readonly others?: readonly Pick<SubmissionException, "message" | "stack">[];
 }
 
 /**
@@ -42,6 +44,8 @@ export type PlayerReport =
   | { readonly begin: string; readonly seed: number; readonly processorMs: number }
   | { readonly printed: string; readonly atMs: number }
   | { readonly uncaught: SubmissionException }
+  /** The reason why the current run may exceed its time limit. */
+  | { readonly slowness: string }
   | ScenarioResult;
 
 export interface ScenarioResult {
@@ -89,8 +93,11 @@ export function ungradedScenario(
 }
 
 /** Returns an exception in the usual form of a stack trace. */
-export function exceptionText({ name, message, stack }: SubmissionException): string {
-  return [`${name}: ${message}`, ...stack.map((location) => `  at ${location}`)].join("\n");
+export function exceptionText(exception: SubmissionException): string {
+  return [exception, ...exception.others ?? []].flatMap(({ message, stack }) => [
+    `${exception.name}: ${message}`,
+    ...stack.map((location) => `  at ${location}`),
+  ]).join("\n");
 }
 
 /** The grade of one submission for one scenario. */
@@ -169,7 +176,7 @@ function csvCell(value: string | number): string {
 }
 
 /** Returns the contents of the `results.json` file that Gradescope's autograder reads. */
-export function gradescopeOf(graded: GradedSubmission): object {
+export function gradescopeOf(graded: GradedSubmission, limitMs?: number): object {
   const { marks, language, firstSeed } = graded;
   const output = ignoredNote(graded);
   return {
@@ -181,12 +188,12 @@ export function gradescopeOf(graded: GradedSubmission): object {
       ...mark.notGraded ? {} : { score: mark.passed ? 1 : 0 },
       max_score: 1,
       status: mark.passed ? "passed" : "failed",
-      output: gradescopeOutput(mark, language),
+      output: gradescopeOutput(mark, language, limitMs),
     })),
   };
 }
 
-function gradescopeOutput(mark: ScenarioGrade, language?: Language): string {
+function gradescopeOutput(mark: ScenarioGrade, language?: Language, limitMs?: number): string {
   const { name, seeds, failed, seed, message, where, exception } = mark;
   if (mark.passed) return `${seeds} seeds passed`;
   if (mark.notGraded) return `not graded: ${message}`;
@@ -195,6 +202,7 @@ function gradescopeOutput(mark: ScenarioGrade, language?: Language): string {
     where && `at ${where}`,
     failed.length > 0 && `failed seeds: ${failed.join(", ")}`,
     exception && exceptionText(exception),
-    seed !== null && `repeat it with: ${repeatCommand(OWN_FOLDER, name, seed, language)}`,
+    seed !== null &&
+    `repeat it with: ${repeatCommand({ ...OWN_FOLDER, limitMs }, name, seed, language)}`,
   ].filter(Boolean).join("\n");
 }

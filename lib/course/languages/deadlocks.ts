@@ -2,12 +2,14 @@
 
 import { GuestError, type Wait } from "./guest.ts";
 
+export const UNLOCK_HINT = "check that every path releases the lock, also an early return";
 const MAX_PLACES = 5;
 /** Earlier kinds of waits are likelier to cause a deadlock. */
 const DESCRIPTIONS: Readonly<Record<Wait["kind"], string>> = {
   send: "sending on a channel",
   group: "waiting for a WaitGroup",
   lock: "waiting for a lock",
+  receive: "waiting for a channel or a timer",
   signal: "waiting for a signal",
   call: "waiting for a response",
   sleep: "sleeping",
@@ -15,13 +17,14 @@ const DESCRIPTIONS: Readonly<Record<Wait["kind"], string>> = {
 
 /**
  * Returns an error that lists where the guest is blocked, beginning with the likeliest cause. The
- * `suspects` come first if they are still blocked.
+ * `suspects` come first if they are still blocked. `hint` says what to change.
  */
 export function deadlockError(
   symptom: string,
   waits: readonly Wait[],
   suspects: readonly Wait[],
   folder: string,
+  hint: string | null,
 ): GuestError {
   const rank = ({ kind }: Wait) => Object.keys(DESCRIPTIONS).indexOf(kind);
   const current = new Set(waits.map(textOf));
@@ -29,11 +32,14 @@ export function deadlockError(
     ...suspects.filter((wait) => current.has(textOf(wait))),
     ...waits.toSorted((left, right) => rank(left) - rank(right)),
   ];
-  const places = [...new Set(ordered.map(textOf))].slice(0, MAX_PLACES);
-  const details = places.length === 0
-    ? "check that every lock is released"
-    : `the server is ${places.join(", and ")}`;
+  const details = [placesOf(ordered), hint].filter(Boolean).join("; ") || UNLOCK_HINT;
   return new GuestError("deadlock", `${symptom}: ${details}`, ordered[0]?.frames ?? [], folder);
+}
+
+/** Returns a clause such as `the server is sleeping at raft.go:9`, or null if nothing waits. */
+export function placesOf(waits: readonly Wait[]): string | null {
+  const places = [...new Set(waits.map(textOf))].slice(0, MAX_PLACES);
+  return places.length === 0 ? null : `the server is ${places.join(", and ")}`;
 }
 
 function textOf({ kind, frames: [{ file, line }] }: Wait): string {

@@ -9,7 +9,7 @@ import { GuestServer, type Surroundings } from "./guest_server.ts";
 import { PythonGuest, PythonProcess } from "./python/bridge.ts";
 
 /** What the player offers to guests. */
-export interface GuestHost extends Pick<Surroundings, "folder" | "onSuspicion"> {
+export interface GuestHost extends Pick<Surroundings, "folder" | "onSuspicion" | "onFinding"> {
   readonly print: (line: string) => void;
   /** Writes a line to the standard output, and blocks until one arrives on the standard input. */
   readonly exchange: (line: string) => string;

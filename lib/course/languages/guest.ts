@@ -19,7 +19,17 @@ export interface GuestEvent {
 
 /** Something that a guest has done. Fields that do not apply to its kind are zero or empty. */
 export interface Effect {
-  readonly kind: "request" | "response" | "save" | "command" | "snapshot" | "started" | "state";
+  /** For `warning` and `stall`, `data` is the text of a {@link Finding}. */
+  readonly kind:
+    | "request"
+    | "response"
+    | "save"
+    | "command"
+    | "snapshot"
+    | "started"
+    | "state"
+    | "warning"
+    | "stall";
   /** The id of the call for `request` and `response`, and otherwise a log index. */
   readonly number: number;
   readonly peer: number;
@@ -44,12 +54,21 @@ export interface Frame {
 
 /** A blocked goroutine or task. */
 export interface Wait {
-  readonly kind: "send" | "group" | "lock" | "signal" | "call" | "sleep";
+  readonly kind: "send" | "group" | "lock" | "receive" | "signal" | "call" | "sleep";
   /** The submission's frames, innermost first. There is at least one. */
   readonly frames: readonly Frame[];
 }
 
+/** A likely mistake. It never fails a run, and is shown only if the run fails for another reason. */
+export interface Finding {
+  /** A `stall` explains a lack of progress, and `slowness` a run that exceeds its time limit. */
+  readonly kind: "warning" | "stall" | "slowness";
+  readonly text: string;
+}
+
 export interface Guest {
+  /** Advice in the terms of the guest's language. */
+  readonly hints: { readonly timeUnit: string; readonly lockedCall: string };
   /** Delivers an event, and runs the guest until it is idle. Throws a {@link GuestError}. */
   step(event: GuestEvent, nowMs: number): Step;
   /** Lists the blocked goroutines or tasks, except the one that asks for the state. */

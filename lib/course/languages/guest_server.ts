@@ -3,8 +3,16 @@
 import { EMPTY_BYTES, textOf } from "../../base/encoding/bytes.ts";
 import type { Timer } from "../../base/time/clock.ts";
 import type { ApplyMessage, Peer, Persister } from "../../consensus/embedded/mod.ts";
-import { deadlockError } from "./deadlocks.ts";
-import { type Effect, type Guest, GuestError, type GuestEvent, type Wait } from "./guest.ts";
+import { deadlockError, UNLOCK_HINT } from "./deadlocks.ts";
+import {
+  type Effect,
+  type Finding,
+  type Guest,
+  GuestError,
+  type GuestEvent,
+  type Wait,
+} from "./guest.ts";
+import { ShortTimers } from "./short_timers.ts";
 
 /** How long a guest may be blocked before the grader looks for a deadlock. */
 const BLOCKED_MS = 2_000;
@@ -14,6 +22,8 @@ const MAX_JUMP_MS = 200;
 const MAX_LOSS_ROUNDS = 50;
 /** Listing the goroutines is slow, and some correct servers are briefly blocked all the time. */
 const MAX_ONSET_LISTINGS = 20;
+/** No scenario waits this long for an election. */
+const LONG_TIMER_MS = 10_000;
 
 export interface Surroundings {
   readonly peers: readonly Peer[];
@@ -28,6 +38,7 @@ export interface Surroundings {
   readonly folder: string;
   /** Receives a blockage that does not fail the run by itself, but may explain a failure. */
   readonly onSuspicion: (error: Error) => void;
+  readonly onFinding: (finding: Finding) => void;
 }
 
 export class GuestServer {
@@ -49,15 +60,26 @@ export class GuestServer {
   /** Whatever already waited for a lock when the guest became busy is no mere victim of that. */
   private firstLockWaits: Wait[] = [];
   private onsetListings = 0;
+  private readonly shortTimers: ShortTimers;
   private isStopped = false;
   private failure: unknown = null;
 
   constructor(private readonly guest: Guest, private readonly surroundings: Surroundings) {
-    const { peers, me, persister, clock } = surroundings;
+    const { peers, me, persister, clock, folder, onFinding } = surroundings;
+    this.shortTimers = new ShortTimers(
+      guest,
+      folder,
+      (text) => onFinding({ kind: "slowness", text }),
+    );
     const snapshot = persister.readSnapshot();
     if (snapshot.length > 0) this.restore(snapshot);
     const data = persister.readState();
     this.step({ kind: "make", number: me, servers: peers.length, data, snapshot });
+    const sleepMs = this.wakeMs - this.nowMs;
+    if (sleepMs >= LONG_TIMER_MS && sleepMs < Infinity) {
+      const text = `a new server first wakes after ${Math.round(sleepMs / 1_000)} s`;
+      onFinding({ kind: "warning", text: `${text}: ${guest.hints.timeUnit}` });
+    }
     // The scenario can neither connect nor call this server before the constructor has returned.
     clock.after(0, () => this.performEffects());
   }
@@ -94,6 +116,18 @@ export class GuestServer {
   mayRead(): boolean {
     if (this.failure !== null) throw this.failure;
     return this.guest.mayRead?.(this.nowMs + this.aheadMs) ?? false;
+  }
+
+  /** Returns an error that lists where the guest is blocked. */
+  deadlock(symptom: string): GuestError {
+    const waits = this.isStopped ? [] : this.guest.waits();
+    const { isBusy } = this.state;
+    const calls = waits.filter(({ kind }) => kind === "call");
+    const hints = [...calls.length > 0 ? [this.guest.hints.lockedCall] : [], UNLOCK_HINT];
+    const awaitsLock = isBusy || waits.some(({ kind }) => kind === "lock");
+    const suspects = isBusy ? [...calls, ...this.firstLockWaits] : [];
+    const hint = awaitsLock ? hints.join(", and ") : null;
+    return deadlockError(symptom, waits, suspects, this.surroundings.folder, hint);
   }
 
   kill(): void {
@@ -142,6 +176,7 @@ export class GuestServer {
         const waits = ++this.onsetListings <= MAX_ONSET_LISTINGS ? this.guest.waits() : [];
         this.firstLockWaits = waits.filter(({ kind }) => kind === "lock");
       }
+      if (event.kind === "tick") this.shortTimers.observe({ effects, sleepMs });
       this.wakeAt(nowMs + sleepMs);
     } catch (thrown) {
       this.fail(thrown);
@@ -153,7 +188,9 @@ export class GuestServer {
     if (kind === "request") this.openCalls.add(effect.number);
     if (kind === "state") this.state = { term, isLeader, isBusy: false };
     else if (kind === "started") this.started = effect;
-    else this.pendingEffects.push(effect);
+    else if (kind === "warning" || kind === "stall") {
+      this.surroundings.onFinding({ kind, text: textOf(effect.data) });
+    } else this.pendingEffects.push(effect);
   }
 
   private wakeAt(atMs: number): void {
@@ -239,7 +276,7 @@ export class GuestServer {
 
   private reportBlockage(cause: string | number): void {
     const duration = `${BLOCKED_MS / 1_000} s`;
-    const { onSuspicion, folder } = this.surroundings;
+    const { onSuspicion, onFinding, folder } = this.surroundings;
     if (cause === "asleep") {
       if (this.guest.waits().length > 0) onSuspicion(this.deadlock(`nothing ran for ${duration}`));
     } else if (cause !== "state") {
@@ -250,16 +287,16 @@ export class GuestServer {
       this.loseCalls(() => !this.state.isBusy);
       if (this.state.isBusy) return this.fail(this.deadlock(symptom));
       const calls = waits.filter(({ kind }) => kind === "call");
-      onSuspicion(deadlockError(symptom, waits, calls, folder));
+      const { lockedCall } = this.guest.hints;
+      onSuspicion(deadlockError(symptom, waits, calls, folder, lockedCall));
+      onFinding({
+        kind: "stall",
+        text:
+          `a server held its lock for ${duration} while it waited for a response: ${lockedCall}`,
+      });
       this.performEffects();
       this.watchForBlockage();
     }
-  }
-
-  private deadlock(symptom: string): GuestError {
-    const waits = this.isStopped ? [] : this.guest.waits();
-    const suspects = this.state.isBusy ? this.firstLockWaits : [];
-    return deadlockError(symptom, waits, suspects, this.surroundings.folder);
   }
 
   /** Ends the run from a timer of its own, because the current caller may be another server. */

@@ -28,7 +28,9 @@ export interface ReportedState extends ServerState {
 export type Server =
   & Pick<RaftServer, "start" | "snapshot" | "kill">
   & { getState(): ReportedState; handle(request: Uint8Array): Uint8Array | Promise<Uint8Array> }
-  & Partial<Pick<RaftServer, "mayRead">>;
+  & Partial<Pick<RaftServer, "mayRead">>
+  /** A server that can be busy returns an error that lists where it is blocked. */
+  & { deadlock?(symptom: string): Error };
 
 /** Starts a server. `docs/course/trilog.d.ts` promises students these options. */
 export type Make = (

@@ -16,6 +16,7 @@ import { format } from "node:util";
 import { Prng } from "../../base/prng.ts";
 import type { PlayerReport, PlayRequest, SubmissionException } from "../grade/results.ts";
 import { loadGuests } from "../languages/deno_guests.ts";
+import type { Finding } from "../languages/guest.ts";
 import { languageOf } from "../languages/language.ts";
 import { assignments } from "./assignments.ts";
 import { exceptionOf } from "./exceptions.ts";
@@ -47,10 +48,17 @@ interface Run {
   /** Replaces the system's randomness, so that a run repeats even if a submission uses that. */
   readonly random: Prng;
   uncaught: SubmissionException | null;
+  readonly findings: Finding[];
   printedLines: number;
 }
 
-let current: Run = { world: null, random: new Prng(0), uncaught: null, printedLines: 0 };
+let current: Run = {
+  world: null,
+  random: new Prng(0),
+  uncaught: null,
+  findings: [],
+  printedLines: 0,
+};
 
 function print(...args: unknown[]): void {
   const recorder = current.world?.recorder ?? null;
@@ -74,13 +82,22 @@ const host: RunHost = {
   onBegin({ name }, world) {
     // The world's own generator starts from the seed itself, and must not be correlated with this.
     const random = new Prng(world.seed + 2 ** 48);
-    current = { world, random, uncaught: null, printedLines: 0 };
+    current = { world, random, uncaught: null, findings: [], printedLines: 0 };
     const { user, system } = cpuUsage();
     const processorMs = guests?.processorMs() ?? (user + system) / 1_000;
     report({ begin: name, seed: world.seed, processorMs });
   },
   uncaught: () => current.uncaught,
+  findings: () => current.findings,
 };
+
+function onFinding(finding: Finding): void {
+  // The grader ends a run that exceeds its time limit, so it must know the reason beforehand.
+  if (finding.kind === "slowness") report({ slowness: finding.text });
+  else if (!current.findings.some(({ text }) => text === finding.text)) {
+    current.findings.push(finding);
+  }
+}
 
 /** Reports the first uncaught exception of a run at once, because it may end the process. */
 function reportUncaught(thrown: unknown): void {
@@ -114,6 +131,7 @@ function guestsOf(file: string | null) {
     return loadGuests(language, {
       folder,
       print,
+      onFinding,
       onSuspicion: (error) => current.world?.onHandlerError(error),
       exchange(line) {
         writeLine(line);

@@ -7,6 +7,7 @@
 import { fail } from "@std/assert";
 import { textOf, utf8 } from "../../base/encoding/bytes.ts";
 import type { ApplyMessage, StartResult } from "../../consensus/embedded/mod.ts";
+import { readable } from "../../verify/failure/failure.ts";
 import { BrokenRule, check, type CourseRule } from "./course_rules.ts";
 import { Fleet, TIME_UNIT_MS } from "./fleet.ts";
 import type { DirectedLinks } from "./directed_links.ts";
@@ -146,20 +147,27 @@ export class RaftCluster extends Fleet {
   checkNoLeader(): void {
     for (const id of this.ids) {
       if (!this.isConnected(id)) continue;
-      check(
-        !this.raft(id).getState().isLeader,
-        "majorityVotes",
-        `server ${id} leads without a majority`,
-      );
+      const { isLeader } = this.raft(id).getState();
+      if (isLeader) this.checkNotBusy(id);
+      check(!isLeader, "majorityVotes", `server ${id} leads without a majority`);
     }
+  }
+
+  /** Precedes a check that is about to fail, because the state of a busy server may be outdated. */
+  private checkNotBusy(id: number): void {
+    const raft = this.raft(id);
+    if (raft.deadlock === undefined || raft.getState().isBusy !== true) return;
+    throw raft.deadlock(readable(`server ${id} is blocked, and its GetState does not return`));
   }
 
   /** Asserts that all connected servers are in the same term, and returns it. */
   checkTerms(): number {
-    const terms = this.ids.filter((id) => this.isConnected(id))
-      .map((id) => this.raft(id).getState().term);
+    const connected = this.ids.filter((id) => this.isConnected(id));
+    const terms = connected.map((id) => this.raft(id).getState().term);
+    const areEqual = terms.every((term) => term === terms[0]);
+    if (!areEqual) connected.forEach((id) => this.checkNotBusy(id));
     check(
-      terms.every((term) => term === terms[0]),
+      areEqual,
       "higherTerm",
       `the servers' terms are ${terms.join()}`,
     );
@@ -206,7 +214,14 @@ export class RaftCluster extends Fleet {
 
   /** Submits a command to a server that must be the leader, and returns its index. */
   submitTo(id: number, command: string): number {
+    const raft = this.raft(id);
+    const wasBusy = raft.deadlock !== undefined && raft.getState().isBusy === true;
     const { index, isLeader } = this.submit(id, command);
+    if (!isLeader && wasBusy) {
+      fail(
+        `server ${id} seemed to lead only because its GetState was blocked: release the lock before Call`,
+      );
+    }
     check(isLeader, "leaderAppends", `server ${id} refuses a command`);
     return index;
   }

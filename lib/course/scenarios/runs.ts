@@ -5,11 +5,13 @@ import { type Failure, failureOf } from "../../verify/failure/failure.ts";
 import type { Excerpt, Recording } from "../../verify/failure/recording.ts";
 import { Rejections } from "../../verify/sim/rejections.ts";
 import type { PlayRequest, ScenarioResult, SubmissionException } from "../grade/results.ts";
+import type { Finding } from "../languages/guest.ts";
 import { languageOf } from "../languages/language.ts";
 import { BrokenRule, COURSE_RULES } from "./course_rules.ts";
 import { exceptionOf } from "./exceptions.ts";
 import { excerptsOf, handlerIn } from "./excerpts.ts";
 import { failureMessage } from "./failure_message.ts";
+import { withFindings } from "./findings.ts";
 import type { Implementation } from "./implementation.ts";
 import { NoProgressError } from "./no_progress.ts";
 import type { Recorder } from "./recorder.ts";
@@ -24,6 +26,8 @@ export interface RunHost {
   onBegin(scenario: Scenario, world: World): void;
   /** Returns the first uncaught exception of the current run. */
   uncaught(): SubmissionException | null;
+  /** Returns the distinct findings of the current run. */
+  findings?(): readonly Finding[];
 }
 
 interface RunFailure {
@@ -109,7 +113,8 @@ async function explain(
   const where = excerpts.length === 0 ? null : `${excerpts[0].file}:${excerpts[0].line}`;
   const recording: Recording | null = run && { ...run, where, excerpts };
   const language = languageOf(host.files.raft ?? "");
-  return { message: failureMessage(scenario, message, cause, failure, language), where, recording };
+  const explained = failureMessage(scenario, message, cause, failure, language);
+  return { message: withFindings(explained, cause, host.findings?.() ?? []), where, recording };
 }
 
 function linesOfError(thrown: unknown, { files }: RunHost): Excerpt[] {

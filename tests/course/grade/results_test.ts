@@ -36,7 +36,7 @@ Deno.test("results are written in formats that spreadsheets and Gradescope can r
   assertStringIncludes(gradesPage(graded), "with the seeds 2 to 6.");
   const extra_data = { first_seed: 2, seeds: 5 };
   const result = { name: "log: agreement", max_score: 1 };
-  assertEquals(graded.map(gradescopeOf), [
+  assertEquals(graded.map((entry) => gradescopeOf(entry)), [
     { extra_data, tests: [{ ...result, score: 1, status: "passed", output: "5 seeds passed" }] },
     {
       extra_data,

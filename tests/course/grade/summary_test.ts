@@ -56,10 +56,10 @@ Deno.test("the summary shows the callers of the line that broke a rule", () => {
 
 Deno.test("the summary ends with the command that repeats the first failed run", () => {
   const marks = [{ ...failed("figure 8", null), seed: 137 }];
-  const place = { folder: "my class", submission: "$(ann)", out: "grades/repeat" };
+  const place = { folder: "my class", submission: "$(ann)", out: "grades/repeat", limitMs: 8_000 };
   assertEquals(
     summaryOf({ name: "$(ann)", marks }, place).at(-1),
     `  repeat it with: trilog grade "my class" '--submission=$(ann)' --only "figure 8" ` +
-      "--seed 137 --seeds 1 --show-output --out=grades/repeat",
+      "--seed 137 --seeds 1 --show-output --limit 8s --out=grades/repeat",
   );
 });

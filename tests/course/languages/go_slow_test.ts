@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { join } from "@std/path";
 import { handOut } from "../../../lib/course/grade/grading.ts";
+import { summaryOf } from "../../../lib/course/grade/summary.ts";
 import { findGo, outputOf } from "../../support/programs.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { failuresOf, gradeFiles, locationOf } from "./grading.ts";
@@ -100,7 +101,11 @@ const FAILURES: Record<string, readonly [Change, name: string, message: RegExp]>
   download: [['"log"', '"log"\n"example.invalid/x" // here'], "compile error", /downloads nothing/],
   panic: [inVoteHandler("_ = rf.log[args.Term+7]"), "panic", /index out of range \[8\]/],
   fatal: [inVoteHandler('log.Fatal("no luck")'), "exit", /status 1: .*no luck$/],
-  twice: [inVoteHandler("rf.mu.Lock()"), "deadlock", /^GetState did not .* waiting for a lock/],
+  twice: [
+    inVoteHandler("rf.mu.Lock()"),
+    "deadlock",
+    /^GetState did not .* waiting for a lock.*every path releases the lock/,
+  ],
   channel: [inVoteHandler("make(chan int) <- 1"), "deadlock", /is sending on a channel/],
   polls: [inVoteHandler("for time.Now().Before(rf.deadline) {}"), "busy loop", /never sleeps/],
   recursion: [
@@ -138,6 +143,42 @@ Deno.test("a failure of a Go program names the student's line", { ignore }, asyn
     );
     assertMatch(exception!.message, message);
   }
+});
+
+Deno.test("a failed run names the mistake, and not only its consequence", { ignore }, async () => {
+  const { byName } = await gradeFiles({
+    "invalid.go": solution("go", ["CommandValid: true, ", ""]),
+    "entry.go": solution("go", ["rf.log[applied-rf.base].Command", "rf.log[applied-rf.base]"]),
+    "lowercase.go": solution("go").replaceAll("Granted", "granted"),
+    "errors.go": solution("go", inVoteHandler("rf.obsreve(1)"), ['"log"', '"log"\n"os"']),
+    "harmless.go": solution(
+      "go",
+      ["\tSuccess bool", "\tSuccess bool\nnote int"],
+      [
+        "\t\tapplyCh <- message",
+        "applyCh <- message\nmessage.CommandValid = false\napplyCh <- message",
+      ],
+      ["\trf.restore()", "rf.restore()\ngo func() { for range 2000 { time.Sleep(1) } }()"],
+    ),
+  }, { only: ["basic agreement"] });
+  assertMatch(failuresOf(byName.invalid)[0], /lacks CommandValid: true; then no agreement[^.]*$/);
+  assertMatch(failuresOf(byName.entry)[0], /a whole raft.Entry.* its field Command; then no/);
+  assertEquals(failuresOf(byName.lowercase)[0].match(/VoteReply.granted is not sent/g)?.length, 1);
+  assertMatch(
+    summaryOf(byName.errors).join("\n"),
+    /"os" imported and not used\n +at raft.go:\d+\n +compile error: rf.obsreve .*\n +at raft.go/,
+  );
+  assertEquals(failuresOf(byName.harmless), []);
+});
+
+Deno.test("a sleep without a unit fails with the waiting line", { ignore }, async () => {
+  const source = solution("go", ["time.After(heartbeatInterval):", "time.After(100):"], [
+    "select {\n\t\tcase <-wake:",
+    "select { // here\n\t\tcase <-wake:",
+  ]);
+  const { byName } = await gradeFiles({ "ann.go": source }, { only: ["initial election"] });
+  const line = locationOf("raft.go", source, "// here");
+  assertMatch(failuresOf(byName.ann)[0], new RegExp(`a timer at ${line}.* counts nanoseconds`));
 });
 
 Deno.test("an unknown interface gets a message that names the known one", { ignore }, async () => {

@@ -85,7 +85,7 @@ const FAILURES: Record<string, readonly [Change, name: string, message: RegExp]>
       "        await lock.acquire()  # here\n        response = self.vote(",
     ],
     "deadlock",
-    /is waiting for a lock/,
+    /is waiting for a lock.*every path releases the lock/,
   ],
 };
 
@@ -108,9 +108,22 @@ Deno.test("a failure of a Python program names the student's line", { ignore }, 
 });
 
 Deno.test("an infinite loop in Python ends at the limit", { ignore }, async () => {
-  const files = { "ann.py": solution("python", inElection("while True: pass")) };
+  const files = {
+    "ann.py": solution("python", inElection("while True: pass")),
+    "bob.py": solution("python", inElection("while True: await asyncio.sleep(1e-6)")),
+  };
   const { byName } = await gradeFiles(files, { only: ["initial election"], limit: 1_000 });
   assertMatch(failuresOf(byName.ann)[0], /check for an infinite loop/);
+  assertMatch(failuresOf(byName.bob)[0], /within 1 s: a timer fires at intervals .* at raft.py/);
+});
+
+Deno.test("Python's wrong units and applied entries are named", { ignore }, async () => {
+  const { byName } = await gradeFiles({
+    "entry.py": solution("python", ["*self.log[self.applied - self.base]", "1, self.log[-1]"]),
+    "long.py": solution("python", ["sleep(deadline - time.monotonic())", "sleep(300)"]),
+  }, { only: ["basic agreement"] });
+  assertMatch(failuresOf(byName.entry)[0], /the applied command must be the str/);
+  assertMatch(failuresOf(byName.long)[0], /first wakes after 300 s: .* in seconds/);
 });
 
 Deno.test("Python does not run without --unsandboxed", async () => {

@@ -1,20 +1,25 @@
 /** These tests check that the output of Go's tools is understood with the paths of each system. */
 
 import { assertEquals } from "@std/assert";
-import { compileErrorIn, crashIn } from "../../../lib/course/languages/go/traces.ts";
+import { compileErrorsIn, crashIn } from "../../../lib/course/languages/go/traces.ts";
 
 Deno.test("a compile error names the submitted file on Unix and on Windows", () => {
   for (const path of ["/submission/my raft/log.go", "student\\p0\\submission\\my raft\\log.go"]) {
     const output = `# course/student/p0\n${path}:7:6: x redeclared\n\t${path}:3:6: other x\n`;
-    assertEquals(compileErrorIn(output), {
-      message: "x redeclared",
-      locations: ["my raft/log.go:7", "my raft/log.go:3"],
-    });
+    assertEquals(compileErrorsIn(output), [
+      { message: "x redeclared", locations: ["my raft/log.go:7"] },
+      { message: "other x", locations: ["my raft/log.go:3"] },
+    ]);
   }
 });
 
+Deno.test("a compile error keeps its indented lines", () => {
+  const output = "/submission/raft.go:7:6: too many return values\n\thave (int)\n\twant ()\n";
+  assertEquals(compileErrorsIn(output)[0].message, "too many return values; have (int); want ()");
+});
+
 Deno.test("a failure of the machine is no compile error", () => {
-  assertEquals(compileErrorIn("go: write /cache/00: no space left on device\n"), null);
+  assertEquals(compileErrorsIn("go: write /cache/00: no space left on device\n"), []);
 });
 
 Deno.test("a panic is found after other output, with the lines of its own goroutine", () => {

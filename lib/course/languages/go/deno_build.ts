@@ -7,7 +7,7 @@ import { runTool } from "../deno_tools.ts";
 import { CannotRun, type FileTexts } from "../language.ts";
 import { MODULE_FILE } from "./instance.ts";
 import { BuildError, moduleFiles } from "./sources.ts";
-import { compileErrorIn } from "./traces.ts";
+import { compileErrorsIn } from "./traces.ts";
 
 /** The first release that can export functions from WebAssembly. */
 const OLDEST_MINOR_VERSION = 24;
@@ -54,8 +54,8 @@ export async function buildGo(
   const output = await runTool(["go", "build", ...flags, "."], { cwd: workspace, env, signal });
   if (output?.success) return;
   if (signal.aborted) throw new CannotRun("go build did not finish within 10 minutes");
-  const error = compileErrorIn(output?.stderr ?? "");
-  if (error !== null) throw new BuildError(error.message, error.locations);
+  const [first, ...others] = compileErrorsIn(output?.stderr ?? "");
+  if (first !== undefined) throw new BuildError(first.message, first.locations, others);
   throw new CannotRun(`go build failed: ${output?.stderr.trim().slice(0, 500)}`);
 }
 

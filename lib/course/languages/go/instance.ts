@@ -22,7 +22,17 @@ export const MODULE_FILE = "server.wasm";
 
 /** The kinds in the order of their numbers in `module/guest/host.go`. */
 const EVENTS = ["make", "tick", "request", "response", "loss", "start", "snapshot"];
-const EFFECTS = ["request", "response", "save", "command", "snapshot", "started", "state"] as const;
+const EFFECTS = [
+  "request",
+  "response",
+  "save",
+  "command",
+  "snapshot",
+  "started",
+  "state",
+  "warning",
+  "stall",
+] as const;
 
 const ERRNO = {
   success: 0,
@@ -62,6 +72,10 @@ export interface GoProgram {
 }
 
 export class GoInstance implements Guest {
+  readonly hints = {
+    timeUnit: "a time.Duration counts nanoseconds, so multiply a number by time.Millisecond",
+    lockedCall: "release the lock before Call",
+  };
   private readonly exports: Exports;
   private memoryView: DataView = new DataView(new ArrayBuffer(0));
   /** Differs between servers, because programs seed their generators with the time. */

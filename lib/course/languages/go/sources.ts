@@ -8,10 +8,17 @@ import type { FileTexts } from "../language.ts";
 
 /** The reason why a submission cannot be built. `locations` are lines such as `raft.go:12`. */
 export class BuildError extends Error {
-  constructor(message: string, readonly locations: readonly string[] = []) {
+  constructor(
+    message: string,
+    readonly locations: readonly string[] = [],
+    /** The further errors of the same build. */
+    readonly others: readonly CompileError[] = [],
+  ) {
     super(message);
   }
 }
+
+export type CompileError = Pick<BuildError, "message" | "locations">;
 
 /** The packages that are always ours, because they connect a server to the scenarios. */
 const REPLACED_PACKAGES = ["labrpc", "labgob", "tester1"];

@@ -1,6 +1,7 @@
 /** This module reads the text that Go's compiler and runtime print about a submission. */
 
 import type { Frame, Wait } from "../guest.ts";
+import type { CompileError } from "./sources.ts";
 
 /** Matches a position in the submission. The build gives each file such a name (`sources.ts`). */
 const POSITION = /[\\/]submission[\\/](.+?\.go):(\d+)/i;
@@ -11,6 +12,7 @@ const WAIT_KINDS: readonly (readonly [RegExp, Wait["kind"]])[] = [
   [/^course\/labrpc\.\(\*ClientEnd\)\.Call/m, "call"],
   [/^\S+ \d+ \[sync\.(RW)?Mutex/, "lock"],
   [/^\S+ \d+ \[sleep/, "sleep"],
+  [/^\S+ \d+ \[(chan receive|select)/, "receive"],
 ];
 
 export function frameIn(text: string): Frame | null {
@@ -50,20 +52,19 @@ export function crashIn(output: string): { name: string; message: string; frames
   return { name: report[1], message: report[2], frames };
 }
 
-/** Reads the output of a failed build. Returns null if it does not blame the submission. */
-export function compileErrorIn(output: string): { message: string; locations: string[] } | null {
-  const errors = output.split("\n").flatMap((line) => {
+/** Reads the output of a failed build. The list is empty if it does not blame the submission. */
+export function compileErrorsIn(output: string): CompileError[] {
+  // An indented line without a position continues an error, as in "have (int)" and "want ()".
+  const lines = output.replaceAll(/\r?\n\t+(?!\t|.*\.go:\d)/g, "; ").split("\n");
+  const errors = [...new Set(lines)].flatMap((line) => {
     const frame = frameIn(line);
-    const reason = line.replace(/^.*?\.go:\d+(:\d+)?(\[.*?\])?: /, "")
-      .replaceAll(/\S*[\\/]submission[\\/]/g, "");
-    return frame === null ? [] : [{ location: `${frame.file}:${frame.line}`, reason }];
+    const message = line.replace(/^.*?\.go:\d+(:\d+)?(\[.*?\])?: /, "")
+      .replaceAll(/\S*[\\/]submission[\\/]/g, "").trim();
+    return frame === null ? [] : [{ message, locations: [`${frame.file}:${frame.line}`] }];
   });
-  if (errors.length > 0) {
-    const locations = [...new Set(errors.map(({ location }) => location))];
-    return { message: errors[0].reason.trim(), locations };
-  }
+  if (errors.length > 0) return errors;
   // The go command itself finds some mistakes, such as two packages in one folder.
   const isOwnFault = /student[\\/]p\d|^\.[\\/]main\.go:/m.test(output);
   const text = output.replaceAll(/\S*student[\\/]p\d+[\\/]?/g, "").replaceAll(/\s+/g, " ");
-  return isOwnFault ? { message: text.trim(), locations: [] } : null;
+  return isOwnFault ? [{ message: text.trim(), locations: [] }] : [];
 }

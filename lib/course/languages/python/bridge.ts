@@ -57,6 +57,10 @@ export class PythonProcess {
 }
 
 export class PythonGuest implements Guest {
+  readonly hints = {
+    timeUnit: "asyncio counts time in seconds, so 100 ms is 0.1",
+    lockedCall: "release the lock before you await a call",
+  };
   /** The last answer of `may_read`, which holds until the time or the server changes. */
   private reading: { readonly atMs: number; readonly isAllowed: boolean } | null = null;
 

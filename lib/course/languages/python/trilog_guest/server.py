@@ -161,6 +161,11 @@ class Server:
             kind, text = "snapshot", message.snapshot
         else:
             kind, text = "command", message.command or ""
+        if not isinstance(text, str):
+            raise TypeError(
+                f"the applied {kind} must be the str that the service gave to the server, "
+                f"not {type(text).__name__}"
+            )
         self.emit(kind, text.encode(), number=int(message.index), term=int(message.term))
 
     def call(self, method: str, *args: object) -> Any:

@@ -30,6 +30,8 @@ const (
 	snapshotEffect
 	startedEffect
 	stateEffect
+	warningEffect
+	stallEffect
 )
 
 const (

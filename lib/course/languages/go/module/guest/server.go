@@ -57,7 +57,9 @@ func serve(e event) {
 	case requestEvent:
 		effect{kind: responseEffect, number: e.number, data: labrpc.Dispatch(server, e.data)}.emit()
 	case startEvent:
-		index, term, isLeader := server.Start(string(e.data))
+		command := string(e.data)
+		submitted = append(submitted, command)
+		index, term, isLeader := server.Start(command)
 		effect{kind: startedEffect, number: index, term: term, isLeader: isLeader}.emit()
 	case snapshotEvent:
 		compactor, ok := server.(interface{ Snapshot(int, []byte) })
@@ -130,7 +132,10 @@ func receive(applied reflect.Value) {
 	for message := range applied.Seq() {
 		if fieldOf(message, "SnapshotValid") == true {
 			install(message)
-		} else if fieldOf(message, "CommandValid") != false && fieldOf(message, "UseSnapshot") != true {
+			continue
+		}
+		checkApplied(message)
+		if fieldOf(message, "CommandValid") != false && fieldOf(message, "UseSnapshot") != true {
 			// The scenarios submit only strings, so any other value is the server's own no-op.
 			command, _ := fieldOf(message, "Command").(string)
 			index := integerOf(message, "CommandIndex", "Index")
