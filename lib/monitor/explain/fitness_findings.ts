@@ -5,6 +5,7 @@ import { listed } from "../../base/text/listed.ts";
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import type { Contact, Evidence, Finding, Impairment } from "./evidence.ts";
+import { MIN_WRITABLE_BYTES } from "./outage.ts";
 import { explainOverloads } from "./overload_findings.ts";
 
 export interface BrokenLink {
@@ -81,7 +82,11 @@ export function impairmentsOf({ contacts }: Pick<Evidence, "contacts">): Impairm
     level: codeAndLevel("link_broken").level,
     text: `the link between ${listed(ends)} is broken`,
   }));
-  const disks = [...contacts].flatMap(([id, { disk, hasSlowDisk }]) => {
+  const disks = [...contacts].flatMap(([id, { disk, freeBytes, hasSlowDisk }]) => {
+    if (!disk?.isFull && (freeBytes ?? Infinity) < MIN_WRITABLE_BYTES) {
+      const text = `the disk of ${id} has no free space`;
+      return [{ level: codeAndLevel("disk_full").level, text }];
+    }
     if (!disk?.isFull && !hasSlowDisk) return [];
     const { level } = codeAndLevel(disk?.isFull ? "disk_refuses_data" : "disk_slow");
     return [{ level, text: `the disk of ${id} is ${disk?.isFull ? "full" : "slow"}` }];

@@ -32,8 +32,8 @@ export interface Outage {
   readonly stopped: ReadonlySet<string>;
 }
 
-/** A disk with less free space than this cannot take another batch. */
-const MIN_WRITABLE_BYTES = 2 ** 20;
+/** A disk with less free space than this counts as full. */
+export const MIN_WRITABLE_BYTES = 2 ** 20;
 const MISSED_HEARTBEATS = 1.5;
 
 /**
@@ -79,7 +79,9 @@ export interface PartitionCondition {
 export function conditionsOf(evidence: Evidence): PartitionCondition[] {
   const { status: { brokers, partitions } } = evidence;
   const brokersByReplicaId: BrokersByReplicaId = new Map(
-    brokers.map(({ id, replicaId }) => [replicaId, { id, absence: absenceOf(id, evidence) }]),
+    brokers.map((
+      { id, replicaId },
+    ) => [replicaId, { id, absence: confirmedAbsenceOf(id, evidence) }]),
   );
   return partitions.flatMap((partition) => {
     const { members, missing } = absencesIn(partition, evidence, brokersByReplicaId);
@@ -196,6 +198,15 @@ export function absenceOf(id: string, { status, contacts }: Evidence): Absence |
   }
   if (state === "dead") return contact === undefined ? "gone" : "unheard";
   return (contact?.freeBytes ?? Infinity) < MIN_WRITABLE_BYTES ? "full" : null;
+}
+
+/**
+ * A broker whose disk has no free space still writes to the space that it has reserved, so its writes
+ * count as stopped only once it reports that it refuses data.
+ */
+function confirmedAbsenceOf(id: string, evidence: Evidence): Absence | null {
+  const absence = absenceOf(id, evidence);
+  return absence === "full" && evidence.contacts.get(id)?.disk?.isFull === false ? null : absence;
 }
 
 /** Returns the voters of a partition, and which of them are unavailable. */
