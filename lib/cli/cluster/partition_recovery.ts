@@ -37,6 +37,7 @@ import { waitUntilDone } from "../../terminal/progress.ts";
 import { parsePartition } from "../shared/log_position.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { hasLosses, readSalvages, type SalvagedSurvivor, salvageLines } from "./salvage.ts";
+import { requireNoUnregisteredSurvivor } from "./unregistered_survivors.ts";
 
 const SURVIVOR_QUERY_MS = 3_000;
 const LEVEL_QUERY_MS = 3_000;
@@ -69,6 +70,8 @@ async function recoverEach(
   const topicPartitions = requestedPartitions.length > 0
     ? requestedPartitions
     : await partitionsWithoutMajority(callManager, caller);
+  const current = await readCurrentStatus(callManager);
+  await requireNoUnregisteredSurvivor(current, topicPartitions, serverCaller(caller));
   const recovered: TopicPartition[] = [];
   let failureCount = 0;
   for (const topicPartition of topicPartitions) {

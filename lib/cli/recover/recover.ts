@@ -7,6 +7,7 @@ import { kvApp } from "../../apps/kv/application.ts";
 import { CONDITIONAL_WRITES_LEVEL, levelOf } from "../../base/levels.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
+import { OLD_MANAGER_REMEDY } from "../../monitor/explain/former_servers.ts";
 import { encodeCommand } from "../../queue/metadata/command.ts";
 import { skipVersions } from "../../queue/metadata/recovery_skip.ts";
 import { counterNames } from "../../queue/metadata/state.ts";
@@ -26,6 +27,9 @@ import { existingDataDirectory } from "../inspect/deno_data_directory.ts";
 const SEGMENT_BYTES = 16 * 2 ** 20;
 /** The Raft group id of the nodes of `trilog kv`. */
 const STORE_GROUP = "kv";
+const OTHER_SURVIVORS_LINE =
+  "only the brokers' data stays valid: if another server has survived, " +
+  `${OLD_MANAGER_REMEDY}, before you run \`trilog cluster recover\``;
 
 /**
  * Prints the node's stored state. With `acceptLoss`, it makes the node the only member of its
@@ -56,6 +60,7 @@ export async function recoverDirectory(
     "are lost",
     ...(group === STORE_GROUP ? [revisionsLine(node)] : []),
     `its old files are in ${setAside}; never start the other nodes on their old data again`,
+    ...(group === MANAGERS_GROUP ? [OTHER_SURVIVORS_LINE] : []),
   ]);
   return exitStatus.done;
 }

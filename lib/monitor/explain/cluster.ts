@@ -36,6 +36,12 @@ import {
 import { explainServerMetrics, explainTopicMetrics } from "./diagnoses.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
 import { brokenLinksOf } from "./fitness_findings.ts";
+import {
+  formerServerOf,
+  OLD_MANAGER_REMEDY,
+  oldManagerFinding,
+  runsOldManager,
+} from "./former_servers.ts";
 import { growthOf, isPartOfServer } from "./growth.ts";
 import { hasLostData } from "./identities.ts";
 import { explainJoinLists } from "./join_lists.ts";
@@ -130,7 +136,10 @@ export function explainGrowth(evidence: Evidence): Finding[] {
   const [advice, command] = growth.needsServer
     ? [REPLICATION_ADVICE[2], joinServerCommand(evidence)]
     : [
-      "The other servers become voters when they have caught up. To wait for that",
+      growth.awaitedDeadBrokers.length === 0
+        ? "The other servers become voters when they have caught up. To wait for that"
+        : `Some partitions gain no voter without ${listed(growth.awaitedDeadBrokers)}. Bring ` +
+          "back, replace or drain each dead broker. To wait for the voters after that",
       clientCommand(status, "cluster status --wait"),
     ];
   return [{
@@ -392,6 +401,7 @@ export function explainBroker(
     : `${leaderName(status)} received its last heartbeat ${roundedDuration(lastHeartbeatMs)} ` +
       "ago";
   const impact = describeImpact([broker], status, { outage, atRiskPartitions });
+  if (runsOldManager(id, evidence)) return [oldManagerFinding(id, impact, evidence)];
   const isRunning = contact?.failure === null;
   const [restart, command] = connectionRemedy(id, evidence) ?? brokerRemedy(broker, evidence);
   const others = status.brokers.filter((other) =>
@@ -497,10 +507,12 @@ function brokerRemedy(
   const { status, contacts, directories } = evidence;
   const failure = contacts.get(broker.id)?.failure ?? null;
   if (failure === null || hasEnded(failure)) {
-    return [
-      `Restart ${broker.id} with its data directory`,
-      startBrokerCommand(broker, evidence),
-    ];
+    const server = formerServerOf(broker.id, evidence);
+    const advice = server === null
+      ? `Restart ${broker.id} with its data directory`
+      : `After \`trilog recover\`, ${server.id} must not run with its old manager. If its disk ` +
+        `has survived, ${OLD_MANAGER_REMEDY}. Otherwise replace it with an empty server`;
+    return [advice, startBrokerCommand(broker, evidence)];
   }
   const role = isPartOfServer(broker, status) ? "server" : "broker";
   return [UNRESPONSIVE_ADVICE, resumeProcessCommand(role, broker.id, directories)];
@@ -697,10 +709,11 @@ function adviceFor(
     stuckPartition?.members.filter((name) => !stuckPartition.liveMembers.includes(name)) ??
       voters.map((id) => brokers.find(({ replicaId }) => replicaId === id)?.id ?? `(${id})`);
   if (!missing.every((name) => brokers.some(({ id, alive }) => alive && id === name))) {
-    return isMajorityLost
-      ? "Restart the missing brokers with their data directories. If their data is " +
-        "permanently lost"
-      : "Restart the missing broker";
+    if (!isMajorityLost) return "Restart the missing broker";
+    const revival = missing.some((name) => formerServerOf(name, evidence) !== null)
+      ? "Bring back the missing servers without their old manager/ directories"
+      : "Restart the missing brokers with their data directories";
+    return `${revival}. If their data is permanently lost`;
   }
   if (isMajorityLost) {
     return "The brokers are running, but the logs of the missing replicas are damaged. To see " +

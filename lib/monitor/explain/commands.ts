@@ -6,6 +6,7 @@
 
 import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/protocol/mod.ts";
 import type { Evidence, ServerFlags } from "./evidence.ts";
+import { formerServerOf } from "./former_servers.ts";
 import { isPartOfServer, serverOf } from "./growth.ts";
 import { joinListFor } from "./join_lists.ts";
 import { isSuspended } from "./outage.ts";
@@ -28,11 +29,16 @@ type StartEvidence =
   & Pick<Evidence, "status" | "directories" | "pages" | "flags">
   & Partial<Pick<Evidence, "contacts">>;
 
-/** Returns the command that starts a broker, or the whole server if a manager has its address. */
+/**
+ * Returns the command that starts a broker, or the whole server if a manager has its address. For a
+ * former server, it returns the command that starts its replacement.
+ */
 export function startBrokerCommand(
   { id, address, rack }: Pick<BrokerStatus, "id" | "address" | "rack">,
   evidence: StartEvidence,
 ): string {
+  const formerServer = formerServerOf(id, evidence);
+  if (formerServer !== null) return replaceFormerServerCommand(formerServer, evidence);
   const { status, directories, flags } = evidence;
   const { managers } = status;
   const { listen = address, ...otherFlags } = flags?.get(id) ?? inferredFlags(id, status);
@@ -49,6 +55,17 @@ export function startBrokerCommand(
   const directory = directories?.get(id) ?? "DIR";
   const data = args[0] === "server" ? directory.replace(/[/\\]broker$/, "") : directory;
   return ["trilog", ...args, ...flagTexts({ data, ...otherFlags }, shell)].join(" ");
+}
+
+/** `--join` omits the server itself, so that several replacements cannot bootstrap a new cluster. */
+function replaceFormerServerCommand(
+  { id, address, rack }: BrokerStatus,
+  { status, flags }: StartEvidence,
+): string {
+  const known = flags?.get(id) ?? inferredFlags(id, status);
+  const own = flagTexts({ id, listen: address, ...rack === "" ? {} : { rack }, ...known });
+  const join = joinFlags(status.managers.map((manager) => manager.address));
+  return ["trilog server", ...own, ...join, "--data EMPTY_DIR"].join(" ");
 }
 
 /**

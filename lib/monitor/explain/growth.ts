@@ -26,8 +26,10 @@ const MAX_LISTED_NAMES = 4;
 export interface Growth {
   /** A sentence, without its period, that states which servers must not fail yet and why. */
   readonly text: string;
-  /** Whether the cluster needs another server. If it does not, waiting is enough. */
+  /** Whether the cluster needs another server. */
   readonly needsServer: boolean;
+  /** The dead brokers that are to become voters. While there are any, waiting may not be enough. */
+  readonly awaitedDeadBrokers: readonly string[];
 }
 
 /**
@@ -41,9 +43,10 @@ export function growthOf(status: ClusterStatus): Growth | null {
   const voters = votingManagers(status);
   const lacksManagers = voters.length < MIN_FAULT_TOLERANT_VOTERS &&
     voters.length < managers.length;
-  const undersizedVoterSets = partitions.map(currentVoters).filter(({ length }) =>
-    length < MIN_FAULT_TOLERANT_VOTERS
+  const undersized = partitions.filter((partition) =>
+    currentVoters(partition).length < MIN_FAULT_TOLERANT_VOTERS
   );
+  const undersizedVoterSets = undersized.map(currentVoters);
   const voterIds = new Set(undersizedVoterSets.flat());
   const brokers = status.brokers.filter(({ replicaId, alive }) => alive && voterIds.has(replicaId));
   const names = new Set([
@@ -62,7 +65,13 @@ export function growthOf(status: ClusterStatus): Growth | null {
   const text = isSoleVoter
     ? `the first server (${[...names][0]}) must not fail yet: it is the only voter for `
     : `${listNames([...names])} must not fail yet: there are fewer than three voters for `;
-  return { text: text + listed(groups), needsServer: managers.length < MIN_FAULT_TOLERANT_VOTERS };
+  const awaited = new Set(undersized.flatMap(({ replicas }) => replicas));
+  const dead = status.brokers.filter(({ replicaId, alive }) => !alive && awaited.has(replicaId));
+  return {
+    text: text + listed(groups),
+    needsServer: managers.length < MIN_FAULT_TOLERANT_VOTERS,
+    awaitedDeadBrokers: dead.map(({ id }) => id).sort(),
+  };
 }
 
 /**

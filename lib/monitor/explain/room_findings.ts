@@ -8,7 +8,13 @@ import type { BrokerStatus, ClusterStatus } from "../../queue/protocol/mod.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import { clientCommand } from "./commands.ts";
 import type { Evidence, Finding } from "./evidence.ts";
-import { deadServersOf, listNames, MIN_FAULT_TOLERANT_VOTERS, serverOf } from "./growth.ts";
+import {
+  deadServersOf,
+  growthOf,
+  listNames,
+  MIN_FAULT_TOLERANT_VOTERS,
+  serverOf,
+} from "./growth.ts";
 import { type MissingRoom, missingRoomOf, ROOM_ADVICE } from "./missing_room.ts";
 
 /** Reports the space that is missing now, or else after the loss of a server. */
@@ -72,12 +78,14 @@ function explainMissingReplicas({ status, ageMs }: Evidence): Finding[] {
     replicas.length >= MIN_FAULT_TOLERANT_VOTERS && replicas.length < replicaCount
   );
   if (length === 0) return [];
+  // Other findings say what may fail while a server is dead or voters are missing.
+  const mayOneFail = growthOf(status) === null && deadServersOf(status).length === 0;
   return [{
     ...codeAndLevel("replicas_not_raised"),
     subject: "cluster",
     text:
       `${length} of ${counted(partitions.length, "partition")} ${length === 1 ? "has" : "have"} ` +
-      `fewer than ${replicaCount} replicas, so only one server may fail`,
+      `fewer than ${replicaCount} replicas${mayOneFail ? ", so only one server may fail" : ""}`,
     fact: "the managers' metadata shows this",
     ageMs,
     advice: `The replicas are added while ${replicaCount} servers are running. To wait for them`,

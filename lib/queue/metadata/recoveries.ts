@@ -133,6 +133,7 @@ function hasLostQuorum(
  * Returns the replicas of the new epoch. The survivor comes first, followed by live brokers, with a
  * preference for those that already held the partition. There are at most three, so that the survivor
  * does not stay the only voter until four others have caught up. The planner adds any further ones.
+ * Dead brokers fill only the places that remain, which their replacements then take over.
  */
 function newReplicas(state: MetadataState, partition: Partition, fields: RecoverFields): string[] {
   const { topic: name, survivor } = fields;

@@ -19,6 +19,11 @@ const SKIPPED_VERSIONS = 1_000_000_000;
  */
 const SKIPPED_NUMBERS = 1_000_000;
 
+/** Returns whether the managers that have reached a metadata version were ever recovered. */
+export function wasRecovered(version: number): boolean {
+  return version >= SKIPPED_VERSIONS;
+}
+
 /** Advances the metadata version and every counter far beyond its current value. */
 export const skipVersions = change({
   name: "cluster.leap",
