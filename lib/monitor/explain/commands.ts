@@ -60,10 +60,11 @@ export function startBrokerCommand(
 /** `--join` omits the server itself, so that several replacements cannot bootstrap a new cluster. */
 function replaceFormerServerCommand(
   { id, address, rack }: BrokerStatus,
-  { status, flags }: StartEvidence,
+  { status, flags, directories }: StartEvidence,
 ): string {
   const known = flags?.get(id) ?? inferredFlags(id, status);
-  const own = flagTexts({ id, listen: address, ...rack === "" ? {} : { rack }, ...known });
+  const all = { id, listen: address, ...rack === "" ? {} : { rack }, ...known };
+  const own = flagTexts(all, shellOfPath(directories?.get(id)));
   const join = joinFlags(status.managers.map((manager) => manager.address));
   return ["trilog server", ...own, ...join, "--data EMPTY_DIR"].join(" ");
 }
