@@ -42,8 +42,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "repair-never-finds-room",
     file: "lib/queue/protocol/cluster/disk_room.ts",
-    find: "limits.nearlyFullDiskRatio * (usedBytes + freeBytes) - usedBytes",
-    put: "0 - usedBytes",
+    find: "limits.nearlyFullDiskRatio * (usedBytes + freeBytes) - neededBytes",
+    put: "0 - neededBytes",
     breaks: "No replica is ever copied to a disk of a known size.",
   },
   {
