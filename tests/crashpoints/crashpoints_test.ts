@@ -35,6 +35,15 @@ Deno.test("under Windows's rules, a node and a broker crash at sampled operation
   await sample(windowsBrokerScript, 6, 1);
 });
 
+Deno.test("under Windows's rules, a quarantine that a power loss interrupts is completed", async () => {
+  const operations = await windowsNodeScript.record();
+  const moved = operations.findIndex(({ operation, path }) =>
+    operation === "rename" && /^set-aside-\d+\/groups$/.test(path)
+  );
+  assert(moved >= 0);
+  await sweepOne(windowsNodeScript, operations, moved + 2, "lost");
+});
+
 Deno.test("a segment whose name was only in the cache of a killed process is kept by its next start", async () => {
   const operations = await nodeScript.record();
   const renamed = operations.findIndex(({ operation, path }) =>

@@ -59,7 +59,8 @@ export class WindowsRules {
   obstacleToRename(source: Node, target: Node | null, nowMs: number): "own" | "scanner" | null {
     const hasOpenFile = source instanceof Directory &&
       filesOf(source).some((file) => this.handles.has(file));
-    if (hasOpenFile || target instanceof Directory) return "own";
+    // A simulated power loss can leave a moved directory under both names, which NTFS never does.
+    if (hasOpenFile || (target instanceof Directory && target !== source)) return "own";
     const isScanned = [source, target].some((node) => node && this.isScanned(node, nowMs));
     return isScanned ? "scanner" : null;
   }
