@@ -45,8 +45,17 @@ def retried(client, name, work):
     return run
 
 
+def resuming(job, step):
+    if job.saved("is past", False):
+        return step("mail")
+    try:
+        return step("check")
+    except trilog.StepError:
+        job.save("is past", True)
+        raise
+
+
 def saga(job, step):
-    job.save("phase", 1)
     try:
         step("check")
     except trilog.StepError:
@@ -131,6 +140,7 @@ def test_an_unchanged_saga_dies_with_an_error_that_names_the_rerun(retried, hand
     ("first", "second", "expected"),
     [
         (saga, catching, []),
+        (resuming, resuming, ["mail"]),
         (saga, in_threads, ["mail"]),
         (async_saga, async_catching, ["mail"]),
         (

@@ -274,7 +274,7 @@ class Job(BaseJob[Input]):
         with self._steps.retrying_errors():
             messages = list(messages)
             operation = self._steps.save(name, value, messages)
-            if workflow := self._steps.holder_of_save(name, messages):
+            if workflow := self._steps.holder_of_save:
                 self._await_rethrown(workflow)
             with self._order.running() as begin_write:
                 begin_write()
@@ -457,7 +457,7 @@ class AsyncJob(BaseJob[Input]):
             async with self._accepting_cancellation():
                 messages = list(messages)
                 operation = self._steps.save(name, value, messages)
-                if workflow := self._steps.holder_of_save(name, messages):
+                if workflow := self._steps.holder_of_save:
                     await self._await_rethrown(workflow)
                 async with self._order.running():
                     await self._order.write(lambda: self._run(operation))

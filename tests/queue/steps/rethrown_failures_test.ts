@@ -95,3 +95,14 @@ Deno.test("a job goes on once it has received its failure, or if it has never re
     ]);
     assertEquals([ends, calls], [Array(4).fill("done"), [[], ["mail"], ["mail"], ["ship"]]]);
   }));
+
+Deno.test("an unchanged handler whose cursor has passed its rethrown failure goes on", () =>
+  smallScenario(async (world) => {
+    const resuming = (job, step) =>
+      job.saved("is past") ? step("mail") : step("check", bug).catch(async (error) => {
+        await job.save("is past", true);
+        throw error;
+      });
+    const { ends, calls } = await retried(world, [[resuming, resuming]]);
+    assertEquals([ends, calls], [["done"], [["mail"]]]);
+  }));

@@ -24,10 +24,7 @@ export class CursorCalls {
     const value = storable(state.host, given, `cursor ${visible(name)}`);
     state.host.job.ownLog.endReplay();
     const mayEndRun = state.setsFailureAside;
-    const store = () => this.store(name, value, list);
-    // Saves are not replayed, so an unchanged handler repeats them on its way to a stored failure.
-    const mayBeRepeated = state.names.isStored(name) && list.messages.length === 0;
-    await state.afterRaces(mayBeRepeated ? store : () => state.afterRethrown(store));
+    await state.afterRaces(() => state.afterRethrown(() => this.store(name, value, list)));
     if (mayEndRun && state.host.job.isDraining) await state.releaseAt(name);
   }
 

@@ -7,6 +7,7 @@ import { visible } from "../../../base/text/visible.ts";
 import { addNote, awaitingRepair, PermanentError } from "../workers/job_errors.ts";
 import type { DeferredFailures } from "./deferred_failures.ts";
 import { StepError } from "./step_error.ts";
+import type { DeliveredStep } from "./step_names.ts";
 
 /** Returns the steps whose errors are a thrown value, or are among its causes and members. */
 function failedStepsIn(thrown: unknown): string[] {
@@ -28,9 +29,13 @@ export class RethrownFailures {
   private readonly heldCalls: (() => void)[] = [];
   private isRefused = false;
 
-  constructor(private readonly cursor: DeferredFailures) {
+  constructor(private readonly cursor: DeferredFailures, steps: readonly DeliveredStep[]) {
     this.earlier = new Set(cursor.rethrown);
-    this.missing = new Set(cursor.rethrown);
+    // A cursor lets an unchanged handler resume behind the failed step.
+    const hasOwnCursor = steps.some(({ kind, name }) =>
+      kind === "cursor" && !name.startsWith("trilog-")
+    );
+    this.missing = new Set(hasOwnCursor ? [] : cursor.rethrown);
   }
 
   get isAnyMissing(): boolean {

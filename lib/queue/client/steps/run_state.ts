@@ -103,7 +103,7 @@ export class RunState {
       (text) => this.write(this.saveOf(FAILURES_CURSOR, text), []),
     );
     this.failed = new FailedSteps(deferred, (name, error) => this.storeFailure(name, error));
-    this.rethrown = new RethrownFailures(deferred);
+    this.rethrown = new RethrownFailures(deferred, steps);
   }
 
   get hasHandlerEnded(): boolean {

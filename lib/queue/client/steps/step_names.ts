@@ -53,10 +53,6 @@ export class StepNames {
     return ended;
   }
 
-  isStored(name: string): boolean {
-    return this.ended.has(name);
-  }
-
   /** Lets the handler repeat a call that has failed. */
   release(name: string): void {
     this.used.delete(name);

@@ -75,8 +75,10 @@ class Names:
             self._used.add(name)
         return ended
 
-    def is_stored(self, name: str) -> bool:
-        return name in self._ended
+    def has_own_cursor(self) -> bool:
+        """Whether the job has a cursor besides those of the library."""
+        cursors = (name for name, ended in self._ended.items() if ended.kind == "cursor")
+        return any(not name.startswith("trilog-") for name in cursors)
 
     def release(self, name: str) -> None:
         """Lets the handler repeat a call that has failed."""

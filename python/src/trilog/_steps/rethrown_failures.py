@@ -21,10 +21,12 @@ def failed_steps_in(raised: BaseException) -> list[str]:
 
 
 class RethrownFailures:
-    def __init__(self, cursor: DeferredFailures) -> None:
+    def __init__(self, cursor: DeferredFailures, has_own_cursor: bool) -> None:
         self._cursor = cursor
         #: The steps whose failures earlier runs have rethrown.
         self._earlier = list(cursor.rethrown)
+        #: A cursor lets an unchanged handler resume behind the failed step.
+        self._required = [] if has_own_cursor else self._earlier
         #: The steps whose stored failures this run has received.
         self.received: set[str] = set()
         #: One entry for each call that is held back. A list needs no lock among threads.
@@ -33,7 +35,7 @@ class RethrownFailures:
     @property
     def missing(self) -> str | None:
         """A step whose failure an earlier run has rethrown, and this one has not received."""
-        return next((step for step in self._earlier if step not in self.received), None)
+        return next((step for step in self._required if step not in self.received), None)
 
     @property
     def is_holding_calls(self) -> bool:

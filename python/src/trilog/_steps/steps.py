@@ -76,7 +76,8 @@ class Steps:
         self.workflow: WorkflowRun | None = None
         if attempt.queue.is_workflow:
             cursor = self.names.value_of_cursor(deferred_failures.CURSOR)
-            self.workflow = WorkflowRun(attempt, deferred_failures.DeferredFailures(cursor))
+            deferred = deferred_failures.DeferredFailures(cursor)
+            self.workflow = WorkflowRun(attempt, deferred, self.names.has_own_cursor())
         self._advice = Advice(attempt)
         self._data: object = None
         self._defaults_cursor: object = None
@@ -313,12 +314,11 @@ class Steps:
         is_handler = self.scopes.has_handler_begun and not self.scopes.is_called_by_step
         return self.workflow is not None and is_handler
 
-    def holder_of_save(self, name: str, messages: list[NewMessage]) -> WorkflowRun | None:
-        """Returns the run if the save must wait for a failure that an earlier run has rethrown."""
-        if self.workflow is None or self.workflow.rethrown.missing is None:
-            return None
-        # Saves are not replayed, so an unchanged handler repeats them on its way to the failure.
-        return None if self.names.is_stored(name) and not messages else self.workflow
+    @property
+    def holder_of_save(self) -> WorkflowRun | None:
+        """The run, if a save must wait for a failure that an earlier run has rethrown."""
+        is_held = self.workflow is not None and self.workflow.rethrown.missing is not None
+        return self.workflow if is_held else None
 
     def go_on(self, name: str) -> None:
         """Is called before a new step, save or wait, which may compensate for a cancelled step."""

@@ -22,11 +22,11 @@ _past_interruption: ContextVar[object] = ContextVar("trilog_past_interruption", 
 
 
 class WorkflowRun:
-    def __init__(self, attempt: Attempt, deferred: DeferredFailures) -> None:
+    def __init__(self, attempt: Attempt, deferred: DeferredFailures, has_own_cursor: bool) -> None:
         self._attempt = attempt
         self._identity = object()
         self.failed = FailedSteps(deferred)
-        self.rethrown = RethrownFailures(deferred)
+        self.rethrown = RethrownFailures(deferred, has_own_cursor)
         #: The error of the step for which the run has ended, so that the step is repeated.
         self.ending: BaseException | None = None
         #: Whether the handler can still react to a `StepError`.
