@@ -5,7 +5,13 @@
 
 import { join } from "@std/path";
 import { definesRaft, isEntry } from "./entry_modules.ts";
-import { fileAt, sourceText, type SubmittedFile } from "./submission_files.ts";
+import {
+  ARCHIVE,
+  fileAt,
+  SOURCE_FILE,
+  sourceText,
+  type SubmittedFile,
+} from "./submission_files.ts";
 
 export interface Upload {
   /** The file's name in the export. */
@@ -39,15 +45,34 @@ function isOneStudent(folder: string, uploads: readonly Upload[]): boolean {
     return !isEntry(original) && isRaft(join(folder, name)) ? [original] : [];
   });
   const distinct = new Set(uploads.map(({ uploadedAs }) => uploadedAs));
-  return distinct.size === uploads.length && new Set(originalNames).size <= 1;
+  if (distinct.size < uploads.length || new Set(originalNames).size > 1) return false;
+  const names = [...distinct].map((name) => name.replace(RESUBMISSION, ""));
+  return names.some(isEntry) || standaloneNames(folder, uploads).size <= 1;
+}
+
+/** Returns the original names of the archives, and of the source files that no other one imports. */
+function standaloneNames(folder: string, uploads: readonly Upload[]): Set<string> {
+  const sources = uploads.filter(({ name }) => SOURCE_FILE.test(name) && !name.endsWith(".d.ts"));
+  const texts = sources.map(({ name }) => readableText(join(folder, name)));
+  const names = [...sources, ...uploads.filter(({ name }) => ARCHIVE.test(name))]
+    .map(({ uploadedAs }) => uploadedAs.replace(RESUBMISSION, ""));
+  return new Set(names.filter((name) => !texts.some((text) => text.includes(`./${name}`))));
 }
 
 function isRaft(path: string): boolean {
+  return unlessForbidden(() => definesRaft(fileAt(path, path)), false);
+}
+
+function readableText(path: string): string {
+  return unlessForbidden(() => sourceText(fileAt(path, path)), "");
+}
+
+/** The student's row reports the error when the file is read again. */
+function unlessForbidden<Value>(read: () => Value, otherwise: Value): Value {
   try {
-    return definesRaft(fileAt(path, path));
+    return read();
   } catch (thrown) {
-    // The student's row reports the error when the file is read again.
-    if (thrown instanceof Deno.errors.PermissionDenied) return false;
+    if (thrown instanceof Deno.errors.PermissionDenied) return otherwise;
     throw thrown;
   }
 }

@@ -92,6 +92,17 @@ Deno.test("a flat export has one submission for each student, with the original 
   assertMatch(Deno.readTextFileSync(join(copy, "raft.ts")), /^import/);
 });
 
+Deno.test("a class whose file names only resemble an export keeps a row for each student", () => {
+  const rows = rowsOf({
+    ...{ "lab_2_1001_ann.ts": RAFT, "lab_2_1002_bob.ts": "export function mkae() {}" },
+    ...{ "lab_3_1001_ann.zip": "", "lab_3_1002_bob.zip": "" },
+    ...{ "roe_12_905_mine.ts": `import "./codec.ts"; ${RAFT}`, "roe_12_906_codec.ts": "" },
+  });
+  assertEquals(rows.map((row) => row.split(":")[0]), [
+    ...["lab_2_1001_ann", "lab_2_1002_bob", "lab_3_1001_ann", "lab_3_1002_bob", "roe_12"],
+  ]);
+});
+
 Deno.test("a Raft is recognised by its content where its name does not tell", () => {
   const files = { "ann/raft (1).ts": RAFT, "bob/a.ts": RAFT, "bob/b.ts": RAFT, "cyd.ts": RAFT };
   assertEquals(rowsOf({ ...files, "codec.ts": "// make sure" }), [
