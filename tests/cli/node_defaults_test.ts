@@ -96,7 +96,9 @@ Deno.test("the notice names only the nodes that are still needed, with the flags
     [
       "a1 uses the address 127.0.0.1:7001 and the data directory /d",
       "a1 waits for a3. Start it in another terminal:",
-      "  trilog atm --id a3 --token-file 'my token'",
+      `  trilog atm --id a3 --token-file ${
+        Deno.build.os === "windows" ? '"my token"' : "'my token'"
+      }`,
     ],
   );
   const shared = {
