@@ -182,6 +182,10 @@ export const EXCUSES = {
     sentence: "If the survivor has missed an abort, the producer's next commit may also deliver " +
       "the aborted messages. Restart the programs that use transactions.",
   },
+  room_for_steps: {
+    page: "operations/memory.md",
+    sentence: "The largest queues start no new jobs until others have finished.",
+  },
   consumer_reset: {
     page: "streams/consumer-groups.md",
     sentence: "stop all its members and reset its offsets",

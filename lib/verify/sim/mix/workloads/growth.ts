@@ -7,6 +7,7 @@ import { MEMORY_BOUNDS_LEVEL } from "../../../../base/levels.ts";
 import { MemoryBudget } from "../../../../base/load/memory_budget.ts";
 import { DEFAULT_LIMITS } from "../../../../base/server_limits.ts";
 import type { Replica } from "../../../../consensus/multiraft/replica.ts";
+import { THRESHOLD } from "../../../../queue/coordinator/work_groups/steps/step_limits.ts";
 import { healthPoll } from "../../deployment/health.ts";
 import { PROGRESS_MS } from "../../simulation.ts";
 import { servers } from "../cluster_plan.ts";
@@ -14,6 +15,7 @@ import { isOperatorBusy } from "../operator/commands.ts";
 import type { Session } from "../session.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
+import { machineOf } from "./steps/backlog.ts";
 import { startWorker } from "./workers.ts";
 
 const QUEUE = "contracts";
@@ -44,7 +46,18 @@ class Growth implements RunningWorkload {
   async probe(): Promise<void> {
     const before = this.finishedJobs;
     await this.add(0);
-    while (this.finishedJobs === before) await this.world.sleep(POLL_MS);
+    while (this.finishedJobs === before) {
+      if (this.isRoomTaken()) return this.world.judge.excuse("room_for_steps");
+      await this.world.sleep(POLL_MS);
+    }
+  }
+
+  /** Other workloads may store more steps than the budget allows, whatever the number of servers. */
+  private isRoomTaken(): boolean {
+    const { deployment, plan } = this.world;
+    const machines = new Set(plan.topics.map(({ name }) => machineOf(deployment, name)));
+    const bytes = machines.values().reduce((sum, one) => sum + (one?.records.bytes ?? 0), 0);
+    return bytes >= THRESHOLD * BUDGET.shareBytes("job_records");
   }
 
   /** The zone fails last, because the voters need time to spread, and a second fault is too many. */
