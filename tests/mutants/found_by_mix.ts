@@ -33,6 +33,13 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     filter: "adds the admitted jobs",
   },
   {
+    name: "restarted-survivor-hides-its-corruption",
+    file: "lib/queue/broker/handlers/recovery.ts",
+    find: "assignments.version === 0",
+    put: "false",
+    breaks: "A recovery just after the survivor's start loses messages that it has not announced.",
+  },
+  {
     name: "repair-fills-the-disks",
     file: "lib/queue/protocol/cluster/disk_room.ts",
     find: "return this.roomBytes(replicaId, sizeBytes + REPLICA_OVERHEAD_BYTES) > 0;",

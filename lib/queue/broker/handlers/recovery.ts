@@ -75,6 +75,11 @@ export function serveRepairs(context: HandlerContext): void {
     (partition, _, { caller }) => releaseFor(partition, caller, clock),
   );
   serve(process.rpc, planSalvageMethod, async ({ raftGroupId, epoch }, call: Call) => {
+    // The caller takes `unknown_group` to mean that there is no log, and so announces no loss.
+    if (assignments.version === 0) {
+      const reason = "this broker has not heard from the managers since its start. Try again";
+      throw new TrilogError("unavailable", `Cannot read the log of ${raftGroupId}: ${reason}`);
+    }
     const hosted = hosting.byRaftGroup(raftGroupName({ raftGroupId, epoch }));
     // The manifest of a quarantined replica may be a substitute that does not name the topic.
     const assigned = assignments.replica(raftGroupId);
