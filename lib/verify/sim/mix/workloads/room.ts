@@ -90,6 +90,8 @@ class Room implements RunningWorkload {
   async crowd({ percent, cause, number }: Crowding): Promise<string | false> {
     const { world } = this;
     if (!await awaitIntactCluster(world)) return false;
+    // A delayed drain can take effect after its cancellation, and would make a further one illegal.
+    if (world.deployment.metadata?.draining.size !== 0) return false;
     world.updateClients();
     const brokers = world.memberBrokers;
     const leaving = cause === "raise" ? null : brokers[number % brokers.length];
