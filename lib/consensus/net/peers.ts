@@ -140,6 +140,11 @@ export class TcpPeers implements PeerTransport {
     return this.isConnected(peer) || (this.links.get(peer)?.inboundCount ?? 0) > 0;
   }
 
+  /** Whether the last dial has failed. The inbound connections of a peer without power stay open. */
+  hasFailedDial(peer: ReplicaId): boolean {
+    return this.links.get(peer)?.hasFailedDial ?? false;
+  }
+
   /** Closes all outgoing connections and stops dialling. */
   close(): void {
     for (const peer of [...this.links.keys()]) this.forget(peer);
@@ -212,6 +217,7 @@ class PeerLink extends Link<PeersOptions> {
    * any.
    */
   inboundCount = 0;
+  hasFailedDial = false;
   disk = NO_DISK_REPORT;
   private report: FitnessReport | null = null;
   private reportedAtMs = -Infinity;
@@ -310,6 +316,7 @@ class PeerLink extends Link<PeersOptions> {
 
   protected opened(connection: Connection): void {
     this.connectedTo = this.dialled.address;
+    this.hasFailedDial = false;
     this.pingTimer = this.startPings(connection);
     this.connectedAt = this.options.clock.monotonicMs();
     this.wasConnected = true;
@@ -318,6 +325,7 @@ class PeerLink extends Link<PeersOptions> {
 
   protected failed(error: TrilogError, refuser: RefusalSource): void {
     const { peer, dialled: { address } } = this;
+    this.hasFailedDial = true;
     const hasExited = refuser === "system" && address === (this.connectedTo ?? this.addresses[0]);
     this.addressIndex = (this.addressIndex + 1) % this.addresses.length;
     this.redialLater();

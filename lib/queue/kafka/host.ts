@@ -96,4 +96,6 @@ export interface KafkaHost {
    * this replica id.
    */
   hasConnection(replicaId: string): boolean;
+  /** Returns whether this broker's last attempt to connect to that broker has failed. */
+  hasFailedDial(replicaId: string): boolean;
 }

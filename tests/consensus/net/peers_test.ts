@@ -62,10 +62,10 @@ test("all frames of one turn leave in one write", async ({ left, right }) => {
 
 test("a process that exits is reported unreachable once, and connected when it is back", async ({ left, right, clock }) => {
   clock.shiftMs = 3_600_000;
-  assertEquals(left.peers.hasConnection("r2"), true);
+  assertEquals([left.peers.hasConnection("r2"), left.peers.hasFailedDial("r2")], [true, false]);
   await right.close();
   await until(() => left.events.includes("unreachable r2"), "the hint is given");
-  assertEquals(left.peers.hasConnection("r2"), false);
+  assertEquals([left.peers.hasConnection("r2"), left.peers.hasFailedDial("r2")], [false, true]);
   await sleep(100);
   assertEquals(left.events, ["connected r2", "unreachable r2"]);
   await using again = new TestNode({ replicaId: "r2", listen: right.address });

@@ -110,6 +110,14 @@ Deno.test("a topic is reported although its permission is revoked while the requ
   assertEquals(await errorCodes(), [kafkaError.topicAuthorizationFailed]);
 });
 
+Deno.test("a broker that cannot be dialled is no coordinator, although its connection is still open", async () => {
+  await using world = await KafkaWorld.start(3);
+  const host = { ...world.hostOf("b1"), hasConnection: () => true };
+  const hasFailedDial = (replicaId: string) => replicaId === world.brokers.id("b2");
+  const { alive } = await new ClusterView({ ...host, hasFailedDial }).coordinators();
+  assertEquals(alive.map(({ isConnected }) => isConnected), [true, false, true]);
+});
+
 Deno.test("the epoch of a replica that awaits removal is not reported for the topic that replaces it", () => {
   const raft = { term: 9, leader: "old" };
   const served = () =>

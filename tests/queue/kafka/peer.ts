@@ -77,6 +77,7 @@ export const HOST: KafkaHost = {
   served: () => undefined,
   upgradeFromLevel1: () => Promise.resolve(),
   hasConnection: () => true,
+  hasFailedDial: () => false,
   allows: () => true,
 };
 

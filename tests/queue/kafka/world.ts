@@ -97,6 +97,7 @@ export class KafkaWorld {
       served: (topic, partition) => broker.servedReplica(topic, partition),
       hasConnection: (replicaId) =>
         !this.disconnected.includes(replicaId) && broker.process.peers.hasConnection(replicaId),
+      hasFailedDial: (replicaId) => broker.process.peers.hasFailedDial(replicaId),
       allows: (principal) => principal.kind !== "user",
     };
   }

@@ -179,7 +179,8 @@ export class ClusterView implements TopicIds {
     }
     const alive = nodes.filter(({ alive }) => alive).map((node) => ({
       ...node,
-      isConnected: node === self || this.host.hasConnection(node.replicaId),
+      isConnected: node === self ||
+        (this.host.hasConnection(node.replicaId) && !this.host.hasFailedDial(node.replicaId)),
     }));
     return { self, alive };
   }

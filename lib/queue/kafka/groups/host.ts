@@ -40,7 +40,8 @@ export interface CoordinatorNode {
 export interface LiveNode extends CoordinatorNode {
   /**
    * Whether the node is this broker or has an open connection to this broker. A broker that was
-   * just killed has no open connection, although the managers still consider it alive.
+   * just killed has none, and one that has lost power cannot be dialled, although the managers
+   * still consider both alive.
    */
   readonly isConnected: boolean;
 }
