@@ -9,6 +9,7 @@ import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
+import { isDeletedByRetention } from "../deleted_jobs.ts";
 import { backlogOf } from "../steps/backlog.ts";
 import { startWorker, withoutStack } from "../workers.ts";
 
@@ -41,9 +42,11 @@ interface Purchase {
   /** The idempotency keys under which it was charged and shipped. */
   readonly charges: Set<string>;
   readonly shipments: Set<string>;
+  readonly addedMs: number;
   isChildBroken: boolean;
   hasChildFailed?: boolean;
   isAcknowledged?: boolean;
+  originalAddress?: string;
   /** The job that has survived, which is the original or its rerun. */
   address?: string;
   isSignalled?: boolean;
@@ -81,7 +84,9 @@ export class RunningRepairs implements RunningWorkload {
 
   audit(): void {
     this.isAssisting = false;
-    for (const { id, charges, shipments, isDone, isAcknowledged } of this.purchases) {
+    for (const purchase of this.purchases) {
+      const { id, charges, shipments, isDone, isAcknowledged } = purchase;
+      if (!isDone && this.excusesDeletion(purchase)) continue;
       const isOnce = isDone ? charges.size === 1 && shipments.size === 1 : !isAcknowledged;
       this.require(
         isOnce,
@@ -96,6 +101,7 @@ export class RunningRepairs implements RunningWorkload {
     const index = this.purchases.length;
     const purchase: Purchase = {
       id: `purchase-${index}`,
+      addedMs: this.world.nowMs,
       needsRerun: defect === "parent" || defect === "both",
       isChildBroken: defect === "child" || defect === "both",
       charges: new Set(),
@@ -105,11 +111,12 @@ export class RunningRepairs implements RunningWorkload {
     // Added partitions move the ids of jobs without keys, so that one tag could add two reruns.
     const mayGrow = this.world.plan.events.some(({ kind }) => kind === "grow");
     return session.call({ kind: "add_purchase", subject: PURCHASES }, async () => {
-      await this.queueOf(session, PURCHASES).add(index, {
+      const { address } = await this.queueOf(session, PURCHASES).add(index, {
         id: purchase.id,
         ...mayGrow && { key: purchase.id },
       });
       purchase.isAcknowledged = true;
+      purchase.originalAddress = address;
     });
   }
 
@@ -136,12 +143,22 @@ export class RunningRepairs implements RunningWorkload {
     const { reruns } = this;
     const [beginsAlone, number] = [reruns.begun === reruns.ended, ++reruns.begun];
     try {
-      const { retired, stillDead = [] } = await queue.rerun({ state: "dead", endedSince: 0 }, {
+      const { retired, stillDead = [], leftOut } = await queue.rerun({
+        state: "dead",
+        endedSince: 0,
+      }, {
         tag: `t${this.tag}`,
       });
       this.world.operations.add("retired_jobs", retired);
       for (const address of stillDead.flatMap(({ addresses }) => addresses)) {
         await queue.cancel(address);
+      }
+      for (const { reason, addresses } of leftOut) {
+        for (const address of reason === "no_input" ? addresses : []) {
+          if (isDeletedByRetention(this.world, { address, addedMs: 0 })) {
+            await queue.cancel(address);
+          }
+        }
       }
       if (beginsAlone && reruns.begun === number) this.tag += 1;
     } finally {
@@ -159,6 +176,7 @@ export class RunningRepairs implements RunningWorkload {
     } catch (thrown) {
       const { code, message } = toTrilogError(thrown);
       const isMissed = !purchase.isDone && (code === "no_such_job" || code === "job_finished");
+      if (isMissed && this.excusesDeletion(purchase)) return;
       this.require(!isMissed, "The id of a job leads to its rerun", message);
     }
   }
@@ -231,6 +249,14 @@ export class RunningRepairs implements RunningWorkload {
 
   private queueOf({ client }: Session, name: string): Queue<number> {
     return client.queue<number>(name, { ...OPTIONS, ...this.plan.settings });
+  }
+
+  private excusesDeletion(
+    { originalAddress, address = originalAddress, addedMs }: Purchase,
+  ): boolean {
+    const isDeleted = isDeletedByRetention(this.world, { address, addedMs });
+    if (isDeleted) this.world.judge.excuse("retention");
+    return isDeleted;
   }
 
   private require(isKept: boolean, promise: string, evidence: string): void {

@@ -6,13 +6,13 @@ import {
   type QueueJob,
   StepError,
 } from "../../../../../queue/client/mod.ts";
-import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
+import { isDeletedByRetention } from "../deleted_jobs.ts";
 import { backlogOf } from "../steps/backlog.ts";
 import { startWorker, withoutStack } from "../workers.ts";
 
@@ -115,7 +115,7 @@ export class RunningWorkflows implements RunningWorkload {
     this.isAssisting = false;
     for (const order of this.orders) {
       if (!order.isAcknowledged || order.isEnded || order.isReplaced) continue;
-      const excuse = this.isDeletedByRetention(order) ? "retention" : this.excuse;
+      const excuse = isDeletedByRetention(this.world, order) ? "retention" : this.excuse;
       this.world.judge.requireExcuse(excuse, "Every job of a workflow ends", () => order.id);
     }
   }
@@ -147,7 +147,7 @@ export class RunningWorkflows implements RunningWorkload {
       for (const { reason, addresses } of leftOut) {
         for (const order of this.orders.filter(({ address = "" }) => addresses.includes(address))) {
           if (reason === "same_id" && this.hasExcusedTwin(order)) order.isReplaced = true;
-          else if (reason !== "no_input" || !this.isDeletedByRetention(order)) continue;
+          else if (reason !== "no_input" || !isDeletedByRetention(this.world, order)) continue;
           await queue.cancel(order.address!);
         }
       }
@@ -158,15 +158,6 @@ export class RunningWorkflows implements RunningWorkload {
   private hasExcusedTwin(order: Order): boolean {
     return this.excuseForTwins(order) !== null &&
       this.orders.some((other) => other !== order && other.id === order.id && other.isStarted);
-  }
-
-  /** A retention limit alone excuses nothing. The order's message must also be gone. */
-  private isDeletedByRetention({ address, addedMs }: Order): boolean {
-    const { deployment, messages } = this.world;
-    if (address === undefined || !messages.mayHaveExpired(CHECKOUTS, addedMs)) return false;
-    const { partition, offset } = parseJobAddress(address);
-    const stored = deployment.metadata?.topics.get(CHECKOUTS)?.partitions[partition];
-    return stored !== undefined && offset < deployment.startOffset(stored.raftGroupId);
   }
 
   private excuseForTwins({ addedMs }: Order): ExcuseName | null {
@@ -223,7 +214,7 @@ export class RunningWorkflows implements RunningWorkload {
     const isOpen = ({ id, isStarted, isEnded }: Order) => id === order.id && isStarted && !isEnded;
     const open = this.orders.filter(isOpen);
     if (open.length < 2) return;
-    const kept = open.filter((one) => !this.isDeletedByRetention(one));
+    const kept = open.filter((one) => !isDeletedByRetention(this.world, one));
     const excuse = kept.length < 2 ? "retention" : this.excuseForTwins(kept[0]);
     this.world.judge.requireExcuse(excuse, ONE_JOB, () => `${order.id} has ${open.length}`);
   }
