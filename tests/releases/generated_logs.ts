@@ -3,7 +3,7 @@
  * A feature counts if a copy of the state machine reaches another state without it.
  */
 
-import { equalBytes } from "../../lib/base/encoding/bytes.ts";
+import { displayText, equalBytes } from "../../lib/base/encoding/bytes.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import type { ApplyContext, StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
 
@@ -31,6 +31,8 @@ export interface LogGenerator<Machine extends StateMachine = StateMachine> {
   readonly features: readonly string[];
   /** The features that no single command has, each with a test of the state. */
   readonly states?: Readonly<Record<string, (machine: Machine) => boolean>>;
+  /** The features that are refusals of the managers, each with a part of its message. */
+  readonly refusals?: Readonly<Record<string, string>>;
 }
 
 export type LogEntry = readonly [command: Uint8Array, timeMs: number];
@@ -44,7 +46,7 @@ export function contextOf(index: number, timeMs: number, level: number): ApplyCo
 
 /** Applies a generated log to a new `Machine`, and adds the features that it uses to `covered`. */
 export function generateLog(
-  { level, machine: Machine, entries, actions, features, states = {} }: LogGenerator,
+  { level, machine: Machine, entries, actions, features, states = {}, refusals = {} }: LogGenerator,
   seed: number,
   covered = new Set<string>(),
 ): { readonly log: LogEntry[]; readonly snapshot: Uint8Array } {
@@ -63,7 +65,10 @@ export function generateLog(
     if (drawn === null) continue;
     const { bytes, feature, baseline } = drawn;
     const copy = features.includes(feature!) && !covered.has(feature!) ? copyOf(machine) : null;
-    machine.apply(bytes, context);
+    const answer = machine.apply(bytes, context);
+    for (const [name, text] of Object.entries(refusals)) {
+      if (displayText(answer as Uint8Array).includes(text)) covered.add(name);
+    }
     copy?.apply(baseline ?? bytes, { ...context, level: baseline ? level : level - 1 });
     if (copy && !equalBytes(copy.snapshot(level), machine.snapshot(level))) covered.add(feature!);
     for (const [name, holds] of Object.entries(states)) if (holds(machine)) covered.add(name);

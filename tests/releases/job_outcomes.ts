@@ -17,6 +17,8 @@ export async function recordJobCommands(
     await recordJobs(findings, cluster);
     if (findings.has("job wait")) await recordResults(findings, cluster);
     if (findings.has("job search")) await recordHistories(findings, cluster);
+    if (findings.has("cluster replicas")) await recordLevel7(findings, cluster);
+    await findings.json("cluster open", cluster);
     await recordBackupRoutine(findings, cluster);
     await recordSchedules(findings, cluster);
     await findings.exit("lock", "done", ["report", ...cluster, "--", "true"]);
@@ -94,6 +96,26 @@ async function recordHistories(findings: Findings, cluster: readonly string[]): 
   }
 }
 
+async function recordLevel7(findings: Findings, cluster: readonly string[]): Promise<void> {
+  const trips = ["trips", ...cluster];
+  const fail = ["trips", "--group", ...trips, "--max", "1", "--", "false"];
+  await findings.json("topic create", [...trips, "--hold-ids"]);
+  await findings.json("topic describe", trips);
+  await findings.exit("topic alter", "ids are held", [...trips, "--partitions", "2"]);
+  await findings.json("group set", [...trips, "--topic", "trips", "--workflow", "--retries", "0"]);
+  await findings.json("produce", [...trips, "--id", "oslo"], "1\n");
+  await findings.exit("work", "--max", fail);
+  await findings.json("group describe", trips);
+  await findings.json("job retry", [...trips, "--state", "dead", "--skip-reported"]);
+  await findings.exit("work", "--max", fail);
+  const rerun = ["--id", "oslo", "--tag", "again", "--cancel-originals", "--skip-reported"];
+  await findings.eventually("job rerun", [...trips, ...rerun]);
+  await findings.json("topic alter", [...trips, "--hold-ids", "off"]);
+  await findings.json("cluster replicas", cluster);
+  await findings.exit("cluster replicas", "refused", ["5", ...cluster]);
+  await findings.exit("cluster replicas", "wrong usage", ["4", ...cluster]);
+}
+
 async function recordBackupRoutine(findings: Findings, cluster: readonly string[]): Promise<void> {
   await findings.exit("cluster backups", "refused", ["--stored", ...cluster]);
   await findings.json("cluster backups", ["--every", "1h", ...cluster]);
@@ -104,6 +126,7 @@ async function recordSchedules(findings: Findings, cluster: readonly string[]): 
   await findings.json("schedule set", [...schedule, "--cron", "@yearly", "--header", "a=b"]);
   await findings.json("schedule list", ["mail", ...cluster]);
   await findings.json("schedule show", schedule);
+  await findings.json("schedule run", schedule);
   await findings.json("schedule delete", schedule);
   await findings.exit("schedule show", "refused", schedule);
 }

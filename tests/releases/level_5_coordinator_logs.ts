@@ -29,7 +29,7 @@ export type CoordinatorAction = Action<GroupMachine>;
 
 export const WITH_STEPS = "orders";
 const GROUPS = [WITH_STEPS, "index"];
-const UNFINISHED = ["waiting", "leased", "dead"] as const;
+export const UNFINISHED = ["waiting", "leased", "dead"] as const;
 /** With few jobs, the commands often meet in one job or one family. */
 const MAX_JOBS = 5;
 
@@ -115,7 +115,7 @@ export function changeOf(job: Job, kind: ChangeKind, details: Partial<Change> = 
   }));
 }
 
-function writeOf(job: Job, fields: Partial<StepWrite>): CoordinatorCommand {
+export function writeOf(job: Job, fields: Partial<StepWrite>): CoordinatorCommand {
   const empty = { value: null, runMs: 0, sequence: 0, untilMs: null, signals: [], messages: [] };
   const write = { ...job, ...empty, origin: null, endsAtDate: false, sendsWithSave: false };
   return work(({ steps }) => steps.add("writes", { ...write, ...fields } as StepWrite));
@@ -222,9 +222,9 @@ const sleepUntil = onJob(["leased"], (random, job, timeMs) => {
   };
 }, [WITH_STEPS]);
 
-export function createChildren(isRepairable: boolean): CoordinatorAction {
+export function createChildren(isRepairable: boolean, reportsPermanent = false): CoordinatorAction {
   return onJob(["leased"], (random, job, timeMs) => {
-    const token = childTokenOf(`t${job.delivery}`, { repairable: isRepairable });
+    const token = childTokenOf(`t${job.delivery}`, { repairable: isRepairable, reportsPermanent });
     return {
       bytes: encode(writeOf(job, {
         kind: "children",
@@ -264,11 +264,10 @@ const moveCursor: CoordinatorAction = (random, machine) => {
     : { bytes: encode({ ...advance, gap: null }), feature: "advance_history" };
 };
 
-const restoreResult = onPartition((random, { group, number, table }, timeMs) => {
-  const offset = random.below(table.next + 1);
-  const result = {
+export function resultOf(sharePartition: number, offset: number, timeMs: number) {
+  return {
     sequence: 0,
-    sharePartition: number,
+    sharePartition,
     offset,
     count: 1,
     id: null,
@@ -280,6 +279,11 @@ const restoreResult = onPartition((random, { group, number, table }, timeMs) => 
     endedAtMs: timeMs,
     outcome: "cancelled",
   } as const;
+}
+
+const restoreResult = onPartition((random, { group, number, table }, timeMs) => {
+  const offset = random.below(table.next + 1);
+  const result = resultOf(number, offset, timeMs);
   const restore = (successor: number | null, unrecordedUntilMs: number | null) => {
     const page = { results: [{ ...result, successor }], ids: [], unrecordedUntilMs };
     return { kind: "restore_results", group, page } as const;

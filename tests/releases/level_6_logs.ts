@@ -109,12 +109,12 @@ const MANAGER_LOGS: LogGenerator<MetadataMachine> = {
 /** A partition refuses a restore once a client has written to it, so each log begins with one. */
 const RESTORE_ENTRIES = 40;
 
-function afterRestore(action: Action<PartitionMachine>): Action<PartitionMachine> {
+export function afterRestore(action: Action<PartitionMachine>): Action<PartitionMachine> {
   return (random, machine, context) =>
     context.index > RESTORE_ENTRIES ? action(random, machine, context) : null;
 }
 
-const drawIdHash = (random: Prng) => new Uint8Array(ID_HASH_BYTES).fill(random.below(200));
+export const drawIdHash = (random: Prng) => new Uint8Array(ID_HASH_BYTES).fill(random.below(200));
 
 /** Some pages overlap with earlier ones, and some reach beyond the restored messages. */
 const restoreIds: Action<PartitionMachine> = (random, { endOffset }, { timeMs }) => {
@@ -140,7 +140,7 @@ const appendNewIds: Action<PartitionMachine> = (random, _, { timeMs }) => {
   return { ...command, feature: "append_new_ids" };
 };
 
-const PARTITION_LOGS: LogGenerator<PartitionMachine> = {
+export const PARTITION_LOGS: LogGenerator<PartitionMachine> = {
   level: SIXTH_LEVEL,
   machine: PartitionMachine,
   entries: 300,

@@ -6,6 +6,7 @@
  *     deno run -A --no-check tests/releases/make.ts /tmp/release COMMIT
  */
 
+import { assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
 import { eventually, Harness, type RunningProcess, sleep } from "../e2e/harness.ts";
@@ -23,6 +24,8 @@ import {
 import { LEVEL_5_LOGS } from "./level_5_logs.ts";
 import { answersOfLevel6, fillLevel6, leaveJobId } from "./level_6_data.ts";
 import { LEVEL_6_LOGS } from "./level_6_logs.ts";
+import { answersOfLevel7, fillLevel7, fillNewReplicas, loseUnsyncedFiles } from "./level_7_data.ts";
+import { LEVEL_7_LOGS } from "./level_7_logs.ts";
 import { messagesOf } from "./messages.ts";
 import {
   answersOfServer,
@@ -245,6 +248,26 @@ async function makeLevel6(client: string): Promise<object> {
   return await recordServer("level-6", [], fill, answersOfLevel6);
 }
 
+/** Records a server that has just created replicas, and one that uses the other features of level 7. */
+async function makeLevel7(client: string): Promise<object> {
+  const created = serverOf("created", []);
+  const server = created.start();
+  await fillNewReplicas(created.run, client, created.listen);
+  await server.kill();
+  keep("created", "level-7-created");
+  // This fails if the kill came too late.
+  loseUnsyncedFiles(join(work, "created"));
+  Deno.writeFileSync(join(work, "kept", "level-7-logs"), await recordLogs(source, LEVEL_7_LOGS));
+  const fill = (run: Run, listen: string) => fillLevel7(run, client, listen);
+  const answers = await recordServer("level-7", [], fill, answersOfLevel7);
+  const broker = join(work, "level-7", "broker");
+  const records = await done(["inspect", broker, "--group", "merged/0", "--records"]);
+  for (const kind of ["with job ids", "from separate requests"]) {
+    assertStringIncludes(records, kind);
+  }
+  return answers;
+}
+
 /** Records three nodes of the bank or the store. `input` has one command per line. */
 async function makeNodes(
   program: "atm" | "kv",
@@ -332,6 +355,7 @@ try {
     ),
     level5: await makeLevel5(client),
     level6: await makeLevel6(client),
+    level7: await makeLevel7(client),
     bank: await makeNodes("atm", 30, deposits, BANK),
     store: await makeNodes("kv", 40, entries, STORE),
   };

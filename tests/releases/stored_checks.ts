@@ -26,6 +26,12 @@ import {
   identityOfLevel5,
 } from "./level_5_data.ts";
 import { answersOfLevel6, assertLevel6Continues } from "./level_6_data.ts";
+import {
+  answersOfLevel7,
+  assertLevel7Continues,
+  assertNewReplicasContinue,
+  loseUnsyncedFiles,
+} from "./level_7_data.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { Program } from "./program.ts";
 import { answersOfServer, secretFile, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
@@ -52,6 +58,8 @@ interface Answers {
   };
   /** This is absent for releases before feature level 6. */
   readonly level6?: Json;
+  /** This is absent for releases before feature level 7. */
+  readonly level7?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
 }
@@ -391,7 +399,7 @@ function declareLevel5Tests(release: string): void {
   declareReplayTest(release, 5);
 }
 
-export function declareLevel6Tests(release: string): void {
+function declareLevel6Tests(release: string): void {
   for (const source of ["level-6-clean", "level-6-hard", "level-6-backup"]) {
     Deno.test(`the job ids, offsets, reruns and repairable children in ${source} of ${release} open`, async () => {
       await withStored(release, async (folder, { level6 }) => {
@@ -411,6 +419,29 @@ export function declareLevel6Tests(release: string): void {
     });
   });
   declareReplayTest(release, 6);
+}
+
+export function declareLevel7Tests(release: string): void {
+  for (const source of ["level-7-clean", "level-7-hard", "level-7-backup"]) {
+    Deno.test(`the workflows, reruns and merged jobs in ${source} of ${release} finish`, async () => {
+      await withStored(release, async (folder, { level7 }) => {
+        const { address, run } = await openWithoutLogin(folder, source);
+        const answers = await eventually("the server", () => answersOfLevel7(run, address));
+        assertSame(answers as Json, level7!);
+        await assertLevel7Continues(run, address);
+      });
+    });
+  }
+
+  Deno.test(`the jobs in replicas that only a creation record of ${release} holds finish`, async () => {
+    await withStored(release, async (folder) => {
+      loseUnsyncedFiles(join(folder, "level-7-created"));
+      const { address, run } = await openWithoutLogin(folder, "level-7-created");
+      await eventually("the server", () => run(["topic", "describe", "created"]));
+      await assertNewReplicasContinue(address);
+    });
+  });
+  declareReplayTest(release, 7);
 }
 
 export function declareStoredDataTests(release: string): void {
