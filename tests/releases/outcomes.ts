@@ -1,15 +1,14 @@
 /**
  * This script lists the behaviour of commands that scripts can rely on, one item per line. The
  * items are the keys of the `--json` output and the exit statuses, which it finds by running the
- * commands on a small cluster. `SOURCE` is a checkout of any version, and its servers use the ports
- * from `PORT` upwards.
+ * commands on a small cluster. `SOURCE` is a checkout of any version in which `deno task compile`
+ * has run. Its servers use the ports from `PORT` upwards.
  *
  *     deno run -A --no-check tests/releases/outcomes.ts SOURCE PORT
  */
 
 import { assert } from "@std/assert";
 import { join } from "@std/path";
-import { temporaryDirectory } from "../support/surroundings.ts";
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
 import { type Environment, Findings, type Runner } from "./findings.ts";
 import { recordJobCommands } from "./job_outcomes.ts";
@@ -271,9 +270,6 @@ export function processes(harness: Harness): Runner {
 
 if (import.meta.main) {
   const [source, port] = [Deno.realPathSync(Deno.args[0]), Number(Deno.args[1])];
-  const script = join(temporaryDirectory(), "trilog");
-  const command = `exec "${Deno.execPath()}" run --quiet --no-check -A "${source}/main.ts" "$@"\n`;
-  Deno.writeTextFileSync(script, `#!/bin/sh\n${command}`, { mode: 0o755 });
   let next = port;
   await withHarness(async (harness) => {
     const lines = await outcomesOf({
@@ -284,6 +280,6 @@ if (import.meta.main) {
       freePort: () => next++,
     });
     console.log(lines.join("\n"));
-  }, script);
+  }, join(source, "dist", "trilog"));
   Deno.exit(0);
 }
