@@ -75,6 +75,16 @@ def catching(job, step):
         saga(job, step)
 
 
+def quoting(job, step):
+    catching(job, step)
+    raise ValueError("Order failed: a bug")
+
+
+def giving_up(job, step):
+    catching(job, step)
+    raise trilog.PermanentError("Order failed")
+
+
 def swallowing(job, step):
     with contextlib.suppress(BaseException):
         step("ship")
@@ -113,6 +123,8 @@ async def async_catching(job, step):
     ("first", "second"),
     [
         (saga, swallowing),
+        (quoting, swallowing),
+        (giving_up, swallowing),
         (wrapping, lambda job, step: step("ship")),
         (saga, lambda job, step: "shipped"),
         (saga, lambda job, step: (job.save("new", 1), saga(job, step))),

@@ -54,6 +54,8 @@ Deno.test("a job that has rethrown a stored failure dies under a handler that sk
     const parts = world.client.workflow("parts");
     const { ends, calls } = await retried(world, [
       [saga(), rolledBack],
+      [saga(({ message }) => fail(new Error(`Order failed: ${message}`))), rolledBack],
+      [saga(() => fail(new PermanentError("Order failed"))), rolledBack],
       [saga((cause) => fail(new Error("wrapped", { cause }))), rolledBack],
       [saga((error) => fail(new AggregateError([new Error("other"), error]))), rolledBack],
       [saga((cause) => fail(new Error("wrapped", { cause }))), () => "shipped"],

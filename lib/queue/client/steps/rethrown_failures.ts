@@ -4,7 +4,7 @@
  */
 
 import { visible } from "../../../base/text/visible.ts";
-import { addNote, awaitingRepair, PermanentError } from "../workers/job_errors.ts";
+import { addNote, awaitingRepair, awaitsRepair, PermanentError } from "../workers/job_errors.ts";
 import type { DeferredFailures } from "./deferred_failures.ts";
 import { StepError } from "./step_error.ts";
 import type { DeliveredStep } from "./step_names.ts";
@@ -24,8 +24,8 @@ export class RethrownFailures {
   private readonly earlier: ReadonlySet<string>;
   /** Those of them that this run has not received. */
   private readonly missing: Set<string>;
-  /** The steps whose stored failures this run has received. */
-  private readonly received = new Set<string>();
+  /** The messages of the stored failures that this run has received, by step. */
+  private readonly received = new Map<string, string>();
   private readonly heldCalls: (() => void)[] = [];
   private isRefused = false;
 
@@ -51,16 +51,20 @@ export class RethrownFailures {
     return new Promise((resolve) => this.heldCalls.push(resolve));
   }
 
-  noteReceived(step: string): void {
-    this.received.add(step);
+  noteReceived(step: string, message: string): void {
+    this.received.set(step, message);
     if (this.isRefused || !this.missing.delete(step) || this.isAnyMissing) return;
     for (const resolve of this.heldCalls.splice(0)) resolve();
   }
 
   /** Is called with the error that has ended the handler. The caller saves the cursor. */
   noteThrown(thrown: unknown): void {
-    const steps = failedStepsIn(thrown).filter((step) => this.received.has(step));
-    for (const step of steps) this.cursor.addRethrown(step);
+    const linked = failedStepsIn(thrown);
+    const isOwn = linked.length === 0;
+    const steps = isOwn ? this.quotedBy(thrown) : linked.filter((step) => this.received.has(step));
+    const givesUp = isOwn && steps.length === 0 && thrown instanceof PermanentError &&
+      !awaitsRepair(thrown);
+    for (const step of givesUp ? this.received.keys() : steps) this.cursor.addRethrown(step);
     const repeated = steps.find((step) => this.earlier.has(step));
     if (repeated === undefined) return;
     addNote(
@@ -68,6 +72,13 @@ export class RethrownFailures {
       `The failure of step ${visible(repeated)} was stored in an earlier run, and no retry ` +
         "repeats that step. Run the job again with `trilog job rerun`",
     );
+  }
+
+  private quotedBy(thrown: unknown): string[] {
+    const text = thrown instanceof Error ? String(thrown.message) : "";
+    return [...this.received]
+      .filter(([, message]) => message !== "" && text.includes(message))
+      .map(([step]) => step);
   }
 
   /** Returns the error with which the job dies if its handler goes on while a failure is missing. */

@@ -137,7 +137,7 @@ export class RunState {
       this.host.job.ownLog.recordStoredResult();
       this.interruptions.noteResult(position);
       if (!error) return value;
-      this.rethrown.noteReceived(name);
+      this.rethrown.noteReceived(name, error.message);
       throw stepErrorOf(name, { ...error, mayHaveSucceeded: error.may_have_succeeded });
     });
   }
@@ -287,7 +287,7 @@ export class RunState {
 
   private async storeFailure(name: string, error: StepFailure): Promise<void> {
     await this.store({ kind: "step", name, error });
-    this.rethrown.noteReceived(name);
+    this.rethrown.noteReceived(name, error.message);
     const reason = printable(`${error.name}: ${error.message}`);
     this.warn(`goes on without step ${visible(name)}, which will not be retried: ${reason}`);
   }

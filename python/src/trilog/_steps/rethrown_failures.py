@@ -27,8 +27,8 @@ class RethrownFailures:
         self._earlier = list(cursor.rethrown)
         #: A cursor lets an unchanged handler resume behind the failed step.
         self._required = [] if has_own_cursor else self._earlier
-        #: The steps whose stored failures this run has received.
-        self.received: set[str] = set()
+        #: The messages of the stored failures that this run has received, by step.
+        self.received: dict[str, str] = {}
         #: One entry for each call that is held back. A list needs no lock among threads.
         self._held_calls: list[None] = []
 
@@ -51,8 +51,14 @@ class RethrownFailures:
 
     def note_raised(self, error: BaseException) -> str:
         """Is called with the error that has ended the handler. Returns the note for its report."""
-        steps = [step for step in failed_steps_in(error) if step in self.received]
-        for step in steps:
+        linked, received = failed_steps_in(error), self.received.copy()
+        if linked:
+            steps = [step for step in linked if step in received]
+        else:
+            text = " ".join(one for one in error.args if isinstance(one, str))
+            steps = [step for step, message in received.items() if message and message in text]
+        gives_up = isinstance(error, PermanentError) and not error._awaits_repair
+        for step in list(received) if gives_up and not linked and not steps else steps:
             self._cursor.add_rethrown(step)
         if (repeated := next((step for step in steps if step in self._earlier), None)) is None:
             return ""

@@ -169,7 +169,7 @@ class Steps:
         for name, failure in failures:
             yield from self.store("step", name, {"error": failure})
             failed.mark_stored(name)
-            self.workflow.rethrown.received.add(name)
+            self.workflow.rethrown.received[name] = failure["message"]
             reason = escaped(f"{failure['name']}: {failure['message']}")
             self._warn(f"goes on without step {name!r}, which will not be retried: {reason}")
 
@@ -290,7 +290,7 @@ class Steps:
             return ended.value
         self._note_step_error(name)
         if self.workflow is not None:
-            self.workflow.rethrown.received.add(name)
+            self.workflow.rethrown.received[name] = ended.error["message"]
         raise replayed_error_of(name, ended.error)
 
     def note_result(self, index: float = math.inf) -> None:
