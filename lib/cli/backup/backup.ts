@@ -9,7 +9,6 @@ import { TrilogError } from "../../base/errors.ts";
 import {
   CONSISTENT_BACKUPS_LEVEL,
   INSPECT_PERMISSION_LEVEL,
-  JOB_HISTORY_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   OFFSET_RANGES_LEVEL,
@@ -366,7 +365,7 @@ function writeGroups(
     }
     const saved = new Set(sharePartitions.filter(isCopied).map(partitionLabel));
     const isSaved = (job: { topic: string; partition: number }) => saved.has(partitionLabel(job));
-    for (const page of pagesOfResults(workGroup, isSaved, formatLevel >= JOB_HISTORY_LEVEL)) {
+    for (const page of pagesOfResults(workGroup, isSaved, formatLevel)) {
       if (formatLevel < JOB_RESULTS_LEVEL) {
         warn(`the results of group ${group} are omitted because they need feature level 4`);
         break;

@@ -46,6 +46,22 @@ Deno.test("a backup restores results in their order, and the ids of unfinished j
   assertEquals([levelOfBackup(file), levelOfBackup(older.file)], [4, 2]);
 });
 
+Deno.test("ids that are derived from a rerun's do not prevent a backup for level 6", async () => {
+  const world = await World.start(1);
+  const queue = world.client.queue("q");
+  const worker = queue.process(() => "sent");
+  const [done, open] = ["a~rerun-t-mail", "a~rerun-t-reminder"];
+  await world.settle(queue.add(0, { id: open, delayMs: 600_000 }));
+  await world.settle(queue.add(0, { id: done }).then((job) => job.result()));
+  await world.settle(worker.stop());
+  const file = await world.backUp({ maxLevel: 6 });
+  assertEquals([levelOfBackup(file), levelOfBackup(await world.backUp())], [6, 7]);
+  const restored = await World.restored(file);
+  const copy = restored.client.queue("q");
+  assertEquals(await restored.settle(copy.job({ id: done }).result()), "sent");
+  assertEquals((await restored.settle(copy.job({ id: open }).status())).state, "delayed");
+});
+
 Deno.test("a job that a backup saved as unfinished keeps its id and loses its later result", () => {
   const jobs = [{ count: 1, state: "waiting", attempts: 0, timestampMs: 0, details: null }];
   const table = WorkTable.of({ first: 1, finished: 1, lost: 0, jobs, totals: null });
