@@ -55,6 +55,9 @@ export interface Submission extends Omit<EntryModules, "files"> {
 /** Matches the files that lie beside submissions without being one. */
 const NO_SUBMISSION =
   /\.d\.ts$|^(readme(\.\w+)?|thumbs\.db|desktop\.ini|go\.mod|deno\.(jsonc?|lock)|package(-lock)?\.json)$/i;
+/** Matches a teacher's tables, settings and scripts, which cannot hold a solution. */
+const TEACHER_FILE =
+  /\.(csv|tsv|xlsx?|ods|jsonl?|ya?ml|toml|log|sh|bat|cmd|ps1)$|^(make|docker)file$/i;
 const NO_MODULES = { files: () => [], entries: { raft: [], keyValue: [] }, ignored: [] };
 const MAX_NAMED_FILES = 5;
 
@@ -86,6 +89,7 @@ export function submissionsIn(
     }
     const exported = students.find(([, uploads]) => uploads.some((one) => one.name === entry.name));
     if (exported === undefined) {
+      if (entry.isFile && TEACHER_FILE.test(entry.name)) return [];
       return [{
         ...inspect(name, path, starters),
         isLoose: entry.isFile && SOURCE_FILE.test(path),

@@ -41,6 +41,7 @@ Deno.test("every student has a module to grade or a reason, and nothing else is 
     "hal/upload.zip": zipOf("hw\\raft.ts"),
     ...{ "ida/a/raft.ts": "", "ida/b/raft.ts": "", "jon/notes.txt": "" },
     ...{ ".git/raft.ts": "", "__MACOSX/ann/raft.ts": "", "README.md": "", "out/index.html": "" },
+    ...{ "roster.csv": "", "grade.sh": "", "marks.json": "", "Makefile": "" },
     ...{ "earlier/gradescope/ann.json": "", "earlier/runs/a.html": "" },
   });
   const rows = submissionsIn(folder, join(folder, "out")).map((one) =>
