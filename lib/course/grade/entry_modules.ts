@@ -73,7 +73,14 @@ export function entryModules(
     : choose("raft", named("raft"), isEdited, unnamed);
   const ignored = [...raft.ignored, ...keyValue.ignored];
   const entries = { raft: raft.chosen, keyValue: keyValue.chosen };
-  if (!isUnnamedChosen || unnamed.length > 1) return { files, entries, ignored };
+  if (!isUnnamedChosen || unnamed.length > 1) {
+    // Go compiles every file of a folder, so a copy of the solution is ignored only if it is absent.
+    const go = named("raft").find((file) =>
+      raft.chosen.includes(file.path) && languageOf(file.path) === "go" && definesRaft(file)
+    );
+    const copies = unnamed.filter(({ path }) => go && folderOf(path) === folderOf(go.path));
+    return { files: files.filter((file) => !copies.includes(file)), entries, ignored };
+  }
   const [only] = unnamed;
   const path = `${folderOf(only.path)}raft${extname(only.path).toLowerCase()}`;
   const kept = files.filter((file) => file !== only && file.path !== path);

@@ -1,6 +1,7 @@
 /**
- * This module reassembles the submissions in a flat export, in which a learning platform such as
- * Canvas has put every uploaded file into one folder, as `STUDENT_[LATE_]USERID_FILEID_NAME`.
+ * This module reassembles the submissions in a flat export, in which a learning platform has put
+ * every uploaded file into one folder. Canvas calls it `STUDENT_[LATE_]USERID_FILEID_NAME`, and
+ * Blackboard `ASSIGNMENT_STUDENT_attempt_TIME_NAME`.
  */
 
 import { join } from "@std/path";
@@ -16,26 +17,40 @@ import {
 export interface Upload {
   /** The file's name in the export. */
   readonly name: string;
+  /** Of two uploads with the same original name, the one with the higher id gets that name. */
   readonly id: number;
   /** The name that the file had when it was uploaded, possibly with a resubmission's suffix. */
   readonly uploadedAs: string;
 }
 
-const EXPORTED_NAME = /^(.+?)_(?:LATE_)?(\d+)_(\d+)_(.+)$/i;
-/** The platform appends a number to a name that the student has used before. */
+/** Also matches the receipt that Blackboard adds to each attempt. */
+const BLACKBOARD_NAME = /^(.+_attempt_\d{4}(?:-\d\d){5})(?:_(.+)|\.txt)$/;
+const CANVAS_NAME = /^(.+?)_(?:LATE_)?(\d+)_(\d+)_(.+)$/i;
+/** Canvas appends a number to a name that the student has used before. */
 const RESUBMISSION = /-\d+(?=\.\w+$)/;
 
 /** Returns the uploads among the files of a folder by student, the newest first. */
 export function uploadsByStudent(folder: string, names: readonly string[]): Map<string, Upload[]> {
   const students = new Map<string, Upload[]>();
   for (const name of names) {
-    const match = EXPORTED_NAME.exec(name);
-    if (match === null) continue;
-    const student = `${match[1]}_${match[2]}`;
-    const uploads = [...students.get(student) ?? [], { name, id: +match[3], uploadedAs: match[4] }];
+    const parsed = parseName(name);
+    if (parsed === null) continue;
+    const { student, ...upload } = parsed;
+    const uploads = [...students.get(student) ?? [], upload];
     students.set(student, uploads.sort((left, right) => right.id - left.id));
   }
   return new Map([...students].filter(([, uploads]) => isOneStudent(folder, uploads)));
+}
+
+function parseName(name: string): Upload & { readonly student: string } | null {
+  const attempt = BLACKBOARD_NAME.exec(name);
+  if (attempt !== null) {
+    const [, student, uploadedAs = name] = attempt;
+    // All files of an attempt are equally new, so `raft-1.ts` must not replace `raft.ts`.
+    return { student, name, id: RESUBMISSION.test(uploadedAs) ? 0 : 1, uploadedAs };
+  }
+  const match = CANVAS_NAME.exec(name);
+  return match && { student: `${match[1]}_${match[2]}`, name, id: +match[3], uploadedAs: match[4] };
 }
 
 /** Names such as `lab_1_2027_ann.ts` and `lab_1_2027_bob.ts` only look like those of an export. */
@@ -68,7 +83,7 @@ function readableText(path: string): string {
 }
 
 /** The student's row reports the error when the file is read again. */
-function unlessForbidden<Value>(read: () => Value, otherwise: Value): Value {
+export function unlessForbidden<Value>(read: () => Value, otherwise: Value): Value {
   try {
     return read();
   } catch (thrown) {

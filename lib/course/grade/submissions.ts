@@ -23,7 +23,7 @@ import {
   type Part,
   RAFT_FILE,
 } from "./entry_modules.ts";
-import { uploadedFiles, uploadsByStudent } from "./flat_export.ts";
+import { unlessForbidden, uploadedFiles, uploadsByStudent } from "./flat_export.ts";
 import {
   ARCHIVE,
   copySources,
@@ -33,6 +33,7 @@ import {
   isToolOutput,
   singleFile,
   SOURCE_FILE,
+  sourceText,
   type SubmittedFile,
   unusableReason,
   UnusableSubmission,
@@ -132,23 +133,44 @@ function isOneSubmission(folder: string, entries: readonly Deno.DirEntry[]): boo
 }
 
 /**
- * Returns a warning if a folder is graded as one submission although it may hold a class, in which
- * one student has handed in a file with a standard name.
+ * Returns a warning if a folder is graded as one submission although it may hold a class. Either a
+ * file with a standard name lies among the students, or an export has wrapped them in a subfolder.
  */
-export function classWarning(
-  folder: string,
-  [{ path, entries }]: readonly Submission[],
-): string | null {
-  if (path !== folder) return null;
+export function classWarning(folder: string, found: readonly Submission[]): string | null {
+  const [only, ...rest] = found.filter(({ path, problem }) => path === folder || problem === null);
+  if (rest.length > 0 || !Deno.statSync(only.path).isDirectory) return null;
+  const { path, entries } = only;
   const isGraded = (name: string) =>
     entries.raft.length === 1 && entries.raft[0].startsWith(`${name}/`);
-  const others = entriesOf(folder).filter(({ name, isDirectory }) =>
+  const nested = entriesOf(path).filter(({ name, isDirectory }) =>
     (isDirectory || ARCHIVE.test(name)) && !isGraded(name) && !isToolOutput(name) &&
-    inspect(name, join(folder, name)).entries.raft.length > 0
+    inspect(name, join(path, name)).entries.raft.length > 0
   ).map(({ name }) => name);
+  // The only zip file of a folder without an entry module is what is being graded.
+  const files = only.files();
+  const isUnpacked = (name: string) =>
+    ARCHIVE.test(name) && !files.some((file) => file.path === name);
+  const others = [...nested.filter((name) => !isUnpacked(name)), ...looseSolutions(only, files)];
   if (others.length === 0) return null;
-  return `${folder} is graded as one submission, without the solutions in ${someOf(others)}; ` +
-    "if it holds a class, move its own source files into a subfolder";
+  const advice = path === folder
+    ? "move its own source files into a subfolder"
+    : "grade that folder";
+  return `${path} is graded as one submission, without the solutions in ${someOf(others)}; ` +
+    `if it holds a class, ${advice}`;
+}
+
+/** Returns the other Rafts at the top of a submission, unless its row names them or it uses them. */
+function looseSolutions(
+  { entries, ignored }: Submission,
+  files: readonly SubmittedFile[],
+): string[] {
+  const entry = files.find(({ path }) => path === entries.raft[0]);
+  if (entry === undefined || !definesRaft(entry)) return [];
+  const text = sourceText(entry);
+  return files.filter(({ path }) =>
+    !path.includes("/") && !isEntry(path) && !ignored.includes(path) && !text.includes(`./${path}`)
+  ).filter((file) => unlessForbidden(() => definesRaft(file), false)).map(({ path }) => path)
+    .sort();
 }
 
 /** Returns whether a folder receives the results of this run, or holds those of an earlier one. */

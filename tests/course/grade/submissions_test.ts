@@ -166,6 +166,50 @@ Deno.test("a class that a loose raft.ts turns into one submission causes a warni
   assertMatch(classWarning(folder, submissionsIn(folder))!, /the solutions in ann and bob.zip;/);
 });
 
+Deno.test("a class of single files or inside a wrapping folder causes a warning, unlike one student", () => {
+  const warningOf = (files: Record<string, string | Uint8Array>) => {
+    const folder = folderWith(files);
+    return classWarning(folder, submissionsIn(folder)) ?? "";
+  };
+  assertMatch(
+    warningOf({ "raft.ts": RAFT, "ann.ts": RAFT, "bob.ts": RAFT }),
+    /in ann.ts and bob.ts;/,
+  );
+  assertMatch(
+    warningOf({
+      "export/ann/raft.ts": RAFT,
+      "export/bob.ts": RAFT,
+      "export/cyd.zip": zipOf("raft.py"),
+    }),
+    /export is graded as one .* in cyd.zip and bob.ts; .* grade that folder/,
+  );
+  assertEquals(warningOf({ "raft.ts": 'export { make } from "./a.ts";', "a.ts": RAFT }), "");
+  assertEquals(warningOf({ "ann/upload.zip": zipOf("raft.ts") }), "");
+  assertEquals(warningOf({ "ann/mine.ts": RAFT }), "");
+  assertEquals(warningOf({ "ann.ts": RAFT }), "");
+});
+
+Deno.test("an export of Blackboard has one submission for each attempt", () => {
+  const [ann, bob] = ["ann", "bob"].map((name) => `Lab 1_${name}_attempt_2026-10-01-12-00-00`);
+  const rows = rowsOf({
+    ...{ [`${ann}.txt`]: "", [`${ann}_raft.ts`]: "", [`${ann}_raft-1.ts`]: RAFT },
+    ...{ [`${ann}_log.ts`]: "", [`${bob}.txt`]: "", [`${bob}_raft.ts`]: RAFT },
+  });
+  assertEquals(rows, [`${ann}: raft.ts, not raft-1.ts`, `${bob}_raft: raft.ts`]);
+});
+
+Deno.test("an ignored copy of a Go solution is not compiled with it", () => {
+  const make = "func Make() {}";
+  const found = submissionsIn(folderWith({
+    ...{ "ann/raft.go": make, "ann/raft (1).go": make, "ann/raft-log.go": "" },
+    ...{ "bob/raft.go": "", "bob/raft-make.go": make },
+  }));
+  assertEquals(found.map(({ files }) => files().map(({ path }) => path).sort()), [
+    ["raft-log.go", "raft.go"],
+    ["raft-make.go", "raft.go"],
+  ]);
+});
+
 Deno.test("another entry module makes a folder one student's, unless it holds a class", () => {
   const count = (...paths: string[]) =>
     submissionsIn(folderWith(Object.fromEntries(paths.map((path) => [path, ""])))).length;
