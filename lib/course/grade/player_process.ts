@@ -14,6 +14,7 @@ import { languageOf } from "../languages/language.ts";
 import { pythonCommand } from "../languages/python/deno_interpreter.ts";
 import { SUPPORT_FOLDER } from "./preparation.ts";
 import {
+  FLAG_ADVICE,
   type PlayerReport,
   type PlayRequest,
   type ScenarioResult,
@@ -246,6 +247,7 @@ function errorSummary(errors: string): string {
   const errorText = line.replace(/^Uncaught (\(in promise\) )?/, "")
     .replace(/^TypeError: (?=SyntaxError: )/, "")
     .replace(/[^\s"]*[/\\]submission[/\\]/g, "")
+    .replace(FLAG_ADVICE, "")
     .replace(/, run again with the --allow-\w+ flag/, ", which a submission does not have");
   const location = /\/submission\/([^\s():]+:\d+)/.exec(errors)?.[1];
   const includesLocation = location === undefined || errorText.includes(location);

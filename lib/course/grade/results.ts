@@ -206,3 +206,6 @@ function gradescopeOutput(mark: ScenarioGrade, language?: Language, limitMs?: nu
     `repeat it with: ${repeatCommand({ ...OWN_FOLDER, limitMs }, name, seed, language)}`,
   ].filter(Boolean).join("\n");
 }
+
+/** Deno suggests flags of its own, which `trilog grade` does not have. */
+export const FLAG_ADVICE = / or run with --[\w-]+/;

@@ -3,6 +3,7 @@
 import { GuestError, type Wait } from "./guest.ts";
 
 export const UNLOCK_HINT = "check that every path releases the lock, also an early return";
+const GOROUTINE_HINT = "start whatever loops or waits in a goroutine, as in `go rf.ticker()`";
 const MAX_PLACES = 5;
 /** Earlier kinds of waits are likelier to cause a deadlock. */
 const DESCRIPTIONS: Readonly<Record<Wait["kind"], string>> = {
@@ -26,6 +27,12 @@ export function deadlockError(
   folder: string,
   hint: string | null,
 ): GuestError {
+  // Nothing is served before `Make` returns, so every other symptom follows from that.
+  const inMake = waits.find(({ isInMake, kind }) => isInMake && kind !== "lock");
+  if (inMake !== undefined) {
+    const message = `Make does not return: ${placesOf([inMake])}; ${GOROUTINE_HINT}`;
+    return new GuestError("deadlock", message, inMake.frames, folder);
+  }
   const rank = ({ kind }: Wait) => Object.keys(DESCRIPTIONS).indexOf(kind);
   const current = new Set(waits.map(textOf));
   const ordered = [

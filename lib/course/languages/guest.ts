@@ -57,6 +57,8 @@ export interface Wait {
   readonly kind: "send" | "group" | "lock" | "receive" | "signal" | "call" | "sleep";
   /** The submission's frames, innermost first. There is at least one. */
   readonly frames: readonly Frame[];
+  /** Whether the wait keeps Go's `Make` from returning. */
+  readonly isInMake?: boolean;
 }
 
 /** A likely mistake. It never fails a run, and is shown only if the run fails for another reason. */

@@ -1,7 +1,7 @@
 /** This module describes an exception of a submission for the grader. */
 
 import { AssertionError } from "@std/assert";
-import type { SubmissionException } from "../grade/results.ts";
+import { FLAG_ADVICE, type SubmissionException } from "../grade/results.ts";
 import { locationsIn } from "./excerpts.ts";
 import { errorOf } from "./world.ts";
 
@@ -15,7 +15,10 @@ export function exceptionOf(thrown: unknown, seed: number | null): SubmissionExc
   const { name, message, stack } = unwrapped(errorOf(thrown));
   return {
     name: String(name).slice(0, MAX_NAME_CHARACTERS),
-    message: withoutPaths(String(message).slice(0, MAX_MESSAGE_CHARACTERS)),
+    message: withoutPaths(String(message).slice(0, MAX_MESSAGE_CHARACTERS)).replace(
+      FLAG_ADVICE,
+      "",
+    ),
     stack: [...new Set(locationsIn(String(stack)))].slice(0, MAX_LOCATIONS),
     seed,
   };

@@ -91,6 +91,15 @@ Deno.test("an exception of a Raft server is reported with its line, wherever it 
   }
 });
 
+Deno.test("an import without its extension is reported without a flag of Deno", async () => {
+  const { marks } = await firstMarks("leases", {
+    "ann/raft.ts": `export { make } from "./server";`,
+    "ann/server.ts": "",
+  });
+  assertMatch(marks.ann.message!, /Maybe add a '.ts' extension$/);
+  assertMatch(marks.ann.exception!.message, /extension$/);
+});
+
 Deno.test("an exception of a key-value service is reported with its line", async () => {
   const { marks } = await firstMarks("key-value", {
     "apply/kv.ts": `export class KvServer {

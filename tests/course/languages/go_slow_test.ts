@@ -107,6 +107,11 @@ const FAILURES: Record<string, readonly [Change, name: string, message: RegExp]>
     /^GetState did not .* waiting for a lock.*every path releases the lock/,
   ],
   channel: [inVoteHandler("make(chan int) <- 1"), "deadlock", /is sending on a channel/],
+  make: [
+    ["go rf.watchDeadline()", "for rf != nil { time.Sleep(time.Second) } // here"],
+    "deadlock",
+    /^Make does not return: .* in a goroutine/,
+  ],
   polls: [inVoteHandler("for time.Now().Before(rf.deadline) {}"), "busy loop", /never sleeps/],
   recursion: [
     inVoteHandler("var f func(int) int; f = func(n int) int { return f(n+1) + 1 }; f(0)"),

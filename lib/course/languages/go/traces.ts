@@ -40,7 +40,8 @@ export function waitsIn(stacks: string): Wait[] {
     const asksForState = /\.GetState\(.*\n.*\ncourse\/guest\.launch/.test(text);
     if (frames.length === 0 || asksForState) return [];
     const kind = WAIT_KINDS.find(([pattern]) => pattern.test(text))?.[1] ?? "signal";
-    return [{ kind, frames }];
+    const isInMake = /^reflect\.Value\.Call\(.*\n.*\ncourse\/guest\.launch\(/m.test(text);
+    return [{ kind, frames, isInMake }];
   });
 }
 
