@@ -10,12 +10,7 @@
 import { concatBytes, textOf } from "../base/encoding/bytes.ts";
 import { TrilogError } from "../base/errors.ts";
 import { limits } from "../base/limits.ts";
-import {
-  detectUtf16,
-  textChunks,
-  unmarkedUtf16Error,
-  withNewlines,
-} from "../base/text/text_encoding.ts";
+import { joinedTextChunks, withNewlines } from "../base/text/text_encoding.ts";
 import { formatSize } from "../base/text/units.ts";
 
 const NEWLINE = 10;
@@ -117,16 +112,13 @@ export async function* readTextLines(
   { maxBytes = limits.messageBytes, binaryHint = "" }: TextLineOptions = {},
 ): AsyncGenerator<string | TrilogError, void, void> {
   let lineNumber = 0;
-  const chunks = detectUtf16(textChunks(input), () => {
-    throw unmarkedUtf16Error("standard input", "malformed");
-  });
-  for await (const { lines, tooLong } of splitLines(chunks, () => maxBytes)) {
+  for await (const { lines, tooLong } of splitLines(joinedTextChunks(input), () => maxBytes)) {
     for (const line of lines) {
       lineNumber += 1;
       const text = lineText(line);
       if (text === null) {
-        const message = `Cannot read line ${lineNumber}: it is not UTF-8${binaryHint}`;
-        yield new TrilogError("malformed", message);
+        const reason = `it is not UTF-8. Save the input as UTF-8${binaryHint}`;
+        yield new TrilogError("malformed", `Cannot read line ${lineNumber}: ${reason}`);
       } else if (lineNumber > 1 || hasNewline(line)) yield text;
       // The input has no LF, so it may use CR line endings and is split at each CR. If it were read
       // as one line, a comment at its start would hide everything else.

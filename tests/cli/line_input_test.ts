@@ -10,7 +10,10 @@ const cut = (bytes, at) => ReadableStream.from([bytes.subarray(0, at), bytes.sub
 const TEXT = "größe\r\n\r\na\rb\r\n";
 
 Deno.test("text from Windows gives the same lines as a clean one, wherever it is cut", async () => {
-  for (const bytes of [utf8(TEXT), utf8(`\ufeff${TEXT}`), utf16(TEXT)]) {
+  const joined = `${TEXT.replace("a", "\ufeffa")}\x1a`;
+  for (
+    const bytes of [utf8(TEXT), utf8(`\ufeff${TEXT}`), utf16(TEXT), utf8(joined), utf16(joined)]
+  ) {
     for (let at = 0; at <= bytes.length; at += 1) {
       assertEquals(await read(plainText(cut(bytes, at))), utf8("größe\n\na\rb\n"));
     }

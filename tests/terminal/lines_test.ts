@@ -102,6 +102,19 @@ Deno.test("text lines lose LF and CRLF only", async () => {
   assertEquals(text, ["a", "b", "", " \u00e4\rc", "last"]);
 });
 
+Deno.test("joined files lose their byte order marks and a final Ctrl-Z, and nothing else", async () => {
+  const cases = [
+    ["\ufeffa\r\n\ufeff\ufeffb\r\n\x1a", ["a", "b"]],
+    ["a\n\ufeffb\x1a", ["a", "b"]],
+    ["a\ufeff\x1a\n\x1a\ufeff\n\ufefc\n", ["a\ufeff\x1a", "\x1a\ufeff", "\ufefc"]],
+  ];
+  for (const [text, lines] of cases) {
+    for (let size = 1; size <= utf8(text).length; size += 1) {
+      assertEquals(await Array.fromAsync(readTextLines(inChunks(utf8(text), size))), lines);
+    }
+  }
+});
+
 Deno.test("text with only CR line endings is split at each CR", async () => {
   const linesOf = (text: string) => Array.fromAsync(readTextLines(streamOf(text)));
   assertEquals(await linesOf("# prices\rget price\r"), ["# prices", "get price"]);
@@ -117,7 +130,7 @@ Deno.test("an unreadable text line yields an error, and reading continues with t
       const shown = lines.map((line) => typeof line === "string" ? line : line.message);
       assertEquals(shown, [
         "one",
-        "Cannot read line 2: it is not UTF-8",
+        "Cannot read line 2: it is not UTF-8. Save the input as UTF-8",
         "three",
         "Cannot read line 4: it is longer than 6B",
         ...(tail.endsWith("last") ? ["last"] : []),

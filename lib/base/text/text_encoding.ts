@@ -14,6 +14,7 @@ const UTF16_BOMS = [[0xff, 0xfe], [0xfe, 0xff]];
 /** It begins like the first mark of UTF-16. */
 const UTF32_BOM = [0xff, 0xfe, 0, 0];
 const NEWLINE = 10;
+const CTRL_Z = 26;
 
 /** A conversion hint for Western European text, the most likely case. */
 const CONVERSION = "from Latin-1: iconv -f WINDOWS-1252 -t UTF-8";
@@ -73,17 +74,35 @@ export async function* textChunks(
   if (prefix !== null && prefix.length > 0) yield prefix;
 }
 
-/** Yields the chunks unchanged, and calls `onDetected` if they start like UTF-16 text. */
-export async function* detectUtf16(
+/**
+ * Works like {@link textChunks}, but refuses UTF-16 without a mark, and also removes what joining files
+ * leaves behind: a byte order mark at the start of any line, and the Ctrl-Z with which `copy A+B` of
+ * cmd.exe ends its result. A complete line is never held back.
+ */
+export async function* joinedTextChunks(
   input: AsyncIterable<Uint8Array>,
-  onDetected: () => void,
 ): AsyncGenerator<Uint8Array, void, void> {
-  let isFirst = true;
-  for await (const chunk of input) {
-    if (isFirst && isUtf16(chunk)) onDetected();
+  /** The bytes whose meaning depends on the next chunk. */
+  let held: Uint8Array = EMPTY_BYTES;
+  let [isFirst, isAtLineStart] = [true, true];
+  for await (const chunk of textChunks(input)) {
+    if (isFirst && isUtf16(chunk)) throw unmarkedUtf16Error("standard input", "malformed");
     isFirst = false;
-    yield chunk;
+    const bytes = held.length === 0 ? chunk : concatBytes([held, chunk]);
+    let [start, end] = [0, bytes.length - (bytes.at(-1) === CTRL_Z ? 1 : 0)];
+    for (let at = bytes.indexOf(UTF8_BOM[0]); at >= 0; at = bytes.indexOf(UTF8_BOM[0], at + 1)) {
+      if (at === start ? !isAtLineStart : bytes[at - 1] !== NEWLINE) continue;
+      if (isBomPrefix(bytes.subarray(at))) end = at;
+      else if (hasBom(bytes.subarray(at))) {
+        yield bytes.subarray(start, at);
+        [start, isAtLineStart] = [at + UTF8_BOM.length, true];
+      }
+    }
+    if (end > start) isAtLineStart = bytes[end - 1] === NEWLINE;
+    held = bytes.subarray(end);
+    yield bytes.subarray(start, end);
   }
+  if (held.length > 0 && held[0] !== CTRL_Z) yield held;
 }
 
 /** Whether text begins with the byte order mark of UTF-8 or UTF-16. */
@@ -115,7 +134,7 @@ function utf16Decoder(start: Uint8Array, name: string, code: ErrorCode): Utf16De
   };
 }
 
-export function unmarkedUtf16Error(name: string, code: ErrorCode): TrilogError {
+function unmarkedUtf16Error(name: string, code: ErrorCode): TrilogError {
   const reason = "it is UTF-16 without a byte order mark. Save it as UTF-8";
   return new TrilogError(code, `Cannot read ${name}: ${reason}`);
 }

@@ -2,13 +2,7 @@
 
 import { concatBytes, EMPTY_BYTES, textOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import {
-  detectUtf16,
-  hasBom,
-  isUtf16,
-  textChunks,
-  unmarkedUtf16Error,
-} from "../../base/text/text_encoding.ts";
+import { hasBom, isUtf16, joinedTextChunks } from "../../base/text/text_encoding.ts";
 import type { MessageReader } from "./message_readers.ts";
 
 const NEWLINE = 10;
@@ -20,12 +14,9 @@ const START_BYTES = 4;
 export async function* plainText(
   input: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const chunks = detectUtf16(textChunks(input), () => {
-    throw unmarkedUtf16Error("standard input", "malformed");
-  });
   /** A CR at the end of a chunk waits for the next byte. */
   let held: Uint8Array = EMPTY_BYTES;
-  for await (const chunk of chunks) {
+  for await (const chunk of joinedTextChunks(input)) {
     const bytes = concatBytes([held, chunk]);
     const end = bytes.length - (bytes.at(-1) === CARRIAGE_RETURN ? 1 : 0);
     held = bytes.subarray(end);
