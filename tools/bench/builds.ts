@@ -106,7 +106,11 @@ const LOADS: Record<string, Load> = {
     start: (harness, library) => steadyJobs(harness, library, scaled(1_000), scaled(100)),
   },
   bulk: {
-    rows: ["messages a second from one producer"],
+    rows: [
+      "messages a second from one producer",
+      "us of the servers' processor time for each",
+      "us of the client's time for each",
+    ],
     start: (harness, library) => bulkMessages(harness, library, scaled(100_000)),
   },
   sqs: {

@@ -129,6 +129,8 @@ interface Load extends Workload {
   readonly partitions: number;
   /** The size of each message, in bytes. */
   readonly size: number;
+  /** Lets the producer choose the partitions, which otherwise get one message each in turn. */
+  readonly isKeyless?: boolean;
 }
 
 /**
@@ -142,7 +144,7 @@ export async function produceMany(producer: Producer, load: Load): Promise<Recor
   let sent = 0;
   const sendNext = () => {
     const sentAtMs = systemClock.monotonicMs();
-    const message = { value, partition: sent % load.partitions };
+    const message = load.isKeyless ? { value } : { value, partition: sent % load.partitions };
     sent += 1;
     producer.enqueue(load.topic, message, (error) => {
       if (error !== null) return reject(error);

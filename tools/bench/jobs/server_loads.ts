@@ -92,17 +92,19 @@ export async function steadyJobs(
   };
 }
 
-/** The figure is the rate of messages of 100 B from one producer. */
+/** The figures are one producer's rate of messages of 100 B, and the processor time of both sides. */
 export async function bulkMessages(
   harness: Harness,
   library: typeof Client,
   count: number,
 ): Promise<Round> {
-  const { bootstrap } = await startWithQueue(harness, library);
+  const { bootstrap, pids } = await startWithQueue(harness, library);
   return async () => {
+    const meters = [pids, [Deno.pid]].map(meterOf);
     const startMs = nowMs();
     await load(bootstrap, QUEUE_NAME, 100, (sent) => sent >= count, library);
-    return [1_000 * count / (nowMs() - startMs)];
+    const perSecond = 1_000 * count / (nowMs() - startMs);
+    return [perSecond, ...meters.map((spentMs) => 1_000 * spentMs() / count)];
   };
 }
 

@@ -13,7 +13,7 @@ import {
   KafkaClients,
   measureFailovers,
 } from "./kafka_clients.ts";
-import { type Peer, queueSetResizer, waitForPorts } from "./peer.ts";
+import { MAX_PEER_KILLS, type Peer, queueSetResizer, waitForPorts } from "./peer.ts";
 
 /** The JVM options that kafka-server-start.sh uses. */
 const JVM_OPTIONS = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
@@ -52,8 +52,7 @@ export const kafka: Peer = {
       pids: () => pids,
       kafka: side,
       warmUpMs: WARM_UP_MS,
-      // Only one failover is measured, because a kill and a restart take half a minute.
-      failover: () => measureFailovers(harness, brokers, 1),
+      failover: (kills) => measureFailovers(harness, brokers, Math.min(kills, MAX_PEER_KILLS)),
     };
   },
 };

@@ -5,6 +5,9 @@
 
 import { eventually, type Harness } from "../../../tests/e2e/harness.ts";
 
+/** Another system is killed at most this often, because a kill and a restart take up to half a minute. */
+export const MAX_PEER_KILLS = 3;
+
 /** The results of one measurement, by name. Times are in milliseconds. */
 export type Figures = Readonly<Record<string, number>>;
 
@@ -16,6 +19,8 @@ export interface QueueLoad {
   readonly inFlight: number;
   /** The number of messages that trilog is sent. By default they take about 1.5 seconds. */
   readonly messages?: number;
+  /** Lets the producer choose the partitions, which otherwise get one message each in turn. */
+  readonly isKeyless?: boolean;
 }
 
 /** The interface of a system that speaks Kafka's protocol. */

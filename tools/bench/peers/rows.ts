@@ -82,6 +82,14 @@ function publishing(queues: number, size: number): Load {
   };
 }
 
+/** The other systems of the part have separate queues, among which no producer chooses. */
+const withoutKeys: Load = {
+  rows: [rate(`own client, ${shape(100, 500)}, without keys`)],
+  run: ({ kafka, publish }) =>
+    kafka &&
+    publish?.({ queues: 500, size: 100, inFlight: 1_000, messages: 150_000, isKeyless: true }),
+};
+
 const oneAtATime: Load = {
   rows: [
     { title: "own client, one at a time: median", field: "p50Ms", unit: " ms", isInChart: true },
@@ -168,6 +176,7 @@ export const PARTS: readonly Part[] = [
       publishing(1, 100),
       publishing(1, 1_024),
       ...PARTITION_COUNTS.slice(1).map((queues) => publishing(queues, 100)),
+      withoutKeys,
     ],
   },
   { name: "store", peers: ["trilog kv", "etcd"], loads: storeLoads },

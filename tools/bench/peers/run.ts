@@ -24,6 +24,7 @@ import { binary, withHarness } from "../../../tests/e2e/harness.ts";
 import { refuse } from "../figures.ts";
 import type { Result } from "./comparison.ts";
 import { etcd } from "./etcd.ts";
+import { withRepeatedFailovers } from "./failovers.ts";
 import { floor } from "./floor.ts";
 import { kafka } from "./kafka.ts";
 import { KafkaClients } from "./kafka_clients.ts";
@@ -64,7 +65,8 @@ function readOptions() {
 if (import.meta.main) {
   const { parts, rounds, kills, scale, previous, isAlone, saves } = readOptions();
   const current = await binary();
-  const others = isAlone ? [] : [trilogKv(current), floor, kafka, nats, rabbitmq, etcd];
+  const withGoClients = [nats, rabbitmq, etcd].map(withRepeatedFailovers);
+  const others = isAlone ? [] : [trilogKv(current), floor, kafka, ...withGoClients];
   const peers: Peer[] = [trilog(current), ...others];
   if (previous !== null) peers.push({ ...trilog(previous), name: PREVIOUS, isOurs: true });
   const failures = new Failures();

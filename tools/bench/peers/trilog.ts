@@ -62,13 +62,15 @@ class Queue implements RestartableBrokers {
   }
 
   /** Works like `trilog bench produce`, but in this process, which stays warmed up. */
-  async publish({ queues, size, inFlight, messages }: QueueLoad): Promise<Figures> {
+  async publish(
+    { queues, size, inFlight, messages, isKeyless = false }: QueueLoad,
+  ): Promise<Figures> {
     const topic = await this.topic(queues);
     this.client ??= await Client.connect({ bootstrap: this.servers.addresses });
     const producer = this.client.producer(inFlight === 1 ? { lingerMs: 0 } : {});
     await producer.prepare(topic);
     messages ??= inFlight === 1 ? 2_000 : Math.round(4e7 / Math.sqrt(queues * size * 100));
-    const load = { topic, partitions: queues, size, messages, inFlight };
+    const load = { topic, partitions: queues, size, messages, inFlight, isKeyless };
     return await withServerMicros(this.pids, async () => {
       const { messagesPerSecond, p50Ms, p99Ms } = await produceMany(producer, load);
       await producer.stop();
