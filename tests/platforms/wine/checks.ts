@@ -80,6 +80,23 @@ async function moveData(wine: WineMachine, harness: Harness): Promise<string> {
   return `the last server has ${stored.trim().split("\n").length} messages`;
 }
 
+/** Follows "Managers and brokers" of the README, which sets no address and no timeout. */
+async function killManagerAndBroker(wine: WineMachine, harness: Harness): Promise<string> {
+  const data = wine.windowsPath(harness.temporaryDirectory());
+  const start = (role: string, id: string) =>
+    wine.start(harness, ...wine.trilog(), role, "--id", id, "--data", `${data}\\${id}`);
+  const type = (line: string) => wine.run(harness, "cmd", "/c", line);
+  const managers = ["m1", "m2", "m3"].map((id) => start("manager", id));
+  const brokers = ["b1", "b2", "b3", "b4", "b5"].map((id) => start("broker", id));
+  for (const broker of brokers) await broker.line("stderr", /registered/, { timeoutMs: START_MS });
+  await type("dist\\trilog topic create logs");
+  await type("echo before| dist\\trilog produce logs");
+  await Promise.all([managers[0].kill(), brokers[0].kill()]);
+  await type("echo after| dist\\trilog produce logs");
+  assertEquals(await type("dist\\trilog consume logs"), "before\nafter\n");
+  return "both messages are consumed after the kills";
+}
+
 async function runChaos(wine: WineMachine, harness: Harness): Promise<string> {
   return lineOf(await wine.run(harness, "cmd", "/c", "dist\\trilog", "chaos"), /^KEPT: .*/m);
 }
@@ -87,6 +104,7 @@ async function runChaos(wine: WineMachine, harness: Harness): Promise<string> {
 export const CHECKS: readonly Check[] = [
   denoCheck("cross-build", true, "run -A --no-check tools/trial.ts dist/trilog.cmd", /^.* works/m),
   { name: "moved", isQuick: true, run: moveData },
+  { name: "brokers", isQuick: false, run: killManagerAndBroker },
   ...fileChecks(),
   {
     ...denoCheck("package", false, "task package", /^.*trilog-client-.*\.tgz/m),

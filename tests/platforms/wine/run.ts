@@ -4,7 +4,7 @@
  *
  *     --only NAME,...   runs these checks
  *     --list            prints the names of the checks
- *     --ci              runs the quick checks, and skips what does not fit into eight minutes
+ *     --ci              runs the quick checks, and skips what does not fit into six minutes
  */
 
 import { parseArgs } from "@std/cli/parse-args";
