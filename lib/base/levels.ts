@@ -214,11 +214,11 @@ export const JSON_SPACING_LEVEL = SIXTH_LEVEL;
 /** Clients read the retention of a history from its topics. */
 export const TOPIC_RETENTION_LEVEL = SIXTH_LEVEL;
 
-/** The seventh level is not released, so its state machines may still change. */
+/** The seventh level is released. */
 export const SEVENTH_LEVEL = 7;
+
 /** A broker's new replicas may be durable only through a creation record. */
 export const CREATION_RECORDS_LEVEL = SEVENTH_LEVEL;
-
 /** Steps store failures and restart timeouts, topics hold ids, and reruns replace their originals. */
 export const WORKFLOWS_LEVEL = SEVENTH_LEVEL;
 /** A list of jobs says since when each running one has been with its worker. */
