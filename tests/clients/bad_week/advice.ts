@@ -3,7 +3,11 @@
 import { assert, assertEquals } from "@std/assert";
 import { partsOf, proseOf, readPage } from "../docs/page.ts";
 
-const PLACEHOLDER = /\b[A-Z]{2,}\b/g;
+/** Capitals after a hyphen are an option, as in `kill -CONT`. */
+const PLACEHOLDER = /(?<!-)\b[A-Z]{2,}\b/g;
+
+/** A list has one value for each occurrence of its placeholder. */
+type Values = Record<string, string | string[]>;
 
 export interface Instruction {
   readonly source: string;
@@ -45,14 +49,17 @@ export class Advice {
   }
 
   /** Returns the first command that contains `words`. Only its placeholders in capitals change. */
-  command(words: string, values: Record<string, string> = {}): Instruction {
+  command(words: string, values: Values = {}): Instruction {
     const printed = this.commands.find((command) => command.includes(words));
     assert(printed, `${this.source} has no command with "${words}": ${this.prose}`);
-    const text = printed.replaceAll(PLACEHOLDER, (name) => {
-      assert(name in values, `the operator does not know ${name} in: ${printed}`);
-      return values[name];
-    });
-    return { source: this.source, text };
+    return { source: this.source, text: filledIn(printed, values) };
+  }
+
+  /** Returns a flag that the prose names, with its value. */
+  flag(name: string, values: Values = {}): string {
+    const printed = this.prose.match(new RegExp(`${name} [\\w.:,]*\\w`));
+    assert(printed, `${this.source} does not name ${name}: ${this.prose}`);
+    return filledIn(printed[0], values);
   }
 
   /** Returns an instruction for something that no command of trilog can do, such as a rollback. */
@@ -60,4 +67,13 @@ export class Advice {
     assert(this.prose.includes(words), `${this.source} does not say "${words}": ${this.prose}`);
     return { source: this.source, text: `(${words})` };
   }
+}
+
+function filledIn(printed: string, values: Values): string {
+  const unused = structuredClone(values);
+  return printed.replaceAll(PLACEHOLDER, (name) => {
+    const value = Array.isArray(unused[name]) ? unused[name].shift() : unused[name];
+    assert(value !== undefined, `the operator does not know ${name} in: ${printed}`);
+    return value;
+  });
 }

@@ -7,8 +7,9 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, nowMs, ROOT, sleep } from "../../e2e/harness.ts";
 import { Advice } from "./advice.ts";
-import { MEMORY_MIB } from "./machines.ts";
+import { MEMORY_MIB, PORT } from "./machines.ts";
 import { AS_USER, WITH_TOKEN } from "./operator.ts";
+import { hungServer, killedServer, lostZone, replacedServer } from "./server_events.ts";
 
 const SURGE = { seconds: 5, ordersPerSecond: 200, clicks: 20, percentOfCore: 10 };
 const STALL = { forMs: 4_000, everyMs: 10_000 };
@@ -20,6 +21,9 @@ export const EVENTS = {
   "surge": surge,
   "stalling-disk": stallingDisk,
   "killed-server": killedServer,
+  "hung-server": hungServer,
+  "lost-zone": lostZone,
+  "replaced-server": replacedServer,
   "full-disk": fullDisk,
   "bad-release": badRelease,
   "deleted-queue": deletedQueue,
@@ -59,24 +63,16 @@ async function surge({ harness, machines, shop, operator, afterwards }) {
 
 /** Nobody can repair a disk within a minute, so the rate must return while it still stalls. */
 async function stallingDisk({ machines, random, operator, afterwards }) {
-  const [{ name, disk }, startMs] = [random.pick(machines), nowMs()];
+  const [{ id, disk }, startMs] = [random.pick(machines), nowMs()];
   const delayMs = () => Math.max(0, STALL.forMs - (nowMs() - startMs) % STALL.everyMs);
   const timer = setInterval(() => disk.set("syncDelayMs", Math.round(delayMs())), 50);
   afterwards.defer(() => {
     clearInterval(timer);
     disk.set("syncDelayMs", 0);
   });
-  const advice = await operator.diagnose(["disk_slow"], name);
+  const advice = await operator.diagnose(["disk_slow"], id);
   await operator.perform(advice.says("Check the disk"), () => assert(disk.get("syncsDelayed") > 0));
-  return `the disk of ${name} keeps stalling for ${STALL.forMs} ms in ${STALL.everyMs}`;
-}
-
-async function killedServer({ machines, random, operator }) {
-  const machine = random.pick(machines);
-  await machine.kill();
-  const advice = await operator.diagnose(["server_down"], machine.name);
-  await operator.perform(advice.command("trilog server"), (text) => machine.start(text));
-  return `kill -9 of ${machine.name}`;
+  return `the disk of ${id} keeps stalling for ${STALL.forMs} ms in ${STALL.everyMs}`;
 }
 
 async function fullDisk({ site, machines, operator, afterwards, isEvenSeed }) {
@@ -174,17 +170,20 @@ async function restoreOnly({ shop, operator }, first: Advice, FILE: string) {
 }
 
 /** This runs the commands for a cluster with TLS of docs/operations/grow.md. */
-async function moreServers({ site, machines, spares, operator, afterwards }) {
+async function moreServers({ machines, spares, operator, afterwards }) {
   for (const machine of machines) {
     await machine.setFreeSpace(900);
     afterwards.defer(() => machine.setFreeSpace());
   }
   const page = (await operator.diagnose(["disk_low"])).page();
-  for (const machine of spares.splice(0)) {
+  const SERVERS = machines.map(({ host }) => `${host}:${PORT}`).join();
+  for (const machine of spares.splice(0, 2)) {
     const { name: NAME, host: HOST } = machine;
-    const values = { NAME, HOST, DIR: NAME, SERVERS: site.bootstrap, SIZE: `${MEMORY_MIB}MiB` };
+    const values = { NAME, HOST, DIR: NAME, SERVERS, SIZE: `${MEMORY_MIB}MiB` };
     await operator.run(page.command("tls init", values));
-    await operator.perform(page.command("--tls-cert", values), (text) => machine.start(text));
+    const { source, text } = page.command("--tls-cert", values);
+    const rack = page.flag("--rack", { ZONE: machine.zone });
+    await operator.perform({ source, text: `${text} ${rack}` }, (text) => machine.start(text));
     machines.push(machine);
   }
   await operator.watch(page.command("cluster status"), /HEALTHY: 5 brokers alive/);

@@ -4,10 +4,13 @@ import { assert } from "@std/assert";
 import { join } from "@std/path";
 import { compileShim, ShimControl } from "../../../lib/verify/chaos/shim.ts";
 import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
-import type { Harness } from "../../e2e/harness.ts";
+import { eventually, type Harness, sleep } from "../../e2e/harness.ts";
 import { MIB, type Site } from "../restic/site.ts";
+import { AS_USER } from "./operator.ts";
 
 export const MEMORY_MIB = 512;
+export const PORT = "9001";
+const ZONES = ["east", "west", "north"];
 /** `explain` reports a disk with less than 1 GiB of free space. */
 const DISK_MIB = 2_048;
 
@@ -15,6 +18,8 @@ export class Machine {
   /** The first command that started its server, which the machine runs again when it boots. */
   bootCommand: string | undefined;
   server;
+  /** The name of its server, which chooses one itself if its first command has no `--id`. */
+  id: string | undefined;
   private peakMib = 0;
 
   constructor(
@@ -22,6 +27,7 @@ export class Machine {
     private readonly site: Site,
     readonly name: string,
     readonly host: string,
+    public zone: string,
     readonly disk: ShimControl,
   ) {}
 
@@ -32,6 +38,28 @@ export class Machine {
     const words = [...env.map((pair) => pair.join("=")), "bash", "-c", `exec ${command}`];
     this.server = this.harness.startCommand("env", "-C", cwd, ...words);
     await this.server.line("stderr", /^listening on /);
+    this.id ??= /--id (\S+)/.exec(command)?.[1] ?? await this.chosenId();
+  }
+
+  private chosenId(): Promise<string> {
+    return eventually(`the server of ${this.name} to join`, async () => {
+      await sleep(1_000);
+      const { stdout } = await this.site.execute(
+        ["trilog", "cluster", "status", "--json"],
+        AS_USER,
+      );
+      return JSON.parse(stdout).brokers.find(({ address }) => address === `${this.host}:${PORT}`)
+        ?.id;
+    });
+  }
+
+  freeze(): void {
+    this.server.signal("SIGSTOP");
+  }
+
+  async stop(): Promise<void> {
+    this.peakMemoryMib();
+    await this.server.terminate();
   }
 
   kill(): Promise<void> {
@@ -43,7 +71,9 @@ export class Machine {
   peakMemoryMib(): number {
     assert(!this.server.exited, `the server of ${this.name} has ended by itself`);
     const status = Deno.readTextFileSync(`/proc/${this.server.pid}/status`);
-    return this.peakMib = Math.max(this.peakMib, Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1_024);
+    this.peakMib = Math.max(this.peakMib, Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1_024);
+    assert(this.peakMib <= MEMORY_MIB, `the server of ${this.name} has used ${this.peakMib} MiB`);
+    return this.peakMib;
   }
 
   async setFreeSpace(mebibytes = DISK_MIB): Promise<void> {
@@ -71,7 +101,8 @@ export async function rentMachines(harness: Harness, site: Site, count: number) 
     Deno.chmodSync(data, 0o700);
     const control = new ShimControl(shim.path, harness.temporaryPath("control"), data);
     harness.defer(() => control.close());
-    machines.push(new Machine(harness, site, `s${number}`, `127.0.0.${number}`, control));
+    const zone = ZONES[(number - 1) % ZONES.length];
+    machines.push(new Machine(harness, site, `s${number}`, `127.0.0.${number}`, zone, control));
   }
   return machines;
 }

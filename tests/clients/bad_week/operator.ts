@@ -49,6 +49,17 @@ export class Operator {
     return finding.advice;
   }
 
+  /** Repeats `explain` until it has nothing worse than warnings. */
+  async untilSettled(): Promise<void> {
+    await this.repeat(
+      "the cluster to settle",
+      async () =>
+        (await this.explain()).every(({ code, level }) =>
+          code === "healthy" || level === "warning"
+        ),
+    );
+  }
+
   /** Repeats a command that only reads, until its output matches. */
   watch(command: Instruction, pattern: RegExp) {
     return this.perform(command, (text) =>

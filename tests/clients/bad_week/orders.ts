@@ -1,4 +1,4 @@
-/** This module declares the shop's client and queues, for its web server and its TypeScript worker. */
+/** This module declares the shop's client and workflows, for its web server and its TypeScript worker. */
 
 import { Client } from "../../../lib/queue/client/mod.ts";
 
@@ -9,10 +9,14 @@ export function openShop(env: Record<string, string>, orderSettings = {}) {
     password: Deno.readTextFileSync(env.TRILOG_PASSWORD_FILE).trim(),
     tlsCa: Deno.readTextFileSync(env.TRILOG_TLS_CA),
   });
-  const settings = { steps: true, history: true, retries: 2, backoffMs: 100, resetOmitted: true };
+  const settings = { retries: 2, backoffMs: 100 };
   return {
     client,
-    orders: client.queue("orders", { ...settings, deadLetters: "orders.dead", ...orderSettings }),
-    parcels: client.queue("parcels", { ...settings, deadLetters: "parcels.dead" }),
+    orders: client.workflow("orders", {
+      ...settings,
+      deadLetters: "orders.dead",
+      ...orderSettings,
+    }),
+    parcels: client.workflow("parcels", { ...settings, deadLetters: "parcels.dead" }),
   };
 }

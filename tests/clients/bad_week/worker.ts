@@ -22,11 +22,10 @@ const worker = orders.process(async (job) => {
     await create("payment", job.data, idempotencyKey);
     if (isBad && job.data % 2 === 0) throw new Error("unknown tax rate");
   });
-  const [parcel] = await job.children("ship", [parcels.child(job.data)], { repairable: true });
+  const [parcel] = await job.children("ship", [parcels.child(job.data)]);
   if (parcel.state !== "done") throw new Error(`the parcel is ${parcel.state}`);
-  await create("receipt", job.data, job.idempotencyKey);
+  await job.step("receipt", (step) => create("receipt", job.data, step.idempotencyKey));
 }, { concurrency: 100 });
 
-Deno.addSignalListener("SIGTERM", () => worker.stop());
 await worker.finished;
 client.close();
