@@ -55,6 +55,11 @@ export class ServerFailures {
     return [...this.byAddress.values()].filter(({ error }) => !error.answered).length;
   }
 
+  /** Whether more than half of the servers that were tried have responded. */
+  get haveMostResponded(): boolean {
+    return 2 * this.unresponsiveCount < this.byAddress.size;
+  }
+
   /**
    * The most recent error that a server returned, without its `Cannot <action> <thing>: ` prefix,
    * or null if no server responded.

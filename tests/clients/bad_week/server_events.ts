@@ -63,8 +63,6 @@ export async function replacedServer({ site, machines, spares, random, operator 
     await operator.run(await commandFor(operator, lost, words));
   }
   await updateJoinLists(operator, machines);
-  // A dead address in the operator's list would hide the error that `lost-data` begins with.
-  site.bootstrap = site.bootstrap.replace(lost.host, HOST);
   return `${lost.id} is lost for good, and ${successor.id} has another address`;
 }
 

@@ -15,7 +15,7 @@ export class Site {
   readonly cwd: string;
   private servers = [];
 
-  constructor(private readonly harness: Harness, public bootstrap = BOOTSTRAP) {
+  constructor(private readonly harness: Harness, readonly bootstrap = BOOTSTRAP) {
     this.cwd = harness.temporaryDirectory();
     for (const name of ["bin", "scratch", "secret"]) Deno.mkdirSync(join(this.cwd, name));
     Deno.symlinkSync(harness.binary, join(this.cwd, "bin/trilog"));

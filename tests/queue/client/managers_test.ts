@@ -216,3 +216,13 @@ Deno.test("a deadline that ends during a handshake does not hide why earlier one
   const endMs = world.clock.monotonicMs() + 1_000;
   await rejectsWith("unavailable", () => world.metadata(1_000), "it has no users yet");
 });
+
+Deno.test("one silent manager of three does not hide why the others refuse", async () => {
+  const noUsers = failsWith("unavailable", "it has no users yet");
+  const world = new World({ "m1:1": noUsers, "m2:1": noUsers, "m3:1": refuses });
+  const error = await rejectsWith("unavailable", () => world.metadata(1_000));
+  assertEquals(
+    error.message,
+    "Cannot complete request in time: it has no users yet; m3:1 does not answer",
+  );
+});

@@ -245,6 +245,8 @@ function unreachableError(failures: ServerFailures, last: TrilogError): TrilogEr
     ? `no manager quorum: ${lastResponse}`
     : unresponsive === null
     ? lastResponse
+    : failures.haveMostResponded
+    ? `${lastResponse}; ${unresponsive} ${verb} not answer`
     : `no manager quorum: ${unresponsive} ${verb} not answer`;
   return new TrilogError(last.code, `Cannot reach the managers: ${state}`, { cause: last });
 }
