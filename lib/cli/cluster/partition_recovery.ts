@@ -23,6 +23,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { bestSurvivor, canElect, membersOf } from "../../queue/metadata/survivors.ts";
 import { type NamedSurvivor, readStuck, survivorsOf } from "../../monitor/explain/stuck.ts";
+import { copyingSurvivorOf } from "../../monitor/explain/recovery_room.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
@@ -97,10 +98,18 @@ async function recoverEach(
         partitionOf(cluster, topicPartition).leader === null
       );
       if (leaderless === undefined) return { text: "", done: true };
-      return { text: `waiting for ${partitionLabel(leaderless)} to elect a leader`, done: false };
+      return { text: waitingText(partitionOf(cluster, leaderless), cluster), done: false };
     });
   }
   return failureCount === 0 ? exitStatus.done : exitStatus.failed;
+}
+
+/** Says what a recovered partition without a leader is waiting for. */
+export function waitingText(status: PartitionStatus, cluster: ClusterStatus): string {
+  const [name, survivor] = [partitionLabel(status), copyingSurvivorOf(status, cluster)];
+  return survivor === null
+    ? `waiting for ${name} to elect a leader`
+    : `waiting for ${survivor.id} to copy ${name}, which needs disk space (see \`trilog explain\`)`;
 }
 
 /**
@@ -275,7 +284,9 @@ export function assessmentLines(
   recovered: boolean,
 ): string[] {
   const { status, members, living, survivors, survivor, salvaged, nextOffset } = assessment;
-  const alive = living.length === 0 ? "none is" : `only ${living.join(", ")} is`;
+  const alive = living.length === 0
+    ? "none is"
+    : `only ${living.join(", ")} ${living.length === 1 ? "is" : "are"}`;
   const condition = status.quarantined.length > 0 ? "alive and intact" : "alive";
   const isInternal = status.topic === COORDINATOR_TOPIC;
   const survivorLines = survivors.map(({ broker, committedOffset, endOffset, lastIndex }) =>

@@ -46,6 +46,7 @@ import { growthOf, isPartOfServer } from "./growth.ts";
 import { hasLostData } from "./identities.ts";
 import { explainJoinLists } from "./join_lists.ts";
 import { missingRoomOf } from "./missing_room.ts";
+import { copyAdvice, copyingSurvivorOf } from "./recovery_room.ts";
 import { explainRoom } from "./room_findings.ts";
 import { noMajorityFinding } from "./no_majority.ts";
 import { rackToleranceOf } from "./rack_tolerance.ts";
@@ -601,6 +602,8 @@ function partitionReason(
       .sort();
     return describeLostMajority(stuckPartition.members.length, missingMembers, state === "moving");
   }
+  const survivor = copyingSurvivorOf(partition, evidence.status);
+  if (survivor !== null) return `no leader until ${survivor.id} has copied the recovered data`;
   switch (state) {
     case "ok":
     case "unknown":
@@ -661,7 +664,8 @@ export function partitionFinding(partition: PartitionStatus, evidence: Evidence)
   const subject = `${partition.topic}/${partition.partition}`;
   const isMajorityLost = hasLostMajority(partition, evidence);
   const log = evidence.stuck.get(subject)?.log;
-  const code = isMajorityLost || state === "stalled"
+  const survivor = copyingSurvivorOf(partition, status);
+  const code = isMajorityLost || state === "stalled" || survivor !== null
     ? "partition_unavailable"
     : state === "starting" || state === "moving"
     ? "partition_changing"
@@ -677,7 +681,7 @@ export function partitionFinding(partition: PartitionStatus, evidence: Evidence)
     ageMs,
     advice: isMajorityLost || state === "degraded"
       ? adviceFor(partition, evidence, isMajorityLost)
-      : null,
+      : survivor && copyAdvice(survivor),
     command: isMajorityLost
       ? clientCommand(status, `cluster recover ${argumentWord(subject)} --dry-run`)
       : null,

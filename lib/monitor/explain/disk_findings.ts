@@ -6,6 +6,7 @@ import { startBrokerCommand } from "./commands.ts";
 import { diskContentsOf } from "./disk_contents.ts";
 import type { Contact, Evidence, Finding } from "./evidence.ts";
 import { deadServersOf, listNames } from "./growth.ts";
+import { oldFilesAdvice } from "./recovery_room.ts";
 
 type Remedy = Pick<Finding, "advice" | "command">;
 
@@ -26,16 +27,18 @@ export function explainDisks(evidence: Evidence): Finding[] {
     // Moving replicas takes time and space, and up to three servers each hold all the data.
     const mayGrow = contents !== null && !hasFullDisk(contact) &&
       evidence.status.brokers.length >= 3;
+    const { advice, command } = afterRevival(evidence, {
+      advice: (mayGrow ? GROWTH_ADVICE : "") + (contents?.advice ?? "Free some disk space"),
+      command: contents?.command ?? null,
+    });
     return [{
       ...codeAndLevel(problem.code),
       subject: id,
       text: problem.text,
       fact: `${id} reported this in its metrics${contents ? `, and ${contents.fact}` : ""}`,
       ageMs: contact.ageMs,
-      ...afterRevival(evidence, {
-        advice: (mayGrow ? GROWTH_ADVICE : "") + (contents?.advice ?? "Free some disk space"),
-        command: contents?.command ?? null,
-      }),
+      advice: oldFilesAdvice(evidence.status) + advice,
+      command,
     }];
   });
 }

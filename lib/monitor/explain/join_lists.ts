@@ -7,6 +7,7 @@
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import type { Evidence, Finding } from "./evidence.ts";
+import { formerServerOf } from "./former_servers.ts";
 import { isPartOfServer } from "./growth.ts";
 
 type ListEvidence = Pick<Evidence, "status"> & Partial<Pick<Evidence, "contacts">>;
@@ -21,6 +22,8 @@ export function explainJoinLists(evidence: Evidence): Finding[] {
   const { managers } = status;
   const lists = managers.map(({ id }) => contacts.get(id)?.joinList ?? null);
   if (lists.includes(null)) return [];
+  // After `trilog recover`, the lists rightly name the lost servers, whose replacements are to come.
+  if (status.brokers.some(({ id, alive }) => !alive && formerServerOf(id, evidence))) return [];
   if (lists.some((list) => mayBootstrap(list!, evidence))) return [];
   const areServers = managers.every((manager) => isPartOfServer(manager, status));
   const flag = areServers ? "--join" : "--peers";

@@ -16,6 +16,7 @@ import {
   serverOf,
 } from "./growth.ts";
 import { type MissingRoom, missingRoomOf, ROOM_ADVICE } from "./missing_room.ts";
+import { oldFilesAdvice } from "./recovery_room.ts";
 
 /** Reports the space that is missing now, or else after the loss of a server. */
 export function explainRoom(evidence: Evidence): Finding[] {
@@ -63,10 +64,11 @@ function roomFinding(lead: string, { text }: MissingRoom, { status, ageMs }: Evi
     text: `${lead}: ${text}`,
     fact: "the brokers' heartbeats show the sizes of the partitions and the free space",
     ageMs,
-    advice: dead.length === 0
-      ? ROOM_ADVICE
-      : `Bring back ${listNames(dead)}, whose replicas then need no copy. Otherwise ` +
-        ROOM_ADVICE.replace(/^./, (first) => first.toLowerCase()),
+    advice: oldFilesAdvice(status) +
+      (dead.length === 0
+        ? ROOM_ADVICE
+        : `Bring back ${listNames(dead)}, whose replicas then need no copy. Otherwise ` +
+          ROOM_ADVICE.replace(/^./, (first) => first.toLowerCase())),
     command: null,
   };
 }

@@ -3,6 +3,7 @@
 import { assertEquals, assertMatch, assertNotMatch, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { labelledMetric } from "../../../lib/base/metric_catalog.ts";
+import { waitingText } from "../../../lib/cli/cluster/partition_recovery.ts";
 import { requireNoUnregisteredSurvivor } from "../../../lib/cli/cluster/unregistered_survivors.ts";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
@@ -90,4 +91,40 @@ Deno.test("writes count as stopped by disks without space only once the brokers 
     text: "the disk of s3 has no free space",
   }]);
   assertMatch(outage(true).text, /^Writes have stopped.*the disks of s3 and s4 are full/);
+});
+
+Deno.test("a partition whose survivor has not copied its log is unavailable, and needs space", () => {
+  const waiting = partition({ epoch: 2, leader: null, voters: [], replicas: IDS.slice(2) });
+  const status = { ...recovered(NAMES), partitions: [waiting] };
+  const name = `${waiting.topic}/${waiting.partition}`;
+  const { code, text, advice } = findingAbout(name, status);
+  assertEquals(code, "partition_unavailable");
+  assertMatch(text, /no leader until s3 has copied/);
+  assertMatch(advice, /enlarge the disk, or move the directories set-aside-/);
+  assertMatch(waitingText(waiting, status), /s3 to copy .* disk space/);
+  const withoutSurvivor = { ...recovered(["s4", "s5"]), partitions: [waiting] };
+  assertMatch(findingAbout(name, withoutSurvivor).advice, /^Restart s3/);
+  const created = { ...status, partitions: [{ ...waiting, epoch: 1 }] };
+  assertEquals(findingAbout(name, created).code, "partition_changing");
+});
+
+Deno.test("the advice on a full disk begins with the old files only after a recovery", () => {
+  const contacts = new Map([["s4", { ...ANSWERS, freeBytes: 1_000 }]]);
+  const adviceIn = (epoch) =>
+    findingAbout("s4", recovered(NAMES, { replicas: IDS, voters: IDS, epoch }), { contacts })
+      .advice;
+  assertMatch(adviceIn(2), /^If the old files .* set-aside-/);
+  assertNotMatch(adviceIn(1), /set-aside/);
+});
+
+Deno.test("survivors may list the lost servers in --join until those are removed", () => {
+  const contact = { ...ANSWERS, joinList: NAMES.map((id) => `${id}:1`) };
+  const contacts = new Map([["s4", contact], ["s5", contact]]);
+  const warns = (status) =>
+    explainCluster(evidenceOf(status, { contacts })).some(({ code }) =>
+      code === "join_lists_differ"
+    );
+  const status = recovered(["s4", "s5"]);
+  assertEquals(warns(status), false);
+  assertEquals(warns({ ...status, brokers: status.brokers.slice(3) }), true);
 });
