@@ -59,7 +59,7 @@ import {
   partitionsAtRisk,
 } from "./outage.ts";
 import { OVERLOAD_ADVICE, overloadOf } from "./overload_findings.ts";
-import { mergeServerFindings, remainingManagers } from "./server_findings.ts";
+import { mergeServerFindings, remainingManagers, SEE_REPLACEMENT } from "./server_findings.ts";
 import { explainStore, STORE_NAME } from "./store_findings.ts";
 import { certificateAdvice } from "./tls_findings.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
@@ -86,6 +86,7 @@ const REPLICATION_ADVICE: Readonly<Record<number, string>> = {
 const UNRESPONSIVE_ADVICE =
   "Its process is suspended or hung, or its machine is unreachable or overloaded. End a hung " +
   "process and restart it with its data directory, but give a busy one more processor time. " +
+  `If the machine is permanently lost, replace it ${SEE_REPLACEMENT}. ` +
   "To resume a suspended process, run this on its machine";
 
 /** The maximum number of partitions that a finding lists by name. The rest are only counted. */

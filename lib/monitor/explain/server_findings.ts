@@ -13,6 +13,8 @@ import { isPartOfServer, serverOf, votingManagers } from "./growth.ts";
 import { hasLostData } from "./identities.ts";
 import { hasEnded } from "./outage.ts";
 
+export const SEE_REPLACEMENT = "(see docs/operations/replace-a-disk.md#replace-a-server)";
+
 /** The findings about managers and brokers. Each has the name of its manager or broker as subject. */
 export interface PartFindings {
   readonly managers: readonly Finding[];
@@ -107,7 +109,7 @@ function remedyOf(
   const action = manager.role === "learner" ? "remove" : "replace";
   return {
     advice: `Restart ${manager.id} with its data directory. If it is permanently lost, ${action} ` +
-      `it with ${alternatives.join(" and ")}. To restart it`,
+      `it with ${alternatives.join(" and ")} ${SEE_REPLACEMENT}. To restart it`,
     command: restart,
   };
 }

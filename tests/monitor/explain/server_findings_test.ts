@@ -82,3 +82,10 @@ Deno.test("the brokers that a server runs on further cores belong to its finding
   assertEquals(findings.map(({ subject }) => subject), ["s3"]);
   assertStringIncludes(findings[0].text, "would stop them for 2 of 2 partitions");
 });
+
+Deno.test("a dead server's advice names the way to replace it, also if its machine is silent", () => {
+  for (const failure of [REFUSED, "no answer in time"]) {
+    const [{ advice }] = explainCluster(failedServer({ failure, isDead: true }));
+    assertStringIncludes(advice!, "replace-a-disk.md#replace-a-server");
+  }
+});
