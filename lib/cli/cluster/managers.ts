@@ -168,7 +168,7 @@ function stateText(
   if (state === null) return `waiting for a leader to add ${name}`;
   if (state !== "invited") return `${name} is a ${state}`;
   return `${name} is invited: start it at ${address} with --peers listing all managers, ` +
-    "including itself";
+    "including itself, or with --join if it is a `trilog server`";
 }
 
 function parseNewManager(text: string): Member {
