@@ -6,7 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { join } from "@std/path";
-import { HIGHEST_LEVEL, SIXTH_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SEVENTH_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { findProgram, outputOf } from "../support/programs.ts";
 import { sharedFolder } from "../runner/shared_folders.ts";
@@ -37,6 +37,9 @@ export const LEVEL_5_RELEASE = "055dd03b";
 /** Release 0.7.0, whose servers support the feature levels up to 6. */
 export const LEVEL_6_RELEASE = "ae35e0e1";
 
+/** Release 0.8.0, whose servers support the feature levels up to 7. */
+export const LEVEL_7_RELEASE = "9af5dd8b";
+
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [
   "2379b67",
@@ -46,13 +49,14 @@ export const RELEASES = [
   LEVEL_4_RELEASE,
   LEVEL_5_RELEASE,
   LEVEL_6_RELEASE,
+  LEVEL_7_RELEASE,
 ] as const;
 
 /**
  * The last release with a lower feature level than this build's. A later one differs little from
  * this build, so an upgrade from it shows less.
  */
-export const PREVIOUS_RELEASE = HIGHEST_LEVEL > SIXTH_LEVEL ? LEVEL_6_RELEASE : LEVEL_5_RELEASE;
+export const PREVIOUS_RELEASE = HIGHEST_LEVEL > SEVENTH_LEVEL ? LEVEL_7_RELEASE : LEVEL_6_RELEASE;
 
 /** Returns whether this repository contains a commit. A shallow clone may not. */
 export function hasSources(commit: string): boolean {

@@ -13,6 +13,7 @@ import {
   FIRST_LEVEL,
   FOURTH_LEVEL,
   SECOND_LEVEL,
+  SEVENTH_LEVEL,
   SIXTH_LEVEL,
   THIRD_LEVEL,
 } from "../../lib/base/levels.ts";
@@ -31,6 +32,7 @@ import {
   LEVEL_4_RELEASE,
   LEVEL_5_RELEASE,
   LEVEL_6_RELEASE,
+  LEVEL_7_RELEASE,
   sourcesOf,
 } from "./builds.ts";
 import { Program } from "./program.ts";
@@ -64,6 +66,7 @@ const LEVELS = [
   [LEVEL_4_RELEASE, FOURTH_LEVEL],
   [LEVEL_5_RELEASE, FIFTH_LEVEL],
   [LEVEL_6_RELEASE, SIXTH_LEVEL],
+  [LEVEL_7_RELEASE, SEVENTH_LEVEL],
 ] as const;
 
 /** The modules that declare methods. Each release has only some of them. */

@@ -11,7 +11,7 @@ import { LEVEL_6_LOGS } from "./level_6_logs.ts";
 import { simulatedLoads } from "./simulated_loads.ts";
 import { declareComparisons, generatedLoads } from "./twins.ts";
 
-// CI runs the simulations only once a higher level exists, because they take half a minute.
+// CI runs the simulations only for the previous release, because they take half a minute.
 declareComparisons(SIXTH_LEVEL, LEVEL_6_RELEASE, [
   ...generatedLoads(LEVEL_6_LOGS, seedsFrom(1, sweepSize({ sample: 2, full: 10 }))),
   ...sweepCases(simulatedLoads(SIXTH_LEVEL), () => PREVIOUS_RELEASE === LEVEL_6_RELEASE),

@@ -15,6 +15,7 @@ import {
   LEVEL_4_RELEASE,
   LEVEL_5_RELEASE,
   LEVEL_6_RELEASE,
+  LEVEL_7_RELEASE,
   RELEASES,
 } from "./builds.ts";
 import { answersOfLevel3, assertJobIdIsKnown, assertLevel3Continues } from "./level_3_data.ts";
@@ -455,4 +456,5 @@ export function declareStoredDataTests(release: string): void {
   if (releasesFrom(LEVEL_4_RELEASE).includes(release)) declareLevel4Tests(release);
   if (releasesFrom(LEVEL_5_RELEASE).includes(release)) declareLevel5Tests(release);
   if (releasesFrom(LEVEL_6_RELEASE).includes(release)) declareLevel6Tests(release);
+  if (releasesFrom(LEVEL_7_RELEASE).includes(release)) declareLevel7Tests(release);
 }
