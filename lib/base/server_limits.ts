@@ -100,7 +100,7 @@ export interface LeaderLimits extends ServerLimits {
   /** The memory of the keys and lines of one group with the setting `perKey`. */
   readonly lineBytes?: number;
   /** What memory will allow for records if those of all coordinator partitions grow in proportion. */
-  readonly projectedRecordsBytes?: number;
+  readonly projectRecordsBytes?: (ownBytes: number) => number;
 }
 
 /** The default of {@link LeaderLimits.lineBytes}. */

@@ -185,8 +185,9 @@ Deno.test("with ample memory, a leader has the limits of its state machine", asy
   const [{ options, bounds }] = [...broker.coordinators.leaderships.all.values()]
     .flatMap(({ work }) => work?.options.machine.group("a") ? [work] : []);
   const { maxWindowBytes, lineBytes, debouncedKeysBytes: _, ...limits } = options.leaderLimits;
-  const projectedRecordsBytes = broker.memory.budget.shareBytes("job_records");
-  assertEquals(limits, { ...DEFAULT_LIMITS, projectedRecordsBytes });
+  const { projectRecordsBytes, ...fixedLimits } = limits;
+  assertEquals(fixedLimits, DEFAULT_LIMITS);
+  assertEquals(projectRecordsBytes(0), broker.memory.budget.shareBytes("job_records"));
   assert(maxWindowBytes >= 16 * MIB);
   assertEquals(lineBytes, 64 * MIB);
   assertEquals(bounds.forEntry(), null);

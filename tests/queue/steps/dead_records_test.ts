@@ -10,9 +10,9 @@ import { readFindings } from "../../../lib/verify/sim/mix/findings.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 /** The share has room for the steps of about 40 jobs. */
-async function start(names) {
+async function start(names, seed = 1) {
   const memory = { budgets: [8 * 2 ** 20], shares: ["job_records"] };
-  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1, memory });
+  const cluster = await VirtualCluster.start(seed, { managers: 1, brokers: 1, memory });
   const lines = [];
   const warn = (line) => lines.push(line);
   const { client } = new ClientProcess(cluster.deployment, "app", cluster.random.fork(), { warn });
@@ -35,9 +35,12 @@ async function start(names) {
   return { cluster, client, queues, lines, add, codes };
 }
 
-for (const names of [["a"], ["a", "b", "c", "d"]]) {
-  Deno.test(`the dead jobs of queues ${names} cause one warning each, halfway to the stop`, async () => {
-    const { lines, add, codes } = await start(names);
+// The seed decides whether the records grow between two measurements of the limits.
+const FOUR_QUEUES = [1, 4, 6, 7, 8, 9].map((seed) => [["a", "b", "c", "d"], seed]);
+
+for (const [names, seed] of [[["a"], 1], ...FOUR_QUEUES]) {
+  Deno.test(`the dead jobs of queues ${names} cause one warning each, halfway to the stop (seed ${seed})`, async () => {
+    const { lines, add, codes } = await start(names, seed);
     await add(12 / names.length, "dies");
     assertEquals([await codes(), lines], [[], []]);
     await add(4 / names.length, "dies");

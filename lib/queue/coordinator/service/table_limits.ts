@@ -42,7 +42,6 @@ interface Measurement {
 /** Everything that can change the limits of one leader. */
 interface Usage {
   readonly budget: MemoryBudget;
-  readonly recordsBytes: number;
   /** The reports of the other replicas, on this broker and on the other members. */
   readonly reports: readonly TableReport[];
   /** The sums over the partitions that this broker leads. */
@@ -92,7 +91,7 @@ export class TableLimits {
   }
 
   private usageOf(partition: CoordinatorPartition, nowMs: number): Usage {
-    const { memory, machine } = partition;
+    const { memory } = partition;
     const reports: TableReport[] = [];
     const counts = { busyCount: 0, debouncedCount: 0, fairCount: 0 };
     for (const hosted of this.partitions()) {
@@ -107,7 +106,6 @@ export class TableLimits {
     reports.push(...memory.reportedTables());
     return {
       budget: memory.smallestBudget(),
-      recordsBytes: machine.records.bytes,
       reports,
       counts,
     };
@@ -115,8 +113,7 @@ export class TableLimits {
 
   private limitsOf(partition: CoordinatorPartition, usage: Usage) {
     const { limits } = partition.machine;
-    const { budget, recordsBytes, reports, counts: { busyCount, debouncedCount, fairCount } } =
-      usage;
+    const { budget, reports, counts: { busyCount, debouncedCount, fairCount } } = usage;
     const others = latestReports(reports).filter((report) =>
       report.partition !== partition.partition && report.sizes.some((bytes) => bytes > 0)
     );
@@ -126,16 +123,17 @@ export class TableLimits {
     const keysBytes = budget.shareBytes("debounced_keys") / Math.max(1, debouncedCount);
     const cacheBytes = budget.shareBytes("read_ahead") / Math.max(1, busyCount);
     const maxWindowBytes = Math.max(MIN_WINDOW_BYTES, Math.floor(cacheBytes / WINDOWS_PER_CACHE));
+    const [recordsShare, otherRecords] = [
+      budget.shareBytes("job_records"),
+      otherSizes("job_records"),
+    ];
     const lowered = {
       resultsBytes: Math.min(limits.resultsBytes, partOf("results")),
       failuresBytes: Math.min(limits.failuresBytes, partOf("failures")),
       openIdsBytes: Math.min(limits.openIdsBytes, partOf("open_ids")),
       jobRecordsBytes: Math.min(limits.jobRecordsBytes, partOf("job_records")),
-      projectedRecordsBytes: proportionalPart(
-        budget.shareBytes("job_records"),
-        otherSizes("job_records"),
-        recordsBytes,
-      ),
+      projectRecordsBytes: (ownBytes: number) =>
+        proportionalPart(recordsShare, otherRecords, ownBytes),
       outboxBytes: Math.min(limits.outboxBytes, partOf("outbox")),
       groupsBytes: Math.min(limits.groupsBytes, budget.shareBytes("groups")),
       debouncedKeysBytes: keysBytes,
@@ -169,7 +167,7 @@ export class TableLimits {
 }
 
 function isSameUsage(left: Usage, right: Usage): boolean {
-  return left.budget === right.budget && left.recordsBytes === right.recordsBytes &&
+  return left.budget === right.budget &&
     left.counts.busyCount === right.counts.busyCount &&
     left.counts.debouncedCount === right.counts.debouncedCount &&
     left.counts.fairCount === right.counts.fairCount &&

@@ -35,7 +35,8 @@ export class StepLimits {
   }
 
   get projectedRecordsBytes(): number {
-    return Math.min(this.maxRecordsBytes, this.limits.projectedRecordsBytes ?? Infinity);
+    const projected = this.limits.projectRecordsBytes?.(this.machine.records.bytes);
+    return Math.min(this.maxRecordsBytes, projected ?? Infinity);
   }
 
   /** Returns the sum of a value over the records of a group. */
