@@ -5,8 +5,9 @@
  *
  *     --only LOAD,...   any of jobs, results, steps, children, ids, ids-one-server, delays, failovers,
  *                       http, trickle, bulk, sqs, commands, python, python-worker, workflow-steps,
- *                       workflow-ids and steady, which needs Go (default: all)
- *     --starts N        how often the servers are started afresh (default 3)
+ *                       workflow-ids, everyday, which needs Node.js, and steady, which needs Go
+ *                       (default: all)
+ *     --starts N        how often the servers are started afresh (default 4)
  *     --rounds N        the number of measurements after each start (default 5)
  *     --kills N         the number of failovers of each build, after a single start (default 100)
  *     --scale X         multiply the sizes of the loads with jobs by X, to try the benchmark itself
@@ -26,6 +27,7 @@ import {
 } from "./figures.ts";
 import { type OpenQueue, openWorkflow, trilogJobs } from "./job_queues.ts";
 import { concurrentAdds, delayedJobs, failovers, type Round } from "./jobs/build_loads.ts";
+import { singleJobs } from "./jobs/everyday.ts";
 import { pythonAdds, pythonWorker, shortCommands } from "./jobs/script_loads.ts";
 import { bulkMessages, httpAdds, sqsMessages, steadyJobs } from "./jobs/server_loads.ts";
 import { SteadyClient } from "./peers/steady_client.ts";
@@ -34,7 +36,7 @@ import { trilogChildren, trilogSteps } from "./steps/trilog_loads.ts";
 
 const flags = parseArgs(Deno.args, {
   string: ["only", "starts", "rounds", "kills", "scale", "_"],
-  default: { starts: "3", rounds: "5", kills: "100", scale: "1" },
+  default: { starts: "4", rounds: "5", kills: "100", scale: "1" },
   unknown: (word: string) => !word.startsWith("-") || refuse(`there is no option ${word}`),
 });
 const scaled = (size: number) => Math.ceil(size * Number(flags.scale));
@@ -104,6 +106,16 @@ const LOADS: Record<string, Load> = {
     rows: ["50 jobs a second: ms of the servers' processor time", "median ms until the handler"],
     warmUps: 1,
     start: (harness, library) => steadyJobs(harness, library, scaled(1_000), scaled(100)),
+  },
+  everyday: {
+    rows: [
+      "one server: sequential adds a second",
+      "sequential adds with their results a second",
+      "200 jobs a second: ms of the server's processor time",
+      "median ms until the handler",
+    ],
+    warmUps: 1,
+    start: (harness, _, build) => singleJobs(harness, build, scaled),
   },
   bulk: {
     rows: [
@@ -203,8 +215,10 @@ for (const load of names.map((name) => LOADS[name])) {
   // Two starts of one build can differ by a tenth, with the places of leaders and V8's choices.
   const figures = builds.map((): (readonly number[])[] => []);
   for (let start = 0; start < (load.kills === undefined ? starts : 1); start += 1) {
-    (await measure(builds, load, load.kills ?? rounds)).forEach((all, at) =>
-      figures[at].push(...all)
+    // The servers that start first are idle for longest before their load, so the builds rotate.
+    const order = builds.map((_, at) => builds[(at + start) % builds.length]);
+    (await measure(order, load, load.kills ?? rounds)).forEach((all, at) =>
+      figures[builds.indexOf(order[at])].push(...all)
     );
   }
   for (const [at, title] of load.rows.entries()) {

@@ -12,6 +12,7 @@ import { comparedCells, measureInterleaved, median, report } from "../figures.ts
 import { REDIS_SYNCED, startRedis } from "../peers/bullmq.ts";
 import { startNodeProgram } from "../peers/node_program.ts";
 import { startThreadMeter } from "../processor_time.ts";
+import type { Round } from "./build_loads.ts";
 
 const WARMING_JOBS = 3_000;
 const QUEUES = 100;
@@ -86,6 +87,22 @@ function idle(queues: number, durationMs: number): Load {
       [`${queues} idle queues: server's % of a core`]: 100 * spentMs() / (nowMs() - startMs),
     };
   };
+}
+
+/** The figures are those of sequential calls, and then those of 200 jobs a second. */
+export async function singleJobs(
+  harness: Harness,
+  build: Build,
+  scaled: EverydayOptions["scaled"],
+): Promise<Round> {
+  const subject = await startTrilog(harness, build);
+  await subject.worker("work", 0);
+  await sequential(scaled(WARMING_JOBS), scaled(WARMING_JOBS))(subject);
+  return async () =>
+    Object.values({
+      ...await sequential(scaled(200), scaled(100))(subject),
+      ...await paced(200, 1, scaled(80))(subject),
+    });
 }
 
 async function measureAll(
