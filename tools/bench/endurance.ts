@@ -1,8 +1,7 @@
 /**
  * This benchmark (`deno task bench endurance`) measures the memory of each process during ten
  * minutes of full load, the cost of many idle partitions, and the time to serve a large data set
- * again after crashes and disk losses. It writes two tables in docs/figures/capacity.md. It takes
- * 15 minutes and needs 10 GB of disk space.
+ * again after crashes and disk losses. It takes 15 minutes and needs 10 GB of disk space.
  *
  *     --minutes N    the duration of the load (default 10)
  */
@@ -55,7 +54,7 @@ async function memoryUnderLoad(harness: Harness, minutes: number): Promise<void>
   }
   console.error(`${await sending} messages`);
   const titles = ["MiB after", ...sampleMinutes.map((minute) => `${minute} min`)];
-  await report("memory", titles, rows);
+  await report(null, titles, rows);
 }
 
 /** Returns the number of seconds until the promise resolves. */
@@ -185,6 +184,6 @@ if (import.meta.main) {
     console.error(found.map((row) => row.join(": ")).join("\n"));
     rows.push(...found);
   }
-  await report("restarts", ["what", "figure"], rows);
+  await report(null, ["what", "figure"], rows);
   await withHarness((harness) => memoryUnderLoad(harness, Number(minutes)));
 }

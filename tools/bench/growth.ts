@@ -1,7 +1,6 @@
 /**
  * This benchmark (`deno task bench growth`) measures how throughput, latency and CPU time per
- * message change with the load and the cluster size. It writes a table in docs/figures/capacity.md
- * and takes several minutes on an idle machine.
+ * message change with the load and the cluster size. It takes several minutes on an idle machine.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -131,5 +130,5 @@ if (import.meta.main) {
     loads.filter(({ title }) => String(only).split(";").some((part) => title.includes(part)));
   const rows = await measure(3, chosen(LOADS));
   for (const load of chosen(LARGER)) rows.push(...await measure(load.brokers, [load]));
-  await report(only === "" ? "growth" : null, TITLES, rows);
+  await report(null, TITLES, rows);
 }

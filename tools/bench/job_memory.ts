@@ -1,11 +1,10 @@
 /**
  * This benchmark (`deno task bench job-memory`) measures the memory of three servers, a worker and
  * a producer during a steady rate of jobs, of which some are retried and some die, while workers
- * are killed. It writes a table in docs/figures/capacity.md after each sample, and checks at the
- * end that every job has finished or died.
+ * are killed. It prints a table after each sample, and checks at the end that every job has finished
+ * or died.
  *
  *     --minutes N    the duration of the load (default 10)
- *     --print        prints the results without writing any file
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -116,7 +115,7 @@ async function sample(client: Client, pids: readonly number[], { survivor, total
   };
 }
 
-async function measure(harness: Harness, minutes: number, mark: string | null): Promise<void> {
+async function measure(harness: Harness, minutes: number): Promise<void> {
   const { bootstrap, pids, client } = await startCluster(harness);
   const words = [Deno.execPath(), "run", "-A", "--no-check", WORKER, bootstrap, TOPIC, GROUP];
   const load = new JobLoad(client, () => harness.startCommand(...words));
@@ -132,7 +131,7 @@ async function measure(harness: Harness, minutes: number, mark: string | null): 
       titles.push(`${Number(minute.toFixed(2))} min`);
       const rows = Object.keys(columns[0])
         .map((title) => [title, ...columns.map((one) => formatInteger(one[title]))]);
-      await report(mark, titles, rows);
+      await report(null, titles, rows);
     }
   } finally {
     load.stop();
@@ -147,14 +146,13 @@ async function measure(harness: Harness, minutes: number, mark: string | null): 
 }
 
 if (import.meta.main) {
-  const { minutes, print } = parseArgs(Deno.args, {
+  const { minutes } = parseArgs(Deno.args, {
     string: ["minutes"],
-    boolean: ["print"],
     default: { minutes: "10" },
   });
   if (!(Number(minutes) > 0)) {
     console.error("Cannot measure: --minutes takes a number above 0");
     Deno.exit(2);
   }
-  await withHarness((harness) => measure(harness, Number(minutes), print ? null : "job memory"));
+  await withHarness((harness) => measure(harness, Number(minutes)));
 }

@@ -1,10 +1,10 @@
 /**
  * This benchmark (`deno task bench queues [FOLDER]`) grows one server with 1 GiB to 100 and then to
  * 1,000 queues with histories. At both sizes it measures a creation, a scrape, a backup and a restart.
- * It writes a table in docs/figures.md, and needs Linux.
+ * It needs Linux.
  *
  *     FOLDER       another checkout with a compiled binary, which is measured afterwards
- *     --queues N   the larger number of queues; the table is written only for 1,000
+ *     --queues N   the larger number of queues (default 1,000)
  */
 
 import { assertEquals } from "@std/assert";
@@ -166,7 +166,7 @@ async function elapsedMs(run: () => Promise<unknown>): Promise<number> {
   return nowMs() - startMs;
 }
 
-async function measure(build: Build, count: number, mark: string | null): Promise<void> {
+async function measure(build: Build, count: number): Promise<void> {
   const [few, many] = await withHarness(async (harness) => {
     const server = new GrowingServer(harness, build);
     await server.start();
@@ -175,7 +175,7 @@ async function measure(build: Build, count: number, mark: string | null): Promis
   const ratio = (name: keyof Figures) => many[name] / few[name];
   console.log(`\n${build.title}, limited by ${LIMIT?.description ?? "--memory alone"}:`);
   await report(
-    mark,
+    null,
     ["", `${FEW_QUEUES} queues`, `${formatInteger(count)} queues`, "ratio"],
     (Object.keys(TITLES) as (keyof Figures)[]).map((
       name,
@@ -205,6 +205,5 @@ if (import.meta.main) {
   const least = FEW_QUEUES + MEASURED_CREATIONS;
   if (!Number.isInteger(count) || count < least) refuse(`--queues must be ${least} or more`);
   const others = await Promise.all(flags._.map((folder) => buildIn(String(folder))));
-  await measure(await thisBuild(), count, count === MANY_QUEUES ? "many queues" : null);
-  for (const other of others) await measure(other, count, null);
+  for (const build of [await thisBuild(), ...others]) await measure(build, count);
 }

@@ -1,7 +1,6 @@
 /**
- * This benchmark (`deno task bench`) measures the compiled binary and writes the table "The client
- * library" of docs/figures/capacity.md. Every result is the median of several rounds, and results
- * that are compared come from the same run.
+ * This benchmark (`deno task bench`) runs the client library against three managers and three
+ * brokers. Every result is the median of several rounds.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -36,7 +35,7 @@ if (import.meta.main) {
     });
     const { p50Ms, maxMs } = await runBench(harness, ["failover", "--runs", "10"]);
     const gaps = `${formatInteger(p50Ms)} / ${formatInteger(maxMs)} ms`;
-    await report("client", ["what", "figure"], [...rows, [
+    await report(null, ["what", "figure"], [...rows, [
       "leader killed (-9): median / worst",
       gaps,
     ]]);

@@ -167,6 +167,6 @@ async function measure(harness: Harness, count: number): Promise<(string | numbe
 if (import.meta.main) {
   const count = Number(parseArgs(Deno.args, { string: ["jobs"] }).jobs ?? FULL_JOBS);
   const rows = await withHarness((harness) => measure(harness, count));
-  await report(count === FULL_JOBS ? "search" : null, ["what", "figure"], rows);
+  await report(null, ["what", "figure"], rows);
   console.log("The targets are 200 ms for a recent job, 5 s for a million jobs, and no election.");
 }

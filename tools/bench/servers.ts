@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench servers`) compares one and three `trilog server` processes with
  * a cluster of three managers and three brokers. All run on this machine at the same time. It
- * writes a table in docs/figures/capacity.md and takes three minutes.
+ * takes three minutes.
  *
  *     --rounds N    the number of measurements, of which the median is used (default 3)
  */
@@ -82,6 +82,6 @@ if (import.meta.main) {
   await withHarness(async (harness) => {
     const rows = await measure(harness, Number(rounds));
     const titles = ["", "one server", "three servers", "three managers, three brokers"];
-    await report("servers", titles, rows);
+    await report(null, titles, rows);
   });
 }

@@ -1,7 +1,8 @@
 /**
  * This benchmark (`deno task bench sqs`) measures the SQS API of three `trilog server` processes
  * beside one ElasticMQ, and the cost of idle long polls. It runs in a network namespace that has
- * only loopback, and writes a table in docs/figures.md unless one of the last four flags is given.
+ * only loopback. trilog syncs each send, receive and delete on two servers, while ElasticMQ stores
+ * nothing.
  *
  *     --rounds N     the number of measurements, of which the median is used (default 3)
  *     --seconds N    the length of a measurement (default 6)
@@ -97,9 +98,8 @@ async function measure(harness: Harness): Promise<void> {
   const rows = only === "polls" ? [] : await throughputRows(harness, trilog);
   for (const row of rows) console.error(row.join(" | "));
   if (only !== "throughput") rows.push(...await pollRows(trilog));
-  const isStandard = ["seconds", "queues", "polls", "only"].every((name) => !(name in flags));
   const titles = ["", "trilog, three servers", `ElasticMQ ${ELASTICMQ_VERSION}, in memory`];
-  await report(isStandard ? "sqs" : null, titles, rows);
+  await report(null, titles, rows);
 }
 
 /** Installs what needs the network, runs this script again without one, and returns its status. */

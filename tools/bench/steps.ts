@@ -1,8 +1,8 @@
 /**
  * This benchmark (`deno task bench steps`) measures jobs with steps on three trilog servers: steps
  * per second beside DBOS on PostgreSQL, a parent with 1,000 children beside BullMQ's flows, and the
- * cost of 100,000 sleeping jobs. It writes tables in the manual, unless a system is missing or
- * the loads are scaled.
+ * cost of 100,000 sleeping jobs. It writes the comparisons into the manual, unless a system is
+ * missing or the loads are scaled.
  *
  *     --only PARTS   run only these of: steps, children, sleeping
  *     --rounds N     the number of measurements of each rate, and of failovers (default 3)
@@ -124,7 +124,7 @@ function compareChildren(): Promise<void> {
 
 async function reportSleepingJobs(): Promise<void> {
   const rows = await withHarness((harness) => measureSleepingJobs(harness, scale, rounds));
-  await report(scale === 1 ? "sleeping jobs" : null, ["what", "figure"], rows);
+  await report(null, ["what", "figure"], rows);
 }
 
 const PARTS: Record<string, () => Promise<void>> = {

@@ -2,8 +2,8 @@
  * This benchmark (`deno task bench work`) runs the same jobs on three trilog servers, on three
  * RabbitMQ nodes, and on BullMQ with a Redis that syncs every write and with one at its defaults.
  * It then measures a backlog of a million jobs, a million that are due at random times, jobs whose
- * results are kept, a full table of results, idle queues, and everyday jobs on one server. It writes
- * tables in the manual, unless a system is left out or the loads are scaled.
+ * results are kept, a full table of results, idle queues, and everyday jobs on one server. The parts
+ * one-job, results and everyday write tables in the manual, unless they have no peer or are scaled.
  *
  *     --only PARTS       run only these of: queues, one-job, scattered, results, full-table,
  *                        idle-queues, everyday
@@ -80,11 +80,8 @@ interface System {
   start(harness: Harness): Promise<JobQueue>;
 }
 
-interface Systems {
-  /** The first system is this build of trilog. */
-  readonly systems: readonly System[];
-  readonly hasAllPeers: boolean;
-}
+/** The first system is this build of trilog. */
+type Systems = readonly System[];
 
 interface Subject extends System {
   readonly harness: Harness;
@@ -116,7 +113,7 @@ async function findSystems(): Promise<Systems> {
     add(`${bullmq}, synced`, "peer", (harness) => bullmqJobs(harness, REDIS_SYNCED));
     add(`${bullmq}, default`, "peer", (harness) => bullmqJobs(harness, []), { keepsResults: true });
   }
-  return { systems, hasAllPeers: rabbit !== null && bullmq !== null };
+  return systems;
 }
 
 function logProgress({ title }: System, step: string): void {
@@ -215,10 +212,10 @@ async function measureScattered(subject: Subject): Promise<string[][]> {
   ];
 }
 
-function reportFigures(mark: string | null, subjects: readonly Subject[]): Promise<void> {
+function reportFigures(subjects: readonly Subject[]): Promise<void> {
   const rows = (Object.keys(TITLES) as (keyof Figures)[])
     .map((name) => [TITLES[name], ...subjects.map(({ figures }) => figures[name] ?? "-")]);
-  return report(mark, ["", ...subjects.map(({ title }) => title)], rows);
+  return report(null, ["", ...subjects.map(({ title }) => title)], rows);
 }
 
 /** Starts and warms up systems on servers of their own, so that no part affects another's figures. */
@@ -246,11 +243,11 @@ async function withSubjects<T>(
 }
 
 /** Returns the name of a table in the manual, or null if this run must not replace the table. */
-function markOf(name: string, isComplete = true): string | null {
+function markOf(name: string, isComplete: boolean): string | null {
   return isComplete && Number(flags.scale) === 1 ? name : null;
 }
 
-async function compareQueues({ systems, hasAllPeers }: Systems): Promise<void> {
+async function compareQueues(systems: Systems): Promise<void> {
   const hasBacklog = ({ kind }: System) =>
     kind === "trilog" || (kind === "peer" && flags["peer-backlogs"]);
   const subjects = await withSubjects(systems, async (subjects, stop) => {
@@ -262,18 +259,12 @@ async function compareQueues({ systems, hasAllPeers }: Systems): Promise<void> {
     }
     return subjects;
   });
-  await reportFigures(
-    markOf("work", hasAllPeers),
-    subjects.filter(({ kind }) => kind !== "earlier"),
-  );
-  if (typeof flags.earlier === "string") {
-    await reportFigures(null, subjects.filter(({ kind }) => kind !== "peer"));
-  }
+  await reportFigures(subjects);
 }
 
-async function compareScattered({ systems }: Systems): Promise<void> {
+async function compareScattered(systems: Systems): Promise<void> {
   const rows = await withSubjects([systems[0]], ([subject]) => measureScattered(subject));
-  await report(markOf("scattered", SCATTERED_JOBS === WAITING_JOBS), ["what", "figure"], rows);
+  await report(null, ["what", "figure"], rows);
   console.log("The target is at least a fifth of the rate of jobs in order.");
 }
 
@@ -300,7 +291,7 @@ async function compareRates(
   ]);
 }
 
-function compareResults({ systems }: Systems): Promise<void> {
+function compareResults(systems: Systems): Promise<void> {
   const keeping = systems.filter(({ keepsResults }) => keepsResults);
   return withSubjects(keeping, async (subjects) => {
     for (const { queue } of subjects) await queue.finishWithResults!(WARMING_JOBS);
@@ -315,7 +306,7 @@ function compareResults({ systems }: Systems): Promise<void> {
 }
 
 /** Measures the time until a worker has a single job, as the median of each round's median. */
-async function compareSingleJobs({ systems }: Systems): Promise<void> {
+async function compareSingleJobs(systems: Systems): Promise<void> {
   await withSubjects(systems, async (subjects) => {
     const variants = subjects.flatMap((subject): (Subject & { isEarly: boolean | null })[] =>
       subject.kind === "trilog"
@@ -352,7 +343,7 @@ async function fillResultTable(): Promise<void> {
   console.log("The target is under 10 ms for a lookup after the load.");
 }
 
-function compareIdleQueues({ systems }: Systems): Promise<void> {
+function compareIdleQueues(systems: Systems): Promise<void> {
   const builds = systems.filter(({ kind }) => kind !== "peer");
   return measureIdleQueues({ builds, rounds: ROUNDS, scaled });
 }

@@ -16,8 +16,7 @@ export const BENCHMARKS: Scripts = {
   "client": {
     script: "tools/bench/run.ts",
     needsBinary: true,
-    description: "measure the client library's table of docs/figures/capacity.md on this machine " +
-      "(--rounds N)",
+    description: "measure the client library's rates and delays (--rounds N)",
   },
   "endurance": {
     script: "tools/bench/endurance.ts",
@@ -46,7 +45,7 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/servers.ts",
     needsBinary: true,
     description: "compare one and three `trilog server` processes with separate managers and " +
-      "brokers; writes a table of docs/figures/capacity.md",
+      "brokers",
   },
   "replicas": {
     script: "tools/bench/replicas.ts",
@@ -65,20 +64,19 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/work.ts",
     needsBinary: true,
     description: "measure a work group's throughput and latency, and a backlog of a million " +
-      "jobs; writes tables of docs/figures.md and docs/figures/capacity.md",
+      "jobs; writes tables of docs/figures.md",
   },
   "steps": {
     script: "tools/bench/steps.ts",
     needsBinary: true,
     description: "measure steps beside DBOS, children beside BullMQ's flows, and 100,000 " +
-      "sleeping jobs (--only steps,children,sleeping); writes tables of " +
-      "docs/figures.md and docs/figures/capacity.md",
+      "sleeping jobs (--only steps,children,sleeping); writes tables of docs/figures.md",
   },
   "search": {
     script: "tools/bench/search.ts",
     needsBinary: true,
     description: "measure searches in a history of a million jobs, and how they delay other jobs " +
-      "(--jobs N); writes a table of docs/figures/capacity.md",
+      "(--jobs N)",
   },
   "keys": {
     script: "tools/bench/keys.ts",
@@ -90,7 +88,7 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/job_memory.ts",
     needsBinary: true,
     description: "measure memory during ten minutes of jobs with retries, dead jobs and killed " +
-      "workers (--minutes N); writes a table of docs/figures/capacity.md",
+      "workers (--minutes N)",
   },
   history: {
     script: "tools/bench/history.ts",
@@ -108,7 +106,7 @@ export const BENCHMARKS: Scripts = {
     needsBinary: true,
     description:
       "compare a creation, a scrape, a backup and a restart with 100 and 1,000 queues, " +
-      "beside an earlier build ([FOLDER]); writes docs/figures.md",
+      "beside an earlier build ([FOLDER])",
   },
   "small-machine": {
     script: "tools/bench/small_machine.ts",
@@ -135,8 +133,7 @@ export const BENCHMARKS: Scripts = {
   "sqs": {
     script: "tools/bench/sqs.ts",
     needsBinary: true,
-    description: "measure the SQS API beside ElasticMQ, and 2,000 idle long polls; writes a " +
-      "table of docs/figures.md",
+    description: "measure the SQS API beside ElasticMQ, and 2,000 idle long polls",
   },
   "store": {
     script: "tools/bench/full_store.ts",
@@ -153,8 +150,7 @@ export const BENCHMARKS: Scripts = {
   "growth": {
     script: "tools/bench/growth.ts",
     needsBinary: true,
-    description: "measure how throughput and CPU time change with the load and the cluster size; " +
-      "writes a table of docs/figures/capacity.md, in under ten minutes",
+    description: "measure how throughput and CPU time change with the load and the cluster size",
   },
   "costs": {
     script: "tools/bench/costs.ts",

@@ -119,6 +119,7 @@ function transacting(producers: number, warmUps: number): Load {
 }
 
 export const EVERYDAY_PARTS: readonly Part[] = [
+  // The floor (floor_replicator.ts) shows what this machine and Deno allow.
   {
     name: "floor",
     peers: ["floor"],
@@ -133,7 +134,7 @@ export const EVERYDAY_PARTS: readonly Part[] = [
   {
     name: "steady",
     peers: ["Kafka"],
-    tables: ["targets"],
+    tables: ["everyday", "targets"],
     canRun: hasGo,
     loads: [...STEADY_LOADS.map(warmUp), ...STEADY_LOADS.map(besideKafka)],
   },

@@ -48,7 +48,8 @@ export interface Load {
   stop?(): Promise<void>;
 }
 
-export type TableName = "peers" | "targets" | "transactions";
+/** The table of targets is only printed. The others are in the manual. */
+export type TableName = "peers" | "everyday" | "transactions" | "targets";
 
 export interface Part {
   readonly name: string;

@@ -60,10 +60,9 @@ function besideFirstPeer(parts: readonly Part[]): (readonly [Row, string])[] {
 
 /** Returns the tables that have results, by the names of their markers in docs/figures.md. */
 function pageTablesOf(results: readonly Result[], peers: readonly Peer[]): Map<string, string> {
-  const everyday = partsIn("targets").filter((part) => !partsIn("peers").includes(part));
   const ofPeers = peerResults(results);
   const tables = {
-    everyday: comparisonTable(results, besideFirstPeer(everyday)),
+    everyday: comparisonTable(results, besideFirstPeer(partsIn("everyday"))),
     transactions: comparisonTable(results, besideFirstPeer(partsIn("transactions"))),
     peers: ofPeers.length === 0 ? null : tableOf(ofPeers, peers),
   };

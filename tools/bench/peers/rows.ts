@@ -158,13 +158,14 @@ export const PARTS: readonly Part[] = [
   {
     name: "java",
     peers: ["Kafka"],
+    tables: ["targets"],
     canRun: hasJava,
     loads: [...kafkaLoads("producer", "Kafka's producer", JAVA_MESSAGES), consuming()],
   },
   {
     name: "partitions",
     peers: ["Kafka"],
-    tables: ["peers", "targets"],
+    tables: ["targets"],
     canRun: () => hasGo() && hasJava(),
     loads: [quietPartitions(), ...kafkaLoads("producer", "Kafka's producer", JAVA_MESSAGES, [500])],
   },

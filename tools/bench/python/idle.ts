@@ -35,6 +35,6 @@ export async function measureIdleQueues(harness: Harness): Promise<void> {
     return [name, `${(100 * share).toFixed(1)} %`, `${Math.round(memoryMib)} MiB`, `${threads}`];
   });
   assertEquals(await worker.terminate(), 0, worker.text("stderr"));
-  await report("python-idle", [`${QUEUES} idle queues`, "of one core", "memory", "threads"], rows);
+  await report(null, [`${QUEUES} idle queues`, "of one core", "memory", "threads"], rows);
   console.log("The target is less than 6 % for both.");
 }

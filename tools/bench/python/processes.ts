@@ -34,7 +34,7 @@ export async function compareProcesses(harness: Harness, jobs: number | null): P
   const round = (count: number) => measure(setting, count, jobs ?? 100);
   const rates = await measureInterleaved(ROUNDS, COUNTS, round);
   await report(
-    jobs === null ? "python-processes" : null,
+    null,
     ["processes", "jobs per second", "slowest and fastest round", "divided by one process's rate"],
     COUNTS.map((count, at) => [
       `${count}`,

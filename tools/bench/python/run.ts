@@ -4,7 +4,7 @@
  * `redis-server`, and installs Celery in ~/.cache.
  *
  * `--only` selects one of the parts idle, processes, celery and adds. `--jobs N` sets the jobs of
- * each round, and prints those tables instead of writing them.
+ * each round, and keeps the comparisons with Celery from being written into the manual.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
