@@ -55,7 +55,8 @@ function peerResults(results: readonly Result[]): Result[] {
 }
 
 function besideFirstPeer(parts: readonly Part[]): (readonly [Row, string])[] {
-  return parts.flatMap((part) => rowsOf(part).map((row) => [row, part.peers[0]] as const));
+  const pairs = parts.flatMap((part) => rowsOf(part).map((row) => [row, part.peers[0]] as const));
+  return [...new Map(pairs.map((pair) => [pair[0].title, pair])).values()];
 }
 
 /** Returns the tables that have results, by the names of their markers in docs/figures.md. */
