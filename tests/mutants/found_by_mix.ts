@@ -87,6 +87,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: " || isLeftOut(id)",
     put: "",
     breaks: "An idle partition keeps a single voter if it became quiescent without its learners.",
+    killers: ["tests/queue/broker/reconciler_test.ts"],
+    filter: "a quiescent group wakes",
   },
   {
     name: "restore-refused-by-restarted-broker",

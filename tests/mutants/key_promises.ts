@@ -1,6 +1,6 @@
 /**
  * These mutants break the six promises of `perKey` and `debounce`. Each is killed by the stored
- * plan of the same name.
+ * plan of the same name, unless it names a test.
  */
 
 import type { Mutant } from "./mutant.ts";
@@ -9,7 +9,7 @@ const FOLDER = "lib/queue/coordinator/work_groups";
 const KEYS = `${FOLDER}/keys/group_keys.ts`;
 const DEBOUNCER = `${FOLDER}/dispatch/debouncer.ts`;
 
-const FAULTS: readonly Omit<Mutant, "killers">[] = [
+const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "new-leader-forgets-slots-of-keys",
     file: `${FOLDER}/keys/key_reader.ts`,
@@ -38,6 +38,8 @@ const FAULTS: readonly Omit<Mutant, "killers">[] = [
     find: "line.turn = this.lastTurn;",
     put: "line.turn = 0;",
     breaks: "A key with a backlog is served again and again, while other keys wait.",
+    killers: ["tests/queue/work_groups/lines_test.ts"],
+    filter: "keys take turns",
   },
   {
     name: "key-uses-one-of-its-slots",
@@ -70,5 +72,5 @@ const FAULTS: readonly Omit<Mutant, "killers">[] = [
 ];
 
 export const keyPromiseMutants: readonly Mutant[] = FAULTS.map((fault) => (
-  { ...fault, killers: ["tests/verify/sim/mix/plans_slow_test.ts"], filter: fault.name }
+  { killers: ["tests/verify/sim/mix/plans_slow_test.ts"], filter: fault.name, ...fault }
 ));

@@ -2,7 +2,6 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 const SEARCH = "tests/queue/search/search_test.ts";
 
 export const searchMutants: readonly Mutant[] = [
@@ -12,8 +11,8 @@ export const searchMutants: readonly Mutant[] = [
     find: "if (results === undefined || !mayMatchFinished(matcher))",
     put: "if (true)",
     breaks: "A search misses the jobs that finish between two of its pages.",
-    killers: [PLANS],
-    filter: "search-skips-jobs-that-finish-meanwhile",
+    killers: [SEARCH],
+    filter: "jobs that finish between two pages",
   },
   {
     name: "search-lists-first-ending-twice",

@@ -64,3 +64,30 @@ Deno.test("the directories of former replicas are cleared although a creation ke
   }
   assertEquals(attempts, 2, "each refusal blocks the process, so the attempts are rare");
 });
+
+Deno.test("a quiescent group wakes for a learner that it has left out, if that is to become a voter", () => {
+  const wakes = ({ replicas = ["b1", "b2", "b3"], isLeftOut = false, match = 5 }) => {
+    let count = 0;
+    const status = {
+      id: "b1",
+      readReady: true,
+      membership: { voters: ["b1"], outgoing: [], learners: ["b2"], learnersNext: [] },
+      last: { index: 5 },
+      progress: [{ id: "b2", match, state: "replicate", lastHeardMs: 0 }],
+    };
+    const replica = {
+      isLeader: true,
+      quiescent: true,
+      status: () => status,
+      isQuiescentWith: () => !isLeftOut,
+      readBarrier: () => Promise.resolve(count += 1),
+    };
+    const reconciler = new Reconciler({ assignments: { replica: () => ({ replicas }) } });
+    reconciler["hostedGroups"]([{ manifest: { raftGroupId: "g" }, partition: { replica } }], 0);
+    return count;
+  };
+  assertEquals(wakes({ isLeftOut: true }), 1);
+  assertEquals(wakes({ match: 4 }), 1, "the learner lags");
+  assertEquals(wakes({}), 0, "the learner is quiescent with the group");
+  assertEquals(wakes({ isLeftOut: true, replicas: ["b1", "b2"] }), 0, "one of two replicas votes");
+});
