@@ -39,9 +39,8 @@ function rowsOf({ loads }: Part): Row[] {
 }
 
 function rowsIn(results: readonly Result[]): Row[] {
-  // Two parts may measure the same row.
-  const byTitle = new Map(PARTS.flatMap(rowsOf).map((row) => [row.title, row]));
-  return [...byTitle.values()].filter(({ title }) => results.some(({ row }) => row === title));
+  return besideFirstPeer(PARTS).map(([row]) => row)
+    .filter(({ title }) => results.some(({ row }) => row === title));
 }
 
 function partsIn(table: TableName): Part[] {
@@ -56,6 +55,7 @@ function peerResults(results: readonly Result[]): Result[] {
 
 function besideFirstPeer(parts: readonly Part[]): (readonly [Row, string])[] {
   const pairs = parts.flatMap((part) => rowsOf(part).map((row) => [row, part.peers[0]] as const));
+  // Two parts may measure the same row.
   return [...new Map(pairs.map((pair) => [pair[0].title, pair])).values()];
 }
 
