@@ -34,7 +34,8 @@ const status = managersCommand({
     "\n" +
     "--wait blocks until the cluster can survive the failure of any one server, which\n" +
     "requires three servers, and then exits with 0. If --timeout expires first, it\n" +
-    "exits with 1, or with 3 if no majority of the managers responds.",
+    "exits with 1, or with 3 if no majority of the managers responds. To wait for a\n" +
+    "single server, repeat the command without --wait until it exits with 0.",
   examples: [
     "trilog cluster status",
     "trilog cluster status --watch",

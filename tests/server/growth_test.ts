@@ -23,14 +23,16 @@ async function loneServer(seed: number): Promise<VirtualCluster> {
 
 async function wait(cluster: VirtualCluster, timeoutMs?: number) {
   const reports: string[] = [];
+  const advice: string[] = [];
   const result = await cluster.settle(waitForFaultTolerance({
     clock: cluster.program.clock,
     read: () => readEvidence(cluster),
     report: (reason) => reports.push(reason),
+    advise: (text) => advice.push(text),
     timeoutMs,
     signal: new AbortController().signal,
   }));
-  return { ...result, reports };
+  return { ...result, reports, advice };
 }
 
 /** Returns the Raft groups in which fewer than three existing replicas are committed voters. */
@@ -85,12 +87,15 @@ Deno.test("--wait blocks for one server and for two, and when it returns the fir
     "timed_out",
     ["s1 is the only server; two more have to join"],
   ]);
+  assertEquals(alone.advice.length, 1);
+  assertStringIncludes(alone.advice[0], "`trilog cluster status` without --wait");
   startServer(cluster, 2);
   const two = await wait(cluster, 10_000);
   assert(two.kind === "timed_out");
   assertStringIncludes(two.message, "a third server has to join");
   startServer(cluster, 3);
-  assertEquals((await wait(cluster)).kind, "tolerant");
+  const three = await wait(cluster);
+  assertEquals([three.kind, three.advice], ["tolerant", []]);
   assertEquals(fragileGroups(cluster), []);
   const [first] = cluster.deployment.brokers;
   const groups = first.replicas().map(({ group }) => group);

@@ -82,6 +82,7 @@ async function waitAndShow(
     clock: systemClock,
     read: () => readEvidence(callManager, caller, { serverMs: REPORT_TIMEOUT_MS }),
     report: (reason) => printError(terminal, `waiting: ${reason}`),
+    advise: (advice) => printError(terminal, advice),
     timeoutMs,
     signal,
   });

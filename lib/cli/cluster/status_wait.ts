@@ -12,6 +12,9 @@ import type { Evidence } from "../../monitor/explain/evidence.ts";
 import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
 
 const POLL_MS = 300;
+const ONE_MANAGER_ADVICE = "--wait returns only when any one of three servers may fail. If no " +
+  "others will join, press Ctrl-C, and repeat `trilog cluster status` without --wait until it " +
+  "succeeds";
 
 export interface WaitOptions {
   readonly clock: Clock;
@@ -19,6 +22,8 @@ export interface WaitOptions {
   readonly read: () => Promise<Evidence>;
   /** Called with the reason for waiting, each time that reason changes. */
   readonly report: (reason: string) => void;
+  /** Called at most once, with advice for a wait that may never end. */
+  readonly advise: (advice: string) => void;
   /** The time limit, or undefined to wait indefinitely. */
   readonly timeoutMs: number | undefined;
   readonly signal: AbortSignal;
@@ -38,13 +43,14 @@ export type WaitResult =
  * a wrong token.
  */
 export async function waitForFaultTolerance(options: WaitOptions): Promise<WaitResult> {
-  const { clock, report, timeoutMs, signal } = options;
+  const { clock, report, advise, timeoutMs, signal } = options;
   const expired = new AbortController();
   const timer = timeoutMs === undefined ? null : clock.after(timeoutMs, () => expired.abort());
   const stop = AbortSignal.any([signal, expired.signal]);
   const startMs = clock.monotonicMs();
   let lastPoll: Poll = { evidence: null, reason: "the cluster has not answered yet" };
   let reportedReason: string | null = null;
+  let hasAdvised = false;
   try {
     while (!stop.aborted) {
       const pollResult = await unlessAborted(poll(options, clock.monotonicMs() - startMs), stop);
@@ -59,6 +65,11 @@ export async function waitForFaultTolerance(options: WaitOptions): Promise<WaitR
         : faultToleranceOf(pollResult.evidence).reason;
       if (persistentReason !== null && persistentReason !== reportedReason) {
         report(reportedReason = persistentReason);
+      }
+      // The wait goes on, because scripts start it before the other servers have joined.
+      if (!hasAdvised && pollResult.evidence?.status.managers.length === 1) {
+        hasAdvised = true;
+        advise(ONE_MANAGER_ADVICE);
       }
       await unlessAborted(sleep(clock, POLL_MS), stop);
     }
