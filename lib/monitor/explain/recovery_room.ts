@@ -1,6 +1,6 @@
 /**
  * PURE. This module advises on the disk space of an unclean recovery. The survivor copies each log into
- * the new epoch, and every broker keeps its old files, which no topic's size includes.
+ * the new epoch, and brokers may keep old files, which no topic's size includes.
  */
 
 import { roundedSize } from "../../base/text/units.ts";

@@ -300,16 +300,30 @@ Deno.test("an abandoned epoch is either open or set aside after every crash", as
   });
 });
 
-Deno.test("the copy for the next epoch takes effect atomically", async () => {
-  const seen = await crashEverywhere(await withUsed(), async ({ hosting }, allow) => {
-    allow("epoch 1 last 5", "epoch 2 last 5");
-    const next = initialState("g", { epoch: 2 });
-    const old = hosting.get("g")!;
-    await hosting.continueInNewEpoch(old, next, () => hosting.openLogOf(old), copying());
-    allow("epoch 2 last 5");
+for (
+  const [extent, freeBytes, isKept] of [
+    ["complete", Infinity, true],
+    ["complete", 500, false],
+    ["salvaged", 500, true],
+  ] as const
+) {
+  const outcome = `${isKept ? "keeps" : "removes"} the old log`;
+  Deno.test(`a ${extent} copy that leaves ${freeBytes} bytes is atomic, and ${outcome}`, async () => {
+    const seen = await crashEverywhere(await withUsed(), async ({ hosting, disk }, allow) => {
+      allow("epoch 1 last 5", "epoch 2 last 5");
+      const next = initialState("g", { epoch: 2 });
+      const old = hosting.get("g")!;
+      const copy = copying(() => disk.capacityBytes = disk.usedBytes + freeBytes);
+      await hosting.continueInNewEpoch(old, next, () => hosting.openLogOf(old), copy, extent);
+      allow("epoch 2 last 5");
+      assertEquals([disk.exists(old.directory), disk.exists("set-aside-00000001")], [
+        false,
+        isKept,
+      ]);
+    });
+    assertEquals(seen, ["epoch 1 last 5", "epoch 2 last 5"]);
   });
-  assertEquals(seen, ["epoch 1 last 5", "epoch 2 last 5"]);
-});
+}
 
 Deno.test("a topic that is deleted while its log is copied for the next epoch stays deleted", async () => {
   const opened = openImage(await withUsed());
@@ -320,6 +334,7 @@ Deno.test("a topic that is deleted while its log is copied for the next epoch st
     initialState("g", { epoch: 2 }),
     () => hosting.openLogOf(hosting.get("g")!),
     copy,
+    "complete",
   );
   const error = await assertRejects(() => succession, TrilogError);
   assertEquals(error.message, "Cannot copy the log of g: the replica was removed during the copy");

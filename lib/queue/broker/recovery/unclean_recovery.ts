@@ -3,12 +3,13 @@
  * lost its majority and an operator has accepted the loss of data, the log of one surviving replica
  * continues in the next epoch. The new epoch is a separate Raft group whose only voter is this
  * broker, and the other replicas join it with empty logs. The files of the old replicas are set
- * aside. If the log is corrupt, only its intact part is copied (`salvage.ts`).
+ * aside, except that a completely copied log is removed if space is short (`copy_room.ts`). If the
+ * log is corrupt, only its intact part is copied (`salvage.ts`).
  *
  * A crash at any point is safe. The log is copied under a temporary name and renamed when the copy
  * is complete. The copy takes effect when it replaces the old replica in the identity file. After a
  * crash before that point, the next start finds the replica of the old epoch and copies it again.
- * After a crash past that point, it sets the old replica aside.
+ * After a crash past that point, it sets the old replica aside, or completes its removal.
  */
 
 import { sleep } from "../../../base/time/clock.ts";
@@ -94,12 +95,13 @@ export async function continueInNewEpoch(
   try {
     if (hosted.manifest.state === "open") {
       const open = () => hosting.openLogOf(hosted);
-      return await hosting.continueInNewEpoch(hosted, initial, open, copyIntact);
+      return await hosting.continueInNewEpoch(hosted, initial, open, copyIntact, "complete");
     }
   } catch (thrown) {
     if (!isCorrupt(thrown) || hosting.get(assigned.raftGroupId) !== hosted) throw thrown;
   }
-  await hosting.continueInNewEpoch(hosted, initial, salvage, (from, to) => copy(from, to, []));
+  const copySalvaged = (from: LogSource, to: LogStore) => copy(from, to, []);
+  await hosting.continueInNewEpoch(hosted, initial, salvage, copySalvaged, "salvaged");
 }
 
 /**

@@ -17,7 +17,7 @@
  */
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
-import { type ErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { LogFields } from "../../../base/logging/logger.ts";
 import type { LogId, Membership } from "../../../consensus/raft/types.ts";
 import { sizeOfSegments } from "../../../consensus/storage/damaged_log.ts";
@@ -61,6 +61,7 @@ import { isCoordinatorPartition, type ReplicaStartOptions, startReplica } from "
 import { type HostedReplica, ServedPartition } from "../served_partition.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { PartitionIdentity, ServedReplica } from "../../replica/served_replica.ts";
+import { CopyRoom } from "../recovery/copy_room.ts";
 import { reopenStranded } from "../compat/stranded_replicas.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import {
@@ -108,9 +109,11 @@ export class Hosting {
   /** The number of replicas that have been closed or found to be lost since the process started. */
   closedCount = 0;
   private readonly files: ReplicaFiles;
+  private readonly copyRoom: CopyRoom;
 
   constructor(private readonly options: HostingOptions) {
     this.files = new ReplicaFiles(options);
+    this.copyRoom = new CopyRoom(options.disk);
   }
 
   get limits(): ServerLimits {
@@ -524,28 +527,57 @@ export class Hosting {
 
   /**
    * Continues a replica's log in a new epoch after an unclean recovery. `copy` fills the new log
-   * from the result of `openSource`, and the old files are set aside. `unclean_recovery.ts` describes
-   * the outcome of a crash.
+   * from the result of `openSource`. The old files are set aside, but those of a `complete` copy are
+   * removed if space is short. `unclean_recovery.ts` describes the outcome of a crash.
    */
   async continueInNewEpoch<Source extends LogSource>(
     superseded: HostedReplica,
     initial: InitialState,
     openSource: () => Source | Promise<Source>,
     copy: (from: Source, to: LogStore) => Promise<void>,
+    extent: "complete" | "salvaged",
   ): Promise<void> {
-    const { disk } = this.options;
-    const cannotCopy = (code: ErrorCode, reason: string) =>
-      new TrilogError(code, `Cannot copy the log of ${initial.raftGroupId}: ${reason}`);
     this.close(superseded, true);
-    // Without this check, every retry of the copy would fill the disk.
     const bytes = sizeOfSegments(this.logDirectoryOf(superseded));
-    const freeBytes = disk.freeBytes() ?? Infinity;
-    if (freeBytes < bytes) {
-      throw cannotCopy(
-        "disk_full",
-        `the copy needs ${bytes} bytes, but the disk has only ${freeBytes} bytes free`,
-      );
-    }
+    await this.copyRoom.run(initial.raftGroupId, bytes, async () => {
+      const hosted = await this.replaceByCopy(superseded, initial, openSource, copy);
+      if (extent === "salvaged" || this.copyRoom.mayKeepOldLog(this.sizeOfOpenLogs())) {
+        this.files.setAside(superseded);
+      } else {
+        this.files.setState(superseded, "deleting");
+        this.files.remove(superseded.directory);
+        const fields = logFields(superseded.manifest);
+        this.options.logger.info(
+          "removed the old log of a recovered replica to free space",
+          fields,
+        );
+      }
+      this.open(hosted);
+    });
+  }
+
+  private sizeOfOpenLogs(): number {
+    return this.groups.values()
+      .reduce((sum, { partition }) => sum + (partition?.replica.store.bytes() ?? 0), 0);
+  }
+
+  /** Copies a log, and durably lists the copy in its place. Returns the new, unopened replica. */
+  private async replaceByCopy<Source extends LogSource>(
+    superseded: HostedReplica,
+    initial: InitialState,
+    openSource: () => Source | Promise<Source>,
+    copy: (from: Source, to: LogStore) => Promise<void>,
+  ): Promise<HostedReplica> {
+    const { disk } = this.options;
+    // The topic may be deleted before or during the copy, and the managers do not repeat their
+    // instruction to delete the replica.
+    const requireHosted = () => {
+      if (this.groups.get(initial.raftGroupId) === superseded) return;
+      const action = `copy the log of ${initial.raftGroupId}`;
+      const reason = "the replica was removed during the copy";
+      throw new TrilogError("unknown_group", `Cannot ${action}: ${reason}`);
+    };
+    requireHosted();
     const hosted = this.allocateDirectory(initial);
     const unfinished = hosted.directory + TEMPORARY_SUFFIX;
     const from = await openSource();
@@ -555,11 +587,7 @@ export class Hosting {
       const members = firstMembership(from, initial.bootstrap!);
       to = this.files.openStore(unfinished, raftGroupName(initial), members);
       await copy(from, to);
-      // The topic may have been deleted during the copy, and the managers do not repeat their
-      // instruction to delete the replica.
-      if (this.groups.get(initial.raftGroupId) !== superseded) {
-        throw cannotCopy("unknown_group", "the replica was removed during the copy");
-      }
+      requireHosted();
       to.close();
       to = null;
       writeReplicaManifest(disk, unfinished, hosted.manifest);
@@ -582,8 +610,7 @@ export class Hosting {
       this.files.remove(hosted.directory);
       throw thrown;
     }
-    this.files.setAside(superseded);
-    this.open(hosted);
+    return hosted;
   }
 
   /** Closes a replica of an obsolete epoch and sets its files aside for inspection. */
