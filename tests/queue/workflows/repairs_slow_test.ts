@@ -2,11 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
-import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
-import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
-import { onlyGroupHeader } from "../../../lib/queue/protocol/jobs/only_group.ts";
-import { ONE_SERVER, PASSWORD, World } from "../../cli/backup/world.ts";
+import { ONE_SERVER } from "../../cli/backup/world.ts";
 import { run } from "../results/command_line.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 
@@ -163,34 +159,6 @@ Deno.test("a cancellation by id names the rerun that it leaves, and the one that
     assertMatch(warnings[0], /was dead, and its rerun orders\/0\/1 is unfinished/);
     assertMatch(warnings[1], /has led to its rerun orders\/0\/1, which is now cancelled/);
   }));
-
-Deno.test("a user who may only produce cannot hide a dead job from a repair", async () => {
-  const world = await World.start(1, { managers: 1, brokers: 1 });
-  const verifiers = verifiersOf(PASSWORD, () => new Uint8Array(16), MIN_ITERATIONS);
-  for (const [user, right] of [["root", "admin"], ["shop", "produce"]]) {
-    const grants = [{ right, topics: "*" }];
-    await world.ask(addUserMethod, { requestId: user, user, verifiers, grants });
-    await world.cluster.run(500);
-    world.logIn("root");
-  }
-  const queue = world.client.queue("pay", { history: true, retries: 0 });
-  const worker = queue.process((job) => job.data === "charge" ? Promise.reject("no") : 1, QUIET);
-  await world.settle(queue.add("charge", { id: "a" }));
-  world.logIn("shop");
-  const { client } = world;
-  await world.settle(client.enqueue("pay", "1", { id: "a~rerun-x" }));
-  const headers = [onlyGroupHeader({ topic: "pay", group: "pay" })];
-  const labelled = [...headers, { key: "trilog-id", value: new TextEncoder().encode("a~rerun-z") }];
-  for (const options of [{ id: "a~rerun-y", headers }, { headers: labelled }]) {
-    await world.settle(failure(client.enqueue("pay", "1", options), "not_authorized", "consume"));
-  }
-  await world.cluster.run(3_000);
-  assertEquals(await world.settle(queue.retry(DEAD)), 1);
-  await world.cluster.run(3_000);
-  const { added, retired } = await world.settle(queue.rerun(DEAD));
-  assertEquals([added, retired], [1, 1]);
-  await world.settle(worker.stop());
-});
 
 Deno.test("the commands on jobs name earlier failures, delayed jobs and the flag for errors", () =>
   smallScenario(async ({ world, client, wait }) => {

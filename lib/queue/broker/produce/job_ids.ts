@@ -51,7 +51,7 @@ import {
 } from "./id_batches.ts";
 import { checkBatch, checkUnlessLarge } from "./producing.ts";
 import { proposeBoundsCommand, type ServedPartition } from "../served_partition.ts";
-import { type RerunGuard, rerunGuardFor } from "./rerun_guard.ts";
+import { type RerunCopier, rerunCopierFor } from "./rerun_copies.ts";
 
 /**
  * Appending a job with an id also removes expired ids. If an id is still stored this long after it
@@ -74,7 +74,13 @@ type PlainBatch = { readonly kind: "batch"; readonly batch: Uint8Array };
 interface CheckedRequest {
   readonly request: Request;
   readonly header: BatchHeader | null;
-  readonly guard: RerunGuard | null;
+  readonly copier: RerunCopier | null;
+}
+
+/** A client's merged batch, in the form in which it is stored. */
+interface CheckedBatch {
+  readonly batch: Uint8Array;
+  readonly header: BatchHeader;
 }
 
 export class JobIds {
@@ -93,18 +99,18 @@ export class JobIds {
 
   async append(partition: ServedPartition, request: Request, call: AppendCall): Promise<Response> {
     const { batch, merged } = request;
-    const guard = rerunGuardFor(partition, call.principal);
+    const copier = rerunCopierFor(partition, call.principal);
     if (merged !== null) requireConsistent(merged);
-    const whole = merged && checkWhole(partition, batch, merged, guard);
-    const checked = whole === null ? checkSeparately(partition, request, guard) : null;
+    const whole = merged && checkWhole(partition, batch, merged, copier);
+    const checked = whole === null ? checkSeparately(partition, request, copier) : null;
     const hasIds = merged === null || merged.idHashes.length > 0;
     // Requests with ids wait only here, so that none overtakes another. The others must not depend
     // on the coordinators, which a rise of the level needs.
     if (hasIds) await this.requireLevel(partition);
     partition.trace.recordSender(producerOf(batch), call.caller.name, call.from);
-    const appended = whole && this.appendWhole(partition, batch, whole, merged!);
+    const appended = whole && this.appendWhole(partition, whole, merged!);
     if (appended !== null) return await appended;
-    const separate = checked ?? checkSeparately(partition, request, guard);
+    const separate = checked ?? checkSeparately(partition, request, copier);
     if (merged === null) {
       return await this.appendSeparately(partition, separate, call, this.metrics);
     }
@@ -119,8 +125,7 @@ export class JobIds {
   /** Appends a client's merged batch as one entry. Returns null if its messages need their own. */
   private appendWhole(
     partition: ServedPartition,
-    batch: Uint8Array,
-    { maxTimestampMs }: BatchHeader,
+    { batch, header: { maxTimestampMs } }: CheckedBatch,
     { producerIds, idHashes, dueAtMs, uniqueForMs }: MergedRequests,
   ): Promise<Response> | null {
     const { replica } = partition;
@@ -143,7 +148,7 @@ export class JobIds {
 
   private async appendSeparately(
     partition: ServedPartition,
-    { request, header, guard }: CheckedRequest,
+    { request, header, copier }: CheckedRequest,
     call: AppendCall,
     metrics: Metrics | null,
   ): Promise<Response> {
@@ -151,13 +156,14 @@ export class JobIds {
     // A new partition can hold an id only now that its level has risen.
     const command = commandOf(partition, request);
     const { machine, replica, trace } = partition;
-    const append = async (validated: BatchHeader) => {
+    const append = async (validated: BatchHeader, stored: Uint8Array) => {
       machine.requireCapacityForId(validated, idHash, replica.logTimeMs());
       requireMemoryForId(partition, idHash);
       const bytes = request.following.reduce((sum, next) => sum + next.batch.length, batch.length);
       partition.requireSpace("produce to", bytes);
       if (header === null) {
-        return [(await replica.proposeTogether(entriesOfLarge(command))).response];
+        const entries = entriesOfLarge({ ...command, batch: stored });
+        return [(await replica.proposeTogether(entries)).response];
       }
       const following = acceptedPrefix(partition, request.following, batch.length);
       for (const { batch } of following) {
@@ -180,8 +186,8 @@ export class JobIds {
       }
       return responseOf(
         header === null
-          ? await partition.largeBatches.admit(batch, "trilog", call.signal, append, null, guard)
-          : await append(header),
+          ? await partition.largeBatches.admit(batch, "trilog", call.signal, append, null, copier)
+          : await append(header, batch),
       );
     });
   }
@@ -268,34 +274,36 @@ export class JobIds {
   }
 }
 
-/** Returns the header of a merged batch, or null if one of its messages will be refused. */
+/** Validates a merged batch. Returns null if one of its messages will be refused. */
 function checkWhole(
   partition: ServedPartition,
   batch: Uint8Array,
   merged: MergedRequests,
-  guard: RerunGuard | null,
-): BatchHeader | null {
-  const [header = null] = untilRefusal([batch], () => {
+  copier: RerunCopier | null,
+): CheckedBatch | null {
+  const [checked = null] = untilRefusal([batch], () => {
     const header = checkBatch(partition, batch);
-    guard?.checkBatch(batch);
     for (const uniqueForMs of merged.uniqueForMs) validDelayMs(LIFETIME, uniqueForMs);
-    return header;
+    return { header, batch: copier?.convert(batch) ?? batch };
   });
-  return header !== null && isStorable(header, merged) ? header : null;
+  return checked !== null && isStorable(checked.header, merged) ? checked : null;
 }
 
-/** Validates the first message, and drops the others from the first forbidden one on. */
+/** Validates the first message. A copier drops the others from the first invalid one on. */
 function checkSeparately(
   partition: ServedPartition,
   given: Request,
-  guard: RerunGuard | null,
+  copier: RerunCopier | null,
 ): CheckedRequest {
   const request: Request = given.merged === null ? given : separated(given);
   const header = checkUnlessLarge(partition, request.batch);
-  if (guard === null) return { request, header, guard };
-  if (header !== null) guard.checkBatch(request.batch);
-  const { length } = untilRefusal(request.following, ({ batch }) => guard.checkBatch(batch));
-  return { request: { ...request, following: request.following.slice(0, length) }, header, guard };
+  if (copier === null) return { request, header, copier };
+  const batch = header === null ? request.batch : copier.convert(request.batch);
+  const following = untilRefusal(
+    request.following,
+    (message) => ({ ...message, batch: copier.convert(message.batch) }),
+  );
+  return { request: { ...request, batch, following }, header, copier };
 }
 
 async function appendMerged(

@@ -69,9 +69,10 @@ export type LargeBatchRule = (
   yieldNow: () => Promise<void>,
 ) => Promise<Uint8Array>;
 
-/** It throws for a message that the sender may not produce. */
-interface RecordGuard {
-  checkRecord(record: StoredRecord): void;
+/** The part of a `RerunCopier` that the admission uses. */
+interface Copier {
+  isRerun(record: StoredRecord): boolean;
+  readonly convertLarge: LargeBatchRule;
 }
 
 /** Returns whether the validation for a single log entry has failed because a batch is large. */
@@ -95,8 +96,8 @@ export class LargeBatches {
 
   /**
    * Validates a large batch, and then calls `append`, which must propose it and resolve when it is
-   * committed. `signal` stops the work when the sender no longer waits. `rule` may replace the
-   * batch after its size has been checked, and `append` receives the result.
+   * committed. `signal` stops the work when the sender no longer waits. `rule` and `copier` may
+   * replace the batch after its size has been checked, and `append` receives the result.
    */
   async admit<Result>(
     batch: Uint8Array,
@@ -104,7 +105,7 @@ export class LargeBatches {
     signal: AbortSignal | null,
     append: (header: BatchHeader, batch: Uint8Array) => Promise<Result>,
     rule: LargeBatchRule | null = null,
-    guard: RecordGuard | null = null,
+    copier: Copier | null = null,
   ): Promise<Result> {
     const { partition, clock } = this;
     const { validations, coordinators } = this.host!;
@@ -118,7 +119,10 @@ export class LargeBatches {
     return await this.inTurn(async () => {
       const header = await validations.run("validate", async () => {
         if (rule !== null) batch = await rule(batch, yieldNow);
-        return await this.validate(batch, source, yieldNow, guard);
+        const { header, hasReruns } = await this.validate(batch, source, yieldNow, copier);
+        if (!hasReruns) return header;
+        batch = await copier!.convertLarge(batch, yieldNow);
+        return readBatchHeader(batch);
       });
       await requireLevel(partition, LARGE_BATCHES_LEVEL, coordinators, "store a large batch in");
       await yieldNow();
@@ -170,14 +174,15 @@ export class LargeBatches {
     batch: Uint8Array,
     source: BatchSource,
     yieldNow: () => Promise<void>,
-    guard: RecordGuard | null,
-  ): Promise<BatchHeader> {
+    copier: Copier | null,
+  ): Promise<{ readonly header: BatchHeader; readonly hasReruns: boolean }> {
     const { partition } = this;
     const isStored = source === "backup";
     const needsKeys = !isStored && partition.compaction() !== null;
     const keyless: number[] = [];
+    let hasReruns = false;
     const inspect = (record: StoredRecord, position: number) => {
-      guard?.checkRecord(record);
+      hasReruns ||= copier?.isRerun(record) ?? false;
       if (needsKeys && record.key === null) keyless.push(position);
     };
     const header = await validateLarge(batch, { isStored, inspect, yieldNow });
@@ -186,7 +191,7 @@ export class LargeBatches {
     if (readBatchHeader(batch).maxTimestampMs !== header.maxTimestampMs) {
       correctMaxTimestamp(batch, header.maxTimestampMs);
     }
-    return header;
+    return { header, hasReruns };
   }
 }
 

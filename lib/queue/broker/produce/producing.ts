@@ -28,7 +28,7 @@ import {
   proposeBoundsCommand,
   type ServedPartition,
 } from "../served_partition.ts";
-import { rerunGuardFor } from "./rerun_guard.ts";
+import { type RerunCopier, rerunCopierFor } from "./rerun_copies.ts";
 
 /**
  * Appends one batch. It resolves when the batch is committed or, with `acks: "leader"`, when it is
@@ -94,8 +94,8 @@ export function appendLarge(
 ): Promise<ResponseOf<typeof produceMethod>> {
   const append = (header: BatchHeader, batch: Uint8Array) =>
     appendChecked(partition, { batch, acks: "quorum", isLarge: true }, header, sender, ticket);
-  const guard = guardOfQueue(partition, sender);
-  return partition.largeBatches.admit(batch, source, signal, append, rule, guard);
+  const copier = copierOfQueue(partition, sender);
+  return partition.largeBatches.admit(batch, source, signal, append, rule, copier);
 }
 
 /**
@@ -144,8 +144,8 @@ export async function appendChecked(
   sender: Principal | null,
   ticket: BatchTicket | null = null,
 ): Promise<ResponseOf<typeof produceMethod>> {
-  if (!request.isLarge) guardOfQueue(partition, sender)?.checkBatch(request.batch);
-  const bytes = detachFromBuffer(request.batch);
+  const copier = request.isLarge ? null : copierOfQueue(partition, sender);
+  const bytes = detachFromBuffer(copier?.convert(request.batch) ?? request.batch);
   if (request.acks === "leader") {
     // A batch that only the leader acknowledges must not have sequence numbers. If such a batch
     // were lost, all later batches would be rejected as out of order, and the producer would get no
@@ -178,9 +178,9 @@ export async function appendChecked(
 }
 
 /** The batches of streams are not opened again, which would double the cost of decompressing them. */
-function guardOfQueue(partition: ServedPartition, sender: Principal | null) {
+function copierOfQueue(partition: ServedPartition, sender: Principal | null): RerunCopier | null {
   return sender?.kind === "user" && partition.isUntilDone()
-    ? rerunGuardFor(partition, sender)
+    ? rerunCopierFor(partition, sender)
     : null;
 }
 

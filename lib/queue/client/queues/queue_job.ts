@@ -7,7 +7,7 @@ import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
 import { SENT_HEADER } from "../../protocol/jobs/job_messages.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/jobs/work.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { ONLY_GROUP_HEADER } from "../../protocol/jobs/only_group.ts";
+import { COPY_GROUP_HEADER, ONLY_GROUP_HEADER } from "../../protocol/jobs/only_group.ts";
 import { RERUN_OF_HEADER } from "../../protocol/jobs/reruns.ts";
 import { childHeaderIn, PARENT_HEADER } from "../../protocol/jobs/parent_link.ts";
 import type { ChildJob, ChildOutcomes } from "../steps/child_job.ts";
@@ -34,6 +34,7 @@ const OPTION_HEADERS = [
   EXPIRES_HEADER,
   PARENT_HEADER,
   ONLY_GROUP_HEADER,
+  COPY_GROUP_HEADER,
   RERUN_OF_HEADER,
   SENT_HEADER,
 ];

@@ -3,7 +3,11 @@
 import { EMPTY_BYTES, hexOf } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/text/visible.ts";
-import { ONLY_GROUP_HEADER, onlyGroupHeader } from "../../protocol/jobs/only_group.ts";
+import {
+  COPY_GROUP_HEADER,
+  ONLY_GROUP_HEADER,
+  onlyGroupHeader,
+} from "../../protocol/jobs/only_group.ts";
 import { PARENT_HEADER } from "../../protocol/jobs/parent_link.ts";
 import { RERUN_OF_HEADER, RERUN_TAG } from "../../protocol/jobs/reruns.ts";
 import { QUEUE_DELAY_HEADER } from "../../protocol/sqs/sqs.ts";
@@ -25,6 +29,7 @@ const DROPPED_HEADERS = [
   QUEUE_DELAY_HEADER,
   PARENT_HEADER,
   ONLY_GROUP_HEADER,
+  COPY_GROUP_HEADER,
   RERUN_OF_HEADER,
   "traceparent",
   "tracestate",

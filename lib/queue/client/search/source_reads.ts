@@ -210,7 +210,8 @@ function jobOf(entry: HistoryEntry, offset: number | undefined): SearchedJob {
     runMs,
     successor: summary.successor,
     deathStamp: null,
-    isImitation: input === "kept" && imitatesRerun(id, headers, topic),
+    // A shortened entry still has its small headers.
+    isImitation: (input === "kept" || input === "shortened") && imitatesRerun(id, headers, topic),
     isReported: false,
     entry,
   };

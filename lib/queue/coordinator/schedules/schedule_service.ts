@@ -27,7 +27,8 @@ import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
 import { CronTicks } from "./cron.ts";
 import { areSameDefinitions, type ScheduleTable, type StoredSchedule } from "./schedule_table.ts";
 import { planningTime, type Scheduler } from "./scheduler.ts";
-import { isRerunMessage } from "../../protocol/jobs/reruns.ts";
+import { headersOfCopy } from "../../protocol/jobs/reruns.ts";
+import { addsOnlyCopies } from "../../access/rerun_permission.ts";
 
 export interface ScheduleServiceOptions {
   readonly access: Access;
@@ -58,10 +59,10 @@ export function serveSchedules(options: ScheduleServiceOptions): void {
       return await run(await contextOf(options, partition, request.topic), request, call);
     });
   handle(setScheduleMethod, (context, request, { principal }) => {
-    if (isRerunMessage(request.definition.headers, request.topic)) {
-      options.access.authorize(principal, "consume", request.topic);
-    }
-    return setSchedule(context, request);
+    const { topic, definition } = request;
+    const isCopy = addsOnlyCopies(options.access, principal, topic, options.clusterLevel());
+    const headers = isCopy ? headersOfCopy(definition.headers, topic) : definition.headers;
+    return setSchedule(context, { ...request, definition: { ...definition, headers } });
   });
   handle(listSchedulesMethod, listSchedules);
   handle(deleteScheduleMethod, deleteSchedule);

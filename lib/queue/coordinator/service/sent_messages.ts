@@ -33,7 +33,8 @@ import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { GroupCall } from "./group_call.ts";
 import { withOriginsOfSender } from "./sender_keys.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
-import { isRerunMessage } from "../../protocol/jobs/reruns.ts";
+import { headersOfCopy } from "../../protocol/jobs/reruns.ts";
+import { addsOnlyCopies } from "../../access/rerun_permission.ts";
 
 export interface SentMessagesOptions {
   readonly clock: Clock;
@@ -41,6 +42,8 @@ export interface SentMessagesOptions {
   readonly access: Access;
   readonly client: Client;
   readonly topics: TopicDirectory;
+  /** Returns the cluster's feature level, or null if it is not known yet. */
+  readonly clusterLevel: () => number | null;
 }
 
 /** The settings of a child's group are looked up again after this time. */
@@ -60,7 +63,7 @@ export class SentMessages {
     messages: readonly SentMessage[],
     action: string,
   ): Promise<readonly SentMessage[]> {
-    const { access } = this.options;
+    const { access, clusterLevel } = this.options;
     const exceeded = exceededSendLimit(
       messages.length,
       bytesOfAllSent(messages),
@@ -69,17 +72,16 @@ export class SentMessages {
     if (exceeded !== null) throw new TrilogError("message_too_large", `${action}: ${exceeded}`);
     for (const [topic, ofTopic] of Map.groupBy(messages, ({ topic }) => topic)) {
       access.authorize(principal, "produce", topic);
-      if (ofTopic.some(({ headers }) => isRerunMessage(headers, topic))) {
-        access.authorize(principal, "consume", topic);
-      }
       const problem = await this.problemOfTopic(topic, ofTopic);
       if (problem !== null) throw new TrilogError("invalid_argument", `${action}: ${problem}`);
     }
-    return messages.map((message) =>
-      message.headers.some(({ key }) => OWN_HEADERS.includes(key))
-        ? { ...message, headers: message.headers.filter(({ key }) => !OWN_HEADERS.includes(key)) }
-        : message
-    );
+    return messages.map((message) => {
+      if (message.headers.length === 0) return message;
+      const { topic } = message;
+      const headers = message.headers.filter(({ key }) => !OWN_HEADERS.includes(key));
+      const isCopy = addsOnlyCopies(access, principal, topic, clusterLevel());
+      return { ...message, headers: isCopy ? headersOfCopy(headers, topic) : headers };
+    });
   }
 
   /**

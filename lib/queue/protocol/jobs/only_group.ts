@@ -7,6 +7,11 @@ import { displayText, utf8 } from "../../../base/encoding/bytes.ts";
  * would otherwise make every group skip the message.
  */
 export const ONLY_GROUP_HEADER = "trilog-only-group";
+/**
+ * It reserves a job in the same way, but never makes it a rerun. Brokers write it over the name of
+ * the other header, so both names must have the same length.
+ */
+export const COPY_GROUP_HEADER = "trilog-copy-group";
 
 export interface Header {
   readonly key: string;
@@ -22,9 +27,13 @@ export function onlyGroupHeader({ topic, group }: Reader): Header {
   return { key: ONLY_GROUP_HEADER, value: utf8(`${topic}/${group}`) };
 }
 
-/** Returns the group for which a message of a topic is reserved, or null. */
+/** Returns the group that {@link ONLY_GROUP_HEADER} names for a message of a topic, or null. */
 export function onlyGroupOf(headers: readonly Header[], topic: string): string | null {
-  const value = headers.findLast(({ key }) => key === ONLY_GROUP_HEADER)?.value ?? null;
+  return groupIn(headers.findLast(({ key }) => key === ONLY_GROUP_HEADER), topic);
+}
+
+function groupIn(header: Header | undefined, topic: string): string | null {
+  const value = header?.value ?? null;
   if (value === null) return null;
   const text = displayText(value);
   return text.startsWith(`${topic}/`) ? text.slice(topic.length + 1) : null;
@@ -34,5 +43,7 @@ export function isForOtherGroup(
   { headers }: { readonly headers: readonly Header[] },
   reader: Reader,
 ): boolean {
-  return (onlyGroupOf(headers, reader.topic) ?? reader.group) !== reader.group;
+  const header = headers
+    .findLast(({ key }) => key === ONLY_GROUP_HEADER || key === COPY_GROUP_HEADER);
+  return (groupIn(header, reader.topic) ?? reader.group) !== reader.group;
 }

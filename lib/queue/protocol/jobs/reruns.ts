@@ -3,7 +3,7 @@
 import * as t from "../../../base/encoding/codec.ts";
 import { RETIRED_JOBS_LEVEL, WORKFLOWS_LEVEL } from "../../../base/levels.ts";
 import { method, partitionFields } from "../method.ts";
-import { type Header, onlyGroupOf } from "./only_group.ts";
+import { COPY_GROUP_HEADER, type Header, ONLY_GROUP_HEADER, onlyGroupOf } from "./only_group.ts";
 import { ID_HEADER } from "./job_ids.ts";
 import { displayText } from "../../../base/encoding/bytes.ts";
 
@@ -41,12 +41,24 @@ export function stemOfJob(job: { readonly id: string | null; readonly isImitatio
   return job.isImitation ? null : stemOfRerun(job.id);
 }
 
-/** Returns whether a message would count as a rerun, which only the consumers of its topic may add. */
+/**
+ * Returns whether a message could count as a rerun, which only the consumers of its topic may add.
+ * Every header is considered, because a history may omit the last one of a name.
+ */
 export function isRerunMessage(headers: readonly Header[], topic: string): boolean {
-  return onlyGroupOf(headers, topic) !== null &&
+  return headers.some((header) => onlyGroupOf([header], topic) !== null) &&
     headers.some(({ key, value }) =>
       key === ID_HEADER && stemOfRerun(value && displayText(value)) !== null
     );
+}
+
+/** Returns the headers with which a message runs in the same group, but is no rerun. */
+export function headersOfCopy(headers: readonly Header[], topic: string): readonly Header[] {
+  if (!isRerunMessage(headers, topic)) return headers;
+  return headers.map(({ key, value }) => ({
+    key: key === ONLY_GROUP_HEADER ? COPY_GROUP_HEADER : key,
+    value,
+  }));
 }
 
 export const RETIREMENT_OBSTACLES = [

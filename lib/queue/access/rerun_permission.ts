@@ -1,0 +1,23 @@
+/**
+ * This module decides whose reruns count as such. A repair skips a dead job that has a rerun, so a
+ * user who may only produce could otherwise hide any dead job from it. Such a user's rerun is stored
+ * as a copy instead of being refused, because programs copy whole queues with that permission.
+ */
+
+import { WORKFLOWS_LEVEL } from "../../base/levels.ts";
+import type { Access, Principal } from "./access.ts";
+
+/**
+ * Returns whether the reruns that a sender adds to a topic become copies. `level` is the cluster's
+ * feature level, or null if it is not known yet.
+ */
+export function addsOnlyCopies(
+  access: Pick<Access, "allows">,
+  sender: Principal | null,
+  topic: string,
+  level: number | null,
+): boolean {
+  // At a lower level the id alone makes a rerun, and some servers may not know a copy's header.
+  if (level !== null && level < WORKFLOWS_LEVEL) return false;
+  return sender?.kind === "user" && !access.allows(sender, "consume", topic);
+}

@@ -1,0 +1,122 @@
+/** These tests check the reruns that a user who may only produce copies into a queue. */
+
+import { assertEquals, assertThrows } from "@std/assert";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
+import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
+import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { addsOnlyCopies } from "../../../lib/queue/access/rerun_permission.ts";
+import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
+import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
+import { CorruptBatchError } from "../../../lib/queue/batch/varint.ts";
+import { RerunCopier } from "../../../lib/queue/broker/produce/rerun_copies.ts";
+import { onlyGroupHeader } from "../../../lib/queue/protocol/jobs/only_group.ts";
+import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
+import { PASSWORD, World } from "../../cli/backup/world.ts";
+
+const DEAD = { state: "dead" };
+const QUIET = { onError() {} };
+const RESERVED = [onlyGroupHeader({ topic: "pay", group: "pay" })];
+const LARGE = JSON.stringify("x".repeat(1_200_000));
+
+const labelled = (id) => [...RESERVED, { key: "trilog-id", value: utf8(id) }];
+
+/** Starts a queue whose job `a` is dead. `shop` may only produce to it, and `ran` lists the other jobs. */
+async function withDeadJob() {
+  const world = await World.start(1, { managers: 1, brokers: 1 });
+  const verifiers = verifiersOf(PASSWORD, () => new Uint8Array(16), MIN_ITERATIONS);
+  for (const [user, right] of [["root", "admin"], ["shop", "produce"]]) {
+    const grants = [{ right, topics: "*" }, { right: "consume", topics: "source" }];
+    await world.ask(addUserMethod, { requestId: user, user, verifiers, grants });
+    await world.cluster.run(500);
+    world.logIn("root");
+  }
+  const root = world.client;
+  const queue = root.queue("pay", { history: true, retries: 0 });
+  const ran = [];
+  const worker = queue.process(
+    (job) => job.data === "charge" ? Promise.reject("no") : void ran.push(job.id),
+    QUIET,
+  );
+  await world.settle(queue.add("charge", { id: "a" }));
+  await world.cluster.run(1_000);
+  world.logIn("shop");
+  const stop = () => world.settle(worker.stop());
+  return { world, root, shop: world.client, queue, ran, [Symbol.asyncDispose]: stop };
+}
+
+Deno.test("a user who may only produce copies reruns, which run and hide no dead job", async () => {
+  await using app = await withDeadJob();
+  const { world, root, shop, queue, ran } = app;
+  await world.settle(root.alterTopic("pay", { maxMessageBytes: 2_000_000 }));
+  const producer = shop.producer({ compression: "lz4" });
+  const ids = [];
+  const nextId = () => ids[ids.push(`a~rerun-${ids.length}`) - 1];
+  const add = (value) => shop.enqueue("pay", value, { id: nextId(), headers: RESERVED });
+  await world.settle(shop.enqueue("pay", "1", { id: nextId() }));
+  // Jobs that are added at the same time share a request.
+  await world.settle(Promise.all([add("1"), add("1"), add("1")]));
+  for (const value of [JSON.stringify("x".repeat(1_000)), LARGE]) {
+    await world.settle(add(value));
+    await world.settle(shop.enqueue("pay", value, { headers: labelled(nextId()) }));
+    await world.settle(producer.send("pay", { value, headers: labelled(nextId()) }));
+  }
+  await world.cluster.run(3_000);
+  assertEquals(ran.toSorted(), ids.toSorted());
+  assertEquals(await world.settle(queue.retry(DEAD)), 1);
+  await world.cluster.run(3_000);
+  const { added, retired } = await world.settle(queue.rerun(DEAD));
+  assertEquals([added, retired], [1, 1]);
+});
+
+Deno.test("a copied rerun runs only in its group, and an authorised one replaces its job", async () => {
+  await using app = await withDeadJob();
+  const { world, root, shop, queue, ran } = app;
+  const headers = [onlyGroupHeader({ topic: "pay", group: "audit" })];
+  await world.settle(shop.enqueue("pay", "1", { id: "a~audit~rerun-x", headers }));
+  await world.settle(root.enqueue("pay", "1", { id: "a~rerun-y", headers: RESERVED }));
+  await world.cluster.run(3_000);
+  assertEquals(ran, ["a~rerun-y"]);
+  assertEquals(await world.settle(queue.retry(DEAD)), 0);
+});
+
+Deno.test("a schedule and a job's message become copies too", async () => {
+  await using app = await withDeadJob();
+  const { world, root, shop, queue, ran } = app;
+  const yearly = { cron: "@yearly", headers: labelled("a~rerun-x") };
+  const { headers } = await world.settle(shop.schedules("pay").set("yearly", yearly));
+  assertEquals(headers.map(({ key }) => key), ["trilog-copy-group", "trilog-id"]);
+  await world.settle(root.queue("source", { steps: true }).add(1));
+  const source = shop.queue("source", { steps: true });
+  const worker = source.process((job) =>
+    job.send("pay", 1, { id: "a~rerun-y", headers: RESERVED })
+  );
+  await world.cluster.run(3_000);
+  await world.settle(worker.stop());
+  assertEquals(ran, ["a~rerun-y"]);
+  assertEquals(await world.settle(queue.retry(DEAD)), 1);
+});
+
+Deno.test("a copy differs from its batch only in the names of the reserving headers", () => {
+  const copier = new RerunCopier("pay");
+  const messages = [[{ key: "k", value: null }, ...RESERVED, ...labelled("a~rerun-x")], RESERVED];
+  for (const compression of ["none", "gzip", "snappy", "lz4", "zstd"]) {
+    const builder = new BatchBuilder();
+    for (const headers of messages) builder.add(utf8("key"), new Uint8Array(500), 7, headers);
+    const batch = builder.finish({ compression, producerId: 3, producerEpoch: 1, baseSequence: 5 });
+    const copy = copier.convert(batch);
+    const { crc, sizeBytes } = validateBatch(batch);
+    assertEquals({ ...validateBatch(copy), crc, sizeBytes }, validateBatch(batch));
+    const [rerun, other] = recordsOf(batch);
+    const headers = rerun.headers
+      .map(({ key, value }) => ({ key: key.replace("only", "copy"), value }));
+    assertEquals([...recordsOf(copy)], [{ ...rerun, headers }, other]);
+    batch[17] ^= 1;
+    assertThrows(() => copier.convert(batch), CorruptBatchError);
+  }
+});
+
+Deno.test("reruns stay unchanged while older servers may run, but not while that is unknown", () => {
+  const at = (level) => addsOnlyCopies({ allows: () => false }, { kind: "user" }, "pay", level);
+  assertEquals([at(SIXTH_LEVEL), at(null)], [false, true]);
+});
