@@ -4,7 +4,7 @@ import { assertEquals, assertGreater } from "@std/assert";
 import { isBroken, type Link, linksOf } from "../clients/docs/links.ts";
 import { ROOT } from "../clients/docs/page.ts";
 import { outputOf } from "../support/programs.ts";
-import { hasSources, RELEASES } from "./builds.ts";
+import { hasSources, RELEASES } from "../releases/builds.ts";
 
 const release = RELEASES.at(-1)!;
 
