@@ -3,6 +3,7 @@
 import { join } from "@std/path";
 import type { Harness, RunningProcess } from "../e2e/harness.ts";
 import { findProgram, findPython } from "../support/programs.ts";
+import { kcatFlags } from "./kafka/kcat.ts";
 
 /**
  * A script that prints `PARTITION OFFSET` for each message of topic `t`. It takes its settings as
@@ -60,7 +61,8 @@ function consumerCommand(client: string, servers: string, group: string): readon
     case "kcat":
       return [
         program!,
-        ...["-b", servers, "-G", group, "-u", "-f", "%p %o\\n"],
+        ...kcatFlags(servers),
+        ...["-G", group, "-u", "-f", "%p %o\\n"],
         ...["-X", "auto.offset.reset=earliest", "-X", "session.timeout.ms=6000"],
         ...["-X", "heartbeat.interval.ms=500", "-X", "auto.commit.interval.ms=200", "t"],
       ];

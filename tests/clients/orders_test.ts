@@ -8,6 +8,7 @@ import { join, toFileUrl } from "@std/path";
 import { eventually, freeAddress, type Harness, ROOT, skippedIf } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
 import { findProgram } from "../support/programs.ts";
+import { kcatFlags } from "./kafka/kcat.ts";
 
 const kcat = findProgram("kcat", ["kcat"], ["-V"]);
 
@@ -81,7 +82,11 @@ class Shop {
   }
 
   async kcat(args: string[], input = "") {
-    const result = await this.harness.runWith(kcat!, ["-b", `${this.addresses}`, ...args], input);
+    const result = await this.harness.runWith(
+      kcat!,
+      [...kcatFlags(this.addresses), ...args],
+      input,
+    );
     assertEquals(result.code, 0, result.stderr);
     return result.stdout;
   }

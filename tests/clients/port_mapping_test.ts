@@ -8,6 +8,7 @@ import { join } from "@std/path";
 import { eventually, type Harness, ROOT } from "../e2e/harness.ts";
 import { findProgram } from "../support/programs.ts";
 import { ContainerNetwork, type Namespace, withContainers } from "./container_network.ts";
+import { kcatFlags } from "./kafka/kcat.ts";
 
 const kcat = findProgram("kcat", ["kcat"], ["-V"]);
 const curl = findProgram("curl");
@@ -72,8 +73,7 @@ class Clients {
   }
 
   private kcat(words: readonly string[], input = ""): Promise<string> {
-    // Without -E, kcat exits if a killed server refuses it before it has tried the others.
-    return this.namespace.runOk([kcat!, "-E", "-b", this.bootstrap, ...words], input);
+    return this.namespace.runOk([kcat!, ...kcatFlags(this.bootstrap), ...words], input);
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { join } from "@std/path";
 import { type Harness, sleep } from "../../e2e/harness.ts";
+import { kcatFlags } from "./kcat.ts";
 
 /** The number of distinct keys, which messages use in round-robin order. */
 export const KEYS = 100;
@@ -92,7 +93,7 @@ export function kcatClient(
     `sasl.password=${login.password}`,
   ].flatMap((setting) => ["-X", setting]);
   const run = (args: readonly string[], input?: readonly string[], pauseMs?: number) =>
-    output(harness, [kcat, "-b", servers, ...secure, ...args], input, pauseMs);
+    output(harness, [kcat, ...kcatFlags(servers), ...secure, ...args], input, pauseMs);
   return {
     codecs: ALL_CODECS,
     isIdempotent: true,
