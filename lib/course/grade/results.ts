@@ -3,6 +3,7 @@
 import { listed } from "../../base/text/listed.ts";
 import type { Recording } from "../../verify/failure/recording.ts";
 import type { Language } from "../languages/language.ts";
+import { LEADING_COLUMNS } from "./leading_columns.ts";
 import { OWN_FOLDER, repeatCommand } from "./repeat_command.ts";
 
 /**
@@ -143,21 +144,31 @@ export function notGradedReason({ marks }: GradedSubmission): string | null {
 /**
  * Returns a CSV table with one row per submission. A row has 1 or 0 for each scenario (passed or
  * failed), and the sum of those numbers. A scenario that was not graded leaves its cell and the sum
- * empty, and the table then has a last column with the reason.
+ * empty. Scripts look for the sum both at the position of `passed` and in the last column, so
+ * `total` repeats it.
  */
 export function csvOf(graded: readonly GradedSubmission[]): string {
   const names = graded[0]?.marks.map(({ name }) => name) ?? [];
-  const hasReasons = graded.some((submission) => notGradedReason(submission) !== null);
+  const leading = names.filter((name) => LEADING_COLUMNS.has(name));
+  const trailing = names.filter((name) => !LEADING_COLUMNS.has(name));
   const rows = graded.map((submission) => {
-    const marks = submission.marks.map(({ passed, notGraded }) => notGraded ? "" : Number(passed));
+    const cellOf = (scenario: string) => {
+      const { passed, notGraded } = submission.marks[names.indexOf(scenario)];
+      return notGraded ? "" : Number(passed);
+    };
     const reason = notGradedReason(submission);
     const sum = reason === null ? passedCount(submission) : "";
-    return [submission.name, ...marks, sum, ...hasReasons ? [reason ?? ""] : []];
+    return [
+      submission.name,
+      ...leading.map(cellOf),
+      sum,
+      ...trailing.map(cellOf),
+      reason ?? "",
+      sum,
+    ];
   });
-  return csvText([
-    ["submission", ...names, "passed", ...hasReasons ? ["not graded"] : []],
-    ...rows,
-  ]);
+  const header = ["submission", ...leading, "passed", ...trailing, "not graded", "total"];
+  return csvText([header, ...rows]);
 }
 
 /**

@@ -269,8 +269,9 @@ export function copySubmission(submission: Submission, to: string): string | nul
   try {
     const files = submission.files();
     copySources(files.filter(isSource), to);
+    // Every loose `.ts` file is a student's and earns a mark. Another may be the teacher's program.
     const isNoRaft = isLoose && files.length === 1 && entries.raft.length === 1 &&
-      !definesRaft(files[0]);
+      files[0].path !== RAFT_FILE && !definesRaft(files[0]);
     if (!isNoRaft) return null;
     const missing = DEFINED_NAMES[languageOf(files[0].path)];
     return `the file is no Raft, because it does not define ${missing}`;

@@ -3,6 +3,24 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { gradesPage } from "../../../lib/course/grade/page.ts";
 import { csvOf, type GradedSubmission, gradescopeOf } from "../../../lib/course/grade/results.ts";
+import { assignments } from "../../../lib/course/scenarios/assignments.ts";
+import RELEASED from "./scenarios_of_0.7.0.json" with { type: "json" };
+
+Deno.test("grades.csv has the columns of 0.7.0 at their positions, and ends with the sum", () => {
+  const all = Object.keys(RELEASED);
+  for (const chosen of [all, all.toReversed(), ...all.map((name) => [name])]) {
+    const names = chosen.flatMap((assignment) => assignments[assignment].map(({ name }) => name));
+    const marks = names.map((name, at) => ({ name, passed: at % 3 === 0, notGraded: false }));
+    const [header, row] = csvOf([{ name: "ann", marks }]).trim().split("\r\n")
+      .map((line) => line.split(/,(?! )/).map((cell) => cell.replaceAll('"', "")));
+    const released = ["submission", ...chosen.flatMap((name) => RELEASED[name]), "passed"];
+    assertEquals(header.slice(0, released.length), released);
+    const cells = names.map((name) => row[header.indexOf(name)]);
+    assertEquals(cells, marks.map(({ passed }) => passed ? "1" : "0"));
+    const sum = `${marks.filter(({ passed }) => passed).length}`;
+    assertEquals([row[released.length - 1], row.at(-1)], [sum, sum]);
+  }
+});
 
 Deno.test("results are written in formats that spreadsheets and Gradescope can read", () => {
   const mark = {
@@ -31,7 +49,8 @@ Deno.test("results are written in formats that spreadsheets and Gradescope can r
   ];
   assertEquals(
     csvOf(graded),
-    `\uFEFFsubmission,agreement,passed\r\n"'=Ada ""A"", L.",1,1\r\nJosé,0,0\r\n`,
+    "\uFEFFsubmission,passed,agreement,not graded,total\r\n" +
+      `"'=Ada ""A"", L.",1,1,,1\r\nJosé,0,0,,0\r\n`,
   );
   assertStringIncludes(gradesPage(graded), "with the seeds 2 to 6.");
   const extra_data = { first_seed: 2, seeds: 5 };
@@ -56,7 +75,7 @@ Deno.test("a scenario that was not graded has an empty cell, a reason and no sco
   ];
   assertEquals(
     csvOf(graded),
-    "\uFEFFsubmission,a,passed,not graded\r\nann,1,1,\r\nbob,,,no files\r\n",
+    "\uFEFFsubmission,passed,a,not graded,total\r\nann,1,1,,1\r\nbob,,,no files,\r\n",
   );
   assertEquals(gradescopeOf(graded[1]).tests, [
     { name: "log: a", max_score: 1, status: "failed", output: "not graded: no files" },

@@ -106,12 +106,16 @@ Deno.test("a class whose file names only resemble an export keeps a row for each
 
 Deno.test("a Raft is recognised by its content where its name does not tell", () => {
   const files = { "ann/raft (1).ts": RAFT, "bob/a.ts": RAFT, "bob/b.ts": RAFT, "cyd.ts": RAFT };
-  assertEquals(rowsOf({ ...files, "codec.ts": "// make sure" }), [
+  assertEquals(rowsOf({ ...files, "plot.js": "// make sure" }), [
     "ann: raft.ts",
     "bob: it is unclear which of a.ts and b.ts is the solution; keep only one",
-    "codec: the file is no Raft, because it does not define the function make",
     "cyd: raft.ts",
+    "plot: the file is no Raft, because it does not define the function make",
   ]);
+});
+
+Deno.test("a loose .ts file without a Raft is graded, so that its cells hold zeros", () => {
+  assertEquals(rowsOf({ "bob.ts": "// to do" }), ["bob: raft.ts"]);
 });
 
 Deno.test("an untouched starter yields to another solution, and an ignored one is named", () => {

@@ -24,7 +24,11 @@ Deno.test("a class in three languages gets one table", { ignore }, async () => {
     "python",
     "typescript",
   ]);
-  assertEquals(csv.trim().split("\r\n").slice(1), ["ann,1,1,1,3", "bob,1,1,1,3", "eve,1,1,1,3"]);
+  assertEquals(csv.trim().split("\r\n").slice(1), [
+    "ann,1,1,3,1,,3",
+    "bob,1,1,3,1,,3",
+    "eve,1,1,3,1,,3",
+  ]);
 });
 
 Deno.test("both languages install snapshots, and only Python has leases", { ignore }, async () => {
