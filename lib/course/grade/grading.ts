@@ -34,13 +34,7 @@ import {
   ungradedScenario,
 } from "./results.ts";
 import { partOf, type Selection, selectScenarios, selectSubmissions } from "./selection.ts";
-import {
-  ambiguityOf,
-  classWarning,
-  copySubmission,
-  type Submission,
-  submissionsIn,
-} from "./submissions.ts";
+import { ambiguityOf, copySubmission, type Submission, submissionsIn } from "./submissions.ts";
 import { summaryOf } from "./summary.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
@@ -109,9 +103,7 @@ export async function grade(
 ): Promise<GradedSubmission[]> {
   const { assignments, playerSource, languages } = await course();
   const starters = Object.values(languages).flatMap(({ starter }) => Object.values(starter));
-  const found = submissionsIn(folder, options.out, starters);
-  const warning = classWarning(folder, found);
-  if (warning !== null) warn(warning);
+  const found = submissionsIn(folder, options.out, starters, warn);
   const submissions = selectSubmissions(found, options.submission ?? []);
   const selected = selectScenarios(
     assignments,

@@ -49,6 +49,7 @@ export interface Submission extends Omit<EntryModules, "files"> {
   readonly aliases?: readonly string[];
   /** Whether it consists of loose source files, which need not be all that the student handed in. */
   readonly isLoose?: boolean;
+  readonly isFolder?: boolean;
   /** The reason why nothing of the submission can be graded, or null. */
   readonly problem: string | null;
 }
@@ -62,27 +63,125 @@ const TEACHER_FILE =
 const NO_MODULES = { files: () => [], entries: { raft: [], keyValue: [] }, ignored: [] };
 const MAX_NAMED_FILES = 5;
 
+/** What the search for submissions needs besides a folder. */
+interface Search {
+  /** The folder for the results. */
+  readonly out: string | null;
+  /** The texts of the starter files. */
+  readonly starters: readonly string[];
+  readonly warn: (line: string) => void;
+}
+
 /**
  * Returns the submissions in a folder, sorted by file name. `out` is the folder for the results,
- * and `starters` are the texts of the starter files. Throws `invalid_argument` if no submission has
- * an entry module.
+ * and `starters` are the texts of the starter files. `warn` receives a line if it is a guess whether
+ * a folder holds one student or a class. Throws `invalid_argument` if no submission has an entry
+ * module.
  */
 export function submissionsIn(
   folder: string,
   out: string | null = null,
   starters: readonly string[] = [],
+  warn: (line: string) => void = () => {},
 ): Submission[] {
-  const all = entriesOf(folder).filter(({ name }) => !isToolOutput(name));
-  if (isOneSubmission(folder, all)) {
-    return [inspect(basename(Deno.realPathSync(folder)), folder, starters)];
+  const search = { out, starters, warn };
+  const found = isOneSubmission(folder)
+    ? [{ ...inspect(basename(Deno.realPathSync(folder)), folder, starters), isFolder: true }]
+    : membersOf(folder, search);
+  const wrapped = wrappedClass(found, search);
+  if (wrapped !== null) {
+    warn(
+      `${wrapped.folder} is graded as a class, because it holds several solutions; ` +
+        "if it is one student's, keep only one",
+    );
+    return wrapped.rows;
   }
+  if (found.some(({ path, problem }) => path === folder || problem === null)) return found;
+  const example = found.length === 0 ? "" : ` (${found[0].name}: ${found[0].problem})`;
+  const reason = `the folder contains no ${ENTRY_NAMES}, no subfolder or zip file ` +
+    `with such a file, and no other source file${example}`;
+  throw new TrilogError("invalid_argument", `Cannot grade ${folder}: ${reason}`);
+}
+
+interface WrappedClass {
+  /** The folder that holds the students' submissions. */
+  readonly folder: string;
+  /** Those submissions, and the entries around the folder, none of which can be graded. */
+  readonly rows: Submission[];
+}
+
+/** Returns the class in one of the submissions, provided that no other one can be graded. */
+function wrappedClass(found: readonly Submission[], search: Search): WrappedClass | null {
+  const classes = found.flatMap((wrapper) => {
+    const rows = found.filter((one) => !isArchiveOf(one, wrapper));
+    const isAlone = rows.every((one) => one === wrapper || one.problem !== null);
+    const inner = isAlone && wrapper.isFolder ? classIn(wrapper, search) : null;
+    if (inner === null) return [];
+    const beside = (one: Submission) =>
+      inner.rows.some(({ name }) => name === one.name)
+        ? { ...one, name: `${basename(one.path)} beside ${wrapper.name}` }
+        : one;
+    return [{ ...inner, rows: rows.flatMap((one) => one === wrapper ? inner.rows : beside(one)) }];
+  });
+  return classes.length === 1 ? classes[0] : null;
+}
+
+/** A folder holds a class if it has no entry module of its own, and several members hold a Raft. */
+function classIn(wrapper: Submission, search: Search): WrappedClass | null {
+  const rows = membersOf(wrapper.path, search);
+  const solutions = rows.filter((one) =>
+    holdsRaft(one) && !rows.some((other) => isArchiveOf(one, other))
+  );
+  if (isOneSubmission(wrapper.path)) {
+    warnOfLeftOut(wrapper, solutions, search);
+    return null;
+  }
+  return solutions.length > 1 ? { folder: wrapper.path, rows } : wrappedClass(rows, search);
+}
+
+/** An archive that was unpacked in place only repeats the folder of its name. */
+function isArchiveOf({ path }: Submission, folder: Submission): boolean {
+  return folder.isFolder === true && ARCHIVE.test(path) &&
+    path.replace(ARCHIVE, "") === folder.path;
+}
+
+/** A loose file is taken for a Raft whatever it contains, so here its content must confirm that. */
+function holdsRaft({ entries, isLoose, files }: Submission): boolean {
+  return entries.raft.length > 0 &&
+    (!isLoose || unlessForbidden(() => files().some(definesRaft), false));
+}
+
+/** Names the solutions inside a submission that its row does not mention, and that it does not use. */
+function warnOfLeftOut(only: Submission, solutions: readonly Submission[], { warn }: Search): void {
+  const { path, entries, ignored } = only;
+  if (entries.raft.length > 1) return;
+  const files = only.files();
+  const entry = files.find((file) => file.path === entries.raft[0]);
+  const isUsed = (name: string) =>
+    entry === undefined || !definesRaft(entry) || sourceText(entry).includes(`./${name}`);
+  const isLeftOut = (name: string) =>
+    SOURCE_FILE.test(name)
+      ? files.some((file) => file.path === name) && !isEntry(name) && !ignored.includes(name) &&
+        !isUsed(name)
+      : !entry?.path.startsWith(`${name}/`);
+  const others = solutions.map((one) => basename(one.path)).filter(isLeftOut);
+  if (others.length === 0) return;
+  warn(
+    `${path} is graded as one submission, without the solutions in ${someOf(others)}; ` +
+      "if it holds a class, move its own source files into a subfolder",
+  );
+}
+
+/** Returns the submissions that a folder has if it holds a class. */
+function membersOf(folder: string, { out, starters }: Search): Submission[] {
+  const all = entriesOf(folder).filter(({ name }) => !isToolOutput(name));
   const entries = all.filter(({ name, isFile }) =>
     !(isFile ? NO_SUBMISSION.test(name) : isResults(join(folder, name), out))
   );
   const students = [
     ...uploadsByStudent(folder, all.filter(({ isFile }) => isFile).map(({ name }) => name)),
   ];
-  const found = entries.flatMap((entry): Submission[] => {
+  return entries.flatMap((entry): Submission[] => {
     const [name, path] = [nameOf(entry, entries), join(folder, entry.name)];
     if (entry.isSymlink) {
       const problem = "it is a symbolic link, which the grader does not follow";
@@ -93,6 +192,7 @@ export function submissionsIn(
       if (entry.isFile && TEACHER_FILE.test(entry.name)) return [];
       return [{
         ...inspect(name, path, starters),
+        isFolder: entry.isDirectory,
         isLoose: entry.isFile && SOURCE_FILE.test(path),
       }];
     }
@@ -108,18 +208,14 @@ export function submissionsIn(
     const submission = inspect(single ?? (isTaken ? name : student), path, starters, list);
     return [{ ...submission, aliases, isLoose: true }];
   });
-  if (found.some(({ problem }) => problem === null)) return found;
-  const example = found.length === 0 ? "" : ` (${found[0].name}: ${found[0].problem})`;
-  const reason = `the folder contains no ${ENTRY_NAMES}, no subfolder or zip file ` +
-    `with such a file, and no other source file${example}`;
-  throw new TrilogError("invalid_argument", `Cannot grade ${folder}: ${reason}`);
 }
 
 /**
  * An entry module in a folder makes it one student's. If that module is not one of the TypeScript
  * starter, and TypeScript submissions lie beside it, it is only another student's single file.
  */
-function isOneSubmission(folder: string, entries: readonly Deno.DirEntry[]): boolean {
+function isOneSubmission(folder: string): boolean {
+  const entries = entriesOf(folder);
   const starterNames = [RAFT_FILE, KV_FILE];
   if (entries.some(({ name }) => starterNames.includes(name))) return true;
   // A Go module from another course has its raft.go in a subfolder.
@@ -130,47 +226,6 @@ function isOneSubmission(folder: string, entries: readonly Deno.DirEntry[]): boo
       ? starterNames.some((starter) => existsSync(join(folder, name, starter)))
       : name.endsWith(".ts") && !isEntry(name) && !NO_SUBMISSION.test(name))
   );
-}
-
-/**
- * Returns a warning if a folder is graded as one submission although it may hold a class. Either a
- * file with a standard name lies among the students, or an export has wrapped them in a subfolder.
- */
-export function classWarning(folder: string, found: readonly Submission[]): string | null {
-  const [only, ...rest] = found.filter(({ path, problem }) => path === folder || problem === null);
-  if (rest.length > 0 || !Deno.statSync(only.path).isDirectory) return null;
-  const { path, entries } = only;
-  const isGraded = (name: string) =>
-    entries.raft.length === 1 && entries.raft[0].startsWith(`${name}/`);
-  const nested = entriesOf(path).filter(({ name, isDirectory }) =>
-    (isDirectory || ARCHIVE.test(name)) && !isGraded(name) && !isToolOutput(name) &&
-    inspect(name, join(path, name)).entries.raft.length > 0
-  ).map(({ name }) => name);
-  // The only zip file of a folder without an entry module is what is being graded.
-  const files = only.files();
-  const isUnpacked = (name: string) =>
-    ARCHIVE.test(name) && !files.some((file) => file.path === name);
-  const others = [...nested.filter((name) => !isUnpacked(name)), ...looseSolutions(only, files)];
-  if (others.length === 0) return null;
-  const advice = path === folder
-    ? "move its own source files into a subfolder"
-    : "grade that folder";
-  return `${path} is graded as one submission, without the solutions in ${someOf(others)}; ` +
-    `if it holds a class, ${advice}`;
-}
-
-/** Returns the other Rafts at the top of a submission, unless its row names them or it uses them. */
-function looseSolutions(
-  { entries, ignored }: Submission,
-  files: readonly SubmittedFile[],
-): string[] {
-  const entry = files.find(({ path }) => path === entries.raft[0]);
-  if (entry === undefined || !definesRaft(entry)) return [];
-  const text = sourceText(entry);
-  return files.filter(({ path }) =>
-    !path.includes("/") && !isEntry(path) && !ignored.includes(path) && !text.includes(`./${path}`)
-  ).filter((file) => unlessForbidden(() => definesRaft(file), false)).map(({ path }) => path)
-    .sort();
 }
 
 /** Returns whether a folder receives the results of this run, or holds those of an earlier one. */

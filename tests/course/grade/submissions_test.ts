@@ -10,7 +10,6 @@ import { defaultOut } from "../../../lib/course/grade/grading.ts";
 import { selectScenarios, selectSubmissions } from "../../../lib/course/grade/selection.ts";
 import {
   ambiguityOf,
-  classWarning,
   copySubmission,
   submissionsIn,
 } from "../../../lib/course/grade/submissions.ts";
@@ -164,33 +163,57 @@ Deno.test("a zip file is unpacked only inside its copy, and only within the size
   assertEquals(Deno.readTextFileSync(join(target, "ann/raft.ts")), "raft.ts");
 });
 
-Deno.test("a class that a loose raft.ts turns into one submission causes a warning", () => {
-  const files = { "raft.ts": "", "ann/raft.ts": "", "parts/log.ts": "" };
-  const folder = folderWith({ ...files, "bob.zip": zipOf("raft.py") });
-  assertMatch(classWarning(folder, submissionsIn(folder))!, /the solutions in ann and bob.zip;/);
-});
+/** Returns the names of the rows, and the warnings. */
+function classOf(files: Record<string, string | Uint8Array>): [string[], string] {
+  const warnings: string[] = [];
+  const found = submissionsIn(folderWith(files), null, [], (line) => warnings.push(line));
+  return [found.map(({ name }) => name), warnings.join("\n")];
+}
 
-Deno.test("a class of single files or inside a wrapping folder causes a warning, unlike one student", () => {
-  const warningOf = (files: Record<string, string | Uint8Array>) => {
-    const folder = folderWith(files);
-    return classWarning(folder, submissionsIn(folder)) ?? "";
-  };
+Deno.test("a class that a loose raft.ts turns into one submission causes a warning, unlike one student", () => {
+  const warningOf = (files: Record<string, string | Uint8Array>) => classOf(files)[1];
+  const files = { "raft.ts": "", "ann/raft.ts": "", "parts/log.ts": "" };
   assertMatch(
-    warningOf({ "raft.ts": RAFT, "ann.ts": RAFT, "bob.ts": RAFT }),
-    /in ann.ts and bob.ts;/,
+    warningOf({ ...files, "bob.zip": zipOf("raft.py") }),
+    /solutions in ann and bob.zip;/,
   );
   assertMatch(
-    warningOf({
-      "export/ann/raft.ts": RAFT,
-      "export/bob.ts": RAFT,
-      "export/cyd.zip": zipOf("raft.py"),
-    }),
-    /export is graded as one .* in cyd.zip and bob.ts; .* grade that folder/,
+    warningOf({ "export/raft.ts": RAFT, "export/ann.ts": RAFT, "export/bob.ts": RAFT }),
+    /export is graded as one submission, without the solutions in ann.ts and bob.ts;/,
   );
   assertEquals(warningOf({ "raft.ts": 'export { make } from "./a.ts";', "a.ts": RAFT }), "");
-  assertEquals(warningOf({ "ann/upload.zip": zipOf("raft.ts") }), "");
-  assertEquals(warningOf({ "ann/mine.ts": RAFT }), "");
-  assertEquals(warningOf({ "ann.ts": RAFT }), "");
+  assertEquals(warningOf({ "raft.go": "", "raft.py": "", "old/raft.py": "" }), "");
+});
+
+Deno.test("a class inside wrapping folders has a row for each student", () => {
+  for (const wrapper of ["export", "export/lab 1"]) {
+    const [names, warning] = classOf({
+      ...{ [`${wrapper}/ann/raft.ts`]: "", [`${wrapper}/bob.ts`]: RAFT },
+      ...{ [`${wrapper}/cyd/notes.txt`]: "", "__MACOSX/export/raft.ts": "", "roster.csv": "" },
+      "export.zip": zipOf("ann/raft.ts", "bob.ts"),
+    });
+    assertEquals(names, ["ann", "bob", "cyd"]);
+    assertMatch(warning, /^[^\n]*(export|lab 1) is graded as a class[^\n]*$/);
+  }
+  const flat = { "export/ann_1_10_raft.ts": RAFT, "export/bob_2_11_raft.go": "func Make() {}" };
+  assertEquals(classOf(flat)[0], ["ann_1_10_raft", "bob_2_11_raft"]);
+  const zipped = { "export/ann.zip": zipOf("raft.ts"), "export/bob.zip": zipOf("raft.py") };
+  assertEquals(classOf(zipped)[0], ["ann", "bob"]);
+  const beside = { "export/ann.ts": RAFT, "export/bob.ts": RAFT, "ann.pdf": "", "fay.pdf": "" };
+  assertEquals(classOf(beside)[0], ["ann.pdf beside export", "ann", "bob", "fay"]);
+});
+
+Deno.test("a lone student's folder stays one row", () => {
+  const layouts = [
+    { "ann/upload.zip": zipOf("raft.ts") },
+    { "ann/mine.ts": RAFT, "ann/codec.ts": "" },
+    { "ann/hw/src/raft.ts": RAFT, "ann/hw/test.ts": "", "ann/docs/notes.txt": "" },
+    { "ann/src/go.mod": "", "ann/src/raft/raft.go": "", "ann/src/labrpc/labrpc.go": "" },
+    { "ann/hw.zip": zipOf("raft.ts"), "ann/hw/raft.ts": RAFT },
+    { "ann/src/raft.ts": RAFT, "ann/kv/kv.ts": "" },
+    { "ann.ts": RAFT },
+  ];
+  for (const files of layouts) assertEquals(classOf(files), [["ann"], ""]);
 });
 
 Deno.test("an export of Blackboard has one submission for each attempt", () => {
