@@ -11,11 +11,11 @@ export const command = defineCommand({
   name: "grade",
   summary: "grade students' Raft implementations with the course's test scenarios",
   details: [
-    "FOLDER contains one entry per submission: a source file, or a folder or zip file with a",
-    "raft.ts, raft.go, raft.py or kv.ts. FOLDER may also be one submission's folder. TypeScript",
-    "and Go run in a sandbox, and Python runs only with --unsandboxed. A submission passes a",
-    "scenario only if it passes with every seed. An entry that cannot be graded gets a row with",
-    "the reason.",
+    "FOLDER contains one entry per submission: a source file, or a folder or archive (.zip, .tar,",
+    ".tar.gz, .tgz) with a raft.ts, raft.go, raft.py or kv.ts. FOLDER may also be one submission's",
+    "folder. TypeScript and Go run in a sandbox, and Python runs only with --unsandboxed. A",
+    "submission passes a scenario only if it passes with every seed. An entry that cannot be",
+    "graded gets a row with the reason.",
     "The results are an HTML table of submissions and scenarios that shows the failed runs, the\n" +
     "file grades.csv, and one Gradescope file per submission.",
     "An assignment counts as attempted if any submission has a file that can solve it.",

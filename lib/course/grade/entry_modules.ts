@@ -102,7 +102,7 @@ function choose(
 }
 
 function preferred(part: Part, paths: string[]): string[] {
-  // A zip file usually wraps the student's folder in another, which must not change the choice.
+  // An archive usually wraps the student's folder in another, which must not change the choice.
   const top = commonFolder(paths);
   // Earlier releases ignored other languages beside this file.
   if (paths.includes(top + RAFT_FILE)) return [top + RAFT_FILE];

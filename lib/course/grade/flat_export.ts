@@ -27,7 +27,7 @@ export interface Upload {
 const BLACKBOARD_NAME = /^(.+_attempt_\d{4}(?:-\d\d){5})(?:_(.+)|\.txt)$/;
 const CANVAS_NAME = /^(.+?)_(?:LATE_)?(\d+)_(\d+)_(.+)$/i;
 /** Canvas appends a number to a name that the student has used before. */
-const RESUBMISSION = /-\d+(?=\.\w+$)/;
+const RESUBMISSION = /-\d+(?=(\.tar)?\.\w+$)/;
 
 /** Returns the uploads among the files of a folder by student, the newest first. */
 export function uploadsByStudent(folder: string, names: readonly string[]): Map<string, Upload[]> {

@@ -1,11 +1,12 @@
 /**
- * This module lists and copies the files of a submission, which is a folder, a zip file or a single
+ * This module lists and copies the files of a submission, which is a folder, an archive or a single
  * module. This is one of the few files that may use `Deno`.
  */
 
 import { dirname, extname, join } from "@std/path";
 import { unzipSync } from "fflate";
 import { systemErrorReason } from "../../terminal/system_errors.ts";
+import { filesInTar, isGzip, type TarFile } from "./tar_archives.ts";
 
 export interface SubmittedFile {
   /** The path inside the submission, with `/` as its separator. */
@@ -17,7 +18,8 @@ export interface SubmittedFile {
 /** The files of a submission cannot be used. The message is the reason. */
 export class UnusableSubmission extends Error {}
 
-export const ARCHIVE = /\.zip$/i;
+/** Canvas and browsers number a repeated name before its last extension, as in `lab.tar-1.gz`. */
+export const ARCHIVE = /\.(zip|tgz|tar|tar(-\d+| ?\(\d+\))?\.gz)$/i;
 export const SOURCE_FILE = /\.(ts|js|mjs|go|py)$/i;
 const MAX_FILES = 1_000;
 const MAX_BYTES = 16 * 1024 * 1024;
@@ -55,23 +57,50 @@ export function sourceText({ path, bytes, read }: SubmittedFile): string {
   return new TextDecoder(data[0] === 0xff && data[1] === 0xfe ? "utf-16le" : "utf-8").decode(data);
 }
 
-/** Lists a zip file without its entries that point outside it. Nothing is inflated until it is read. */
+/** Lists an archive without its entries that point outside it. Of equal paths, the last one counts. */
 export function filesInArchive(archive: SubmittedFile): SubmittedFile[] {
   if (archive.bytes > MAX_ARCHIVE_BYTES) {
-    throw new UnusableSubmission("the zip file is larger than 256 MiB");
+    throw new UnusableSubmission("the archive is larger than 256 MiB");
   }
   const data = archive.read();
+  const isZip = /\.zip$/i.test(archive.path) && !isGzip(data);
+  const files = new Map<string, SubmittedFile>();
+  for (const entry of isZip ? zipEntries(data) : tarEntries(data)) {
+    // Windows PowerShell writes backslashes.
+    const parts = entry.path.split(/[/\\]/).filter((part) => part !== ".");
+    const path = parts.join("/");
+    const isWanted = path !== "" &&
+      parts.every((part) => part !== "" && !part.includes(":") && !isToolOutput(part));
+    if (isWanted) files.set(path, { ...entry, path });
+  }
+  return [...files.values()];
+}
+
+/** Nothing is inflated until it is read. */
+function zipEntries(data: Uint8Array): SubmittedFile[] {
   const files: SubmittedFile[] = [];
   unzip(data, ({ name, size, originalSize }) => {
-    // Windows PowerShell writes backslashes.
-    const parts = name.split(/[/\\]/).filter((part) => part !== ".");
-    const isWanted = parts.every((part) => part !== "" && !part.includes(":")) &&
-      !parts.some(isToolOutput);
     const read = () => unzip(data, (entry) => entry.name === name)[name];
-    if (isWanted) files.push({ path: parts.join("/"), bytes: Math.max(size, originalSize), read });
+    files.push({ path: name, bytes: Math.max(size, originalSize), read });
     return false;
   });
   return files;
+}
+
+/** A tar archive has no index, so all of it is inflated, and the size limit applies to the result. */
+function tarEntries(data: Uint8Array): SubmittedFile[] {
+  let files: TarFile[] | null;
+  try {
+    files = filesInTar(data, MAX_ARCHIVE_BYTES);
+  } catch (thrown) {
+    throw new UnusableSubmission(`the tar archive is damaged: ${(thrown as Error).message}`);
+  }
+  if (files === null) throw new UnusableSubmission("the archive holds more than 256 MiB");
+  return files.map(({ name, content }) => ({
+    path: name,
+    bytes: content.length,
+    read: () => content,
+  }));
 }
 
 type EntryFilter = (entry: { name: string; size: number; originalSize: number }) => boolean;

@@ -1,6 +1,6 @@
 /**
  * This module finds the submissions in a folder, and the modules in each that the grader loads. A
- * submission is a subfolder, a zip file, a single file, one student's files in a flat export, or
+ * submission is a subfolder, an archive, a single file, one student's files in a flat export, or
  * the folder itself. Whatever else a student may have handed in is a submission that cannot be
  * graded, so that no student is left out of the grades.
  * This is one of the few files that may use `Deno`.
@@ -40,7 +40,7 @@ import {
 } from "./submission_files.ts";
 
 export interface Submission extends Omit<EntryModules, "files"> {
-  /** Lists the files again, so that the zip files of a whole class need not stay in memory. */
+  /** Lists the files again, so that the archives of a whole class need not stay in memory. */
   readonly files: () => EntryModules["files"];
   readonly name: string;
   /** The path of the submission's folder, or of one of its loose files. */
@@ -98,7 +98,7 @@ export function submissionsIn(
   }
   if (found.some(({ path, problem }) => path === folder || problem === null)) return found;
   const example = found.length === 0 ? "" : ` (${found[0].name}: ${found[0].problem})`;
-  const reason = `the folder contains no ${ENTRY_NAMES}, no subfolder or zip file ` +
+  const reason = `the folder contains no ${ENTRY_NAMES}, no subfolder or archive ` +
     `with such a file, and no other source file${example}`;
   throw new TrilogError("invalid_argument", `Cannot grade ${folder}: ${reason}`);
 }
@@ -238,8 +238,9 @@ function isResults(folder: string, out: string | null): boolean {
 
 /** A file is named without its extension, unless another submission has a better claim to that name. */
 function nameOf(entry: Deno.DirEntry, entries: readonly Deno.DirEntry[]): string {
+  const extensionOf = (name: string) => ARCHIVE.exec(name)?.[0] ?? extname(name);
   const stemOf = ({ name, isFile }: Deno.DirEntry) =>
-    isFile ? name.slice(0, name.length - extname(name).length) : name;
+    isFile ? name.slice(0, name.length - extensionOf(name).length) : name;
   const stem = stemOf(entry);
   const isTaken = entries.some((other) =>
     other !== entry &&
@@ -256,7 +257,7 @@ function entriesOf(folder: string): Deno.DirEntry[] {
       ? "there is no such folder"
       : thrown instanceof Deno.errors.NotADirectory
       ? ARCHIVE.test(folder)
-        ? "it is a zip file; unpack it first, and name the folder with its contents"
+        ? "it is an archive; unpack it first, and name the folder with its contents"
         : "it is not a folder; name the folder that contains your files, as in `trilog grade .`"
       : systemErrorReason(thrown);
     throw new TrilogError("invalid_argument", `Cannot grade ${folder}: ${reason}`);
@@ -296,13 +297,15 @@ function filesOf(path: string): SubmittedFile[] {
   if (isFile && ARCHIVE.test(path)) return filesInArchive(fileAt(path, basename(path)));
   if (!isDirectory) {
     throw new UnusableSubmission(
-      `${basename(path)} is not a folder, a zip file or a source file that the grader can run`,
+      `${
+        basename(path)
+      } is not a folder, a zip or tar archive, or a source file that the grader can run`,
     );
   }
   return unwrapped(filesInFolder(path));
 }
 
-/** Learning platforms keep a zip file that a student uploads among that student's files. */
+/** Learning platforms keep an archive that a student uploads among that student's files. */
 function unwrapped(files: SubmittedFile[]): SubmittedFile[] {
   const archives = files.filter((file) => ARCHIVE.test(file.path));
   const isWrapper = archives.length === 1 && !files.some((file) => isEntry(file.path));
