@@ -19,9 +19,11 @@ export interface Course {
 /** The build replaces this placeholder with the course as JSON. */
 const EMBEDDED = "@COURSE@";
 
+let bundled: Promise<Course> | undefined;
+
 export async function course(): Promise<Course> {
   if (!EMBEDDED.startsWith("@COURSE")) return JSON.parse(EMBEDDED);
-  return await bundleCourse();
+  return await (bundled ??= bundleCourse());
 }
 
 /** Bundles the course from this checkout. */

@@ -13,10 +13,12 @@ import type { PageParts } from "./page_html.ts";
 /** The build replaces this placeholder with the parts of the page as JSON. */
 const EMBEDDED = "@LAB_PAGE@";
 
+let bundled: Promise<PageParts> | undefined;
+
 /** Returns the parts of the page. Rejects with `unavailable` if the page cannot be bundled. */
 export async function pageParts(): Promise<PageParts> {
   if (!EMBEDDED.startsWith("@LAB")) return JSON.parse(EMBEDDED);
-  return await bundlePage();
+  return await (bundled ??= bundlePage());
 }
 
 /** Bundles the page from this checkout, which takes about a second. */
