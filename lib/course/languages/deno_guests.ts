@@ -1,19 +1,26 @@
 /** This module runs in the player, and loads a Go or Python submission as a function `make`. */
 
-import { join } from "@std/path";
+import { dirname, join } from "@std/path";
+import { listed } from "../../base/text/listed.ts";
 import type { Random } from "../../base/prng.ts";
 import type { ApplyMessage, Peer, Persister } from "../../consensus/embedded/mod.ts";
+import { readFiles } from "./deno_files.ts";
 import { GoInstance, MODULE_FILE } from "./go/instance.ts";
+import { durationsWithoutUnit } from "./go/time_units.ts";
 import type { Guest } from "./guest.ts";
 import { GuestServer, type Surroundings } from "./guest_server.ts";
 import { PythonGuest, PythonProcess } from "./python/bridge.ts";
 
 /** What the player offers to guests. */
 export interface GuestHost extends Pick<Surroundings, "folder" | "onSuspicion" | "onFinding"> {
+  /** The path of the module with the Raft, inside `folder`. */
+  readonly entry: string;
   readonly print: (line: string) => void;
   /** Writes a line to the standard output, and blocks until one arrives on the standard input. */
   readonly exchange: (line: string) => string;
 }
+
+const MAX_NAMED_LINES = 3;
 
 interface Options {
   readonly clock: Surroundings["clock"];
@@ -43,7 +50,15 @@ export function loadGuests(language: "go" | "python", host: GuestHost): LoadedGu
     };
   if (language === "go") {
     const module = new WebAssembly.Module(Deno.readFileSync(join(host.folder, MODULE_FILE)));
-    const make = makerOf((_, { random }) => new GoInstance({ ...host, module }, random));
+    const lines = linesWithoutUnit(host);
+    const make = makerOf((_, { random }) => {
+      const guest = new GoInstance({ ...host, module }, random);
+      if (lines.length > 0) {
+        const text = `a duration has no unit at ${listed(lines)}: ${guest.hints.timeUnit}`;
+        host.onFinding({ kind: "warning", text });
+      }
+      return guest;
+    });
     return { make, processorMs: () => null };
   }
   const process = new PythonProcess(host);
@@ -53,4 +68,10 @@ export function loadGuests(language: "go" | "python", host: GuestHost): LoadedGu
     make: makerOf((me, { random, leaseMs }) => new PythonGuest(process, me, random, leaseMs)),
     processorMs: () => process.ask({ kind: "usage" }).processorMs!,
   };
+}
+
+function linesWithoutUnit({ folder, entry }: GuestHost): string[] {
+  const isInPackage = (path: string) =>
+    /(?<!_test)\.go$/i.test(path) && dirname(join(folder, path)) === dirname(entry);
+  return durationsWithoutUnit(readFiles(folder, isInPackage)).slice(0, MAX_NAMED_LINES);
 }

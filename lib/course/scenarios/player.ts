@@ -130,6 +130,7 @@ function guestsOf(file: string | null) {
   try {
     return loadGuests(language, {
       folder,
+      entry: file!,
       print,
       onFinding,
       onSuspicion: (error) => current.world?.onHandlerError(error),

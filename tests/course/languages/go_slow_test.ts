@@ -150,12 +150,20 @@ Deno.test("a failure of a Go program names the student's line", { ignore }, asyn
   }
 });
 
+/** Its election timeout has always expired, but none of its timers is short. */
+const POLLS_NANOSECONDS = solution(
+  "go",
+  ["= 400 * time.Millisecond", "= 400"],
+  ["remaining := time.Until(rf.deadline)", "remaining := 500 * time.Millisecond"],
+);
+
 Deno.test("a failed run names the mistake, and not only its consequence", { ignore }, async () => {
   const { byName } = await gradeFiles({
     "invalid.go": solution("go", ["CommandValid: true, ", ""]),
     "entry.go": solution("go", ["rf.log[applied-rf.base].Command", "rf.log[applied-rf.base]"]),
     "lowercase.go": solution("go").replaceAll("Granted", "granted"),
     "errors.go": solution("go", inVoteHandler("rf.obsreve(1)"), ['"log"', '"log"\n"os"']),
+    "unit/src/raft.go": POLLS_NANOSECONDS,
     "harmless.go": solution(
       "go",
       ["\tSuccess bool", "\tSuccess bool\nnote int"],
@@ -173,6 +181,8 @@ Deno.test("a failed run names the mistake, and not only its consequence", { igno
     summaryOf(byName.errors).join("\n"),
     /"os" imported and not used\n +at raft.go:\d+\n +compile error: rf.obsreve .*\n +at raft.go/,
   );
+  const line = locationOf("src/raft.go", POLLS_NANOSECONDS, "rf.deadline = ");
+  assertMatch(failuresOf(byName.unit)[0], new RegExp(`no unit at ${line}: .* counts nanoseconds`));
   assertEquals(failuresOf(byName.harmless), []);
 });
 
