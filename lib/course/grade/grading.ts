@@ -18,7 +18,7 @@ import { type Course, course } from "./deno_course.ts";
 import { denoPath } from "./deno_runtime.ts";
 import { KV_FILE, type Part, RAFT_FILE } from "./entry_modules.ts";
 import { gradesPage } from "./page.ts";
-import { type PlayerOptions, playScenarios } from "./player_process.ts";
+import { type Meter, type PlayerOptions, playScenarios, SYSTEM_METER } from "./player_process.ts";
 import { type Preparation, prepare } from "./preparation.ts";
 import { OWN_FOLDER, type RepeatPlace } from "./repeat_command.ts";
 import {
@@ -92,6 +92,7 @@ interface Session {
   readonly languages: Course["languages"];
   readonly parts: PageParts;
   readonly warn: (line: string) => void;
+  readonly meter: Meter;
 }
 
 /** `warn` receives the lines for standard error. */
@@ -100,6 +101,7 @@ export async function grade(
   options: GradeOptions,
   report: (graded: GradedSubmission, place: RepeatPlace) => Promise<void>,
   warn: (line: string) => void = () => {},
+  meter: Meter = SYSTEM_METER,
 ): Promise<GradedSubmission[]> {
   const { assignments, playerSource, languages } = await course();
   const starters = Object.values(languages).flatMap(({ starter }) => Object.values(starter));
@@ -113,7 +115,7 @@ export async function grade(
   );
   const deno = await denoPath();
   const parts = await pageParts();
-  const session = { options, selected, deno, playerSource, languages, parts, warn };
+  const session = { options, selected, deno, playerSource, languages, parts, warn, meter };
   for (const name of ["gradescope", "runs"]) makeFolder(join(options.out, name));
   const names = options.pseudonyms ? pseudonymsFor(submissions.length) : [];
   const graded: GradedSubmission[] = [];
@@ -180,7 +182,7 @@ function write(folder: string, name: string, text: string): void {
 }
 
 async function gradeOne(submission: Submission, session: Session): Promise<GradedSubmission> {
-  const { options, selected, deno, warn } = session;
+  const { options, selected, deno, warn, meter } = session;
   const directory = Deno.makeTempDirSync({ prefix: "trilog-grade-" });
   try {
     write(directory, "player.js", session.playerSource);
@@ -191,6 +193,7 @@ async function gradeOne(submission: Submission, session: Session): Promise<Grade
       ? await prepare(directory, entry, session.languages, options.unsandboxed ?? false)
       : { python: null };
     const player: PlayerOptions = {
+      meter,
       deno,
       directory,
       firstSeed: options.seed ?? 1,

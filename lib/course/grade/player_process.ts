@@ -6,6 +6,7 @@
  */
 
 import { join } from "@std/path";
+import type { Clock } from "../../base/time/clock.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { readTail } from "../../terminal/lines.ts";
@@ -26,7 +27,16 @@ import { awaitedLater } from "../../base/async/deferred.ts";
 import { usageOf } from "../../base/platform/deno_processor_time.ts";
 import { type Expiry, STARVATION_FACTOR, Watchdog } from "./watchdog.ts";
 
+/** The means by which the time of a player is measured. */
+export interface Meter {
+  readonly clock: Clock;
+  readonly usageOf: typeof usageOf;
+}
+
+export const SYSTEM_METER: Meter = { clock: systemClock, usageOf };
+
 export interface PlayerOptions {
+  readonly meter: Meter;
   /** The path of the Deno that runs the player. */
   readonly deno: string;
   /** The path of the interpreter, if the submission's Raft is written in Python. */
@@ -130,7 +140,7 @@ async function runPlayer(
   files: Files,
   scenarios: Scenarios,
 ): Promise<Progress & { readonly reason: string }> {
-  const { limitMs, totalMs, spent, firstSeed, onOutput } = options;
+  const { meter, limitMs, totalMs, spent, firstSeed, onOutput } = options;
   const token = randomIdentity();
   const process = startPlayer(options, files);
   const progress: Progress = {
@@ -141,10 +151,10 @@ async function runPlayer(
     expiry: null,
   };
   const watchdog = new Watchdog({
-    clock: systemClock,
+    clock: meter.clock,
     limitMs,
     totalMs: totalMs - spent.processorMs,
-    usage: () => usageOf(process.pid),
+    usage: () => meter.usageOf(process.pid),
     onExpiry: (expiry) => {
       progress.expiry ??= expiry;
       kill(process);

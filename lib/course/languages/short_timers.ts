@@ -6,6 +6,8 @@ import { type Guest, GuestError, type Step } from "./guest.ts";
 const SHORT_TIMER_MS = 0.01;
 /** The number of consecutive short timers that are judged together. */
 const SERIES_LENGTH = 1_000;
+/** A report must precede the time limit even on a slow machine, so it takes only a few timers. */
+const REPORTED_LENGTH = 20;
 
 export class ShortTimers {
   private ticks = 0;
@@ -27,10 +29,12 @@ export class ShortTimers {
     if (isShort) {
       this.ticks += 1;
       if (effects.some(({ kind }) => kind === "request")) this.sendingTicks += 1;
+      if (this.ticks === REPORTED_LENGTH && !this.hasReported) {
+        this.hasReported = true;
+        this.onSlowness(this.error("a timer fires").message);
+      }
       if (this.ticks < SERIES_LENGTH) return;
       if (2 * this.sendingTicks >= this.ticks) throw this.error("requests are sent");
-      if (!this.hasReported) this.onSlowness(this.error("a timer fires").message);
-      this.hasReported = true;
     }
     this.ticks = this.sendingTicks = 0;
   }

@@ -15,6 +15,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { grade, type GradeOptions, handOut } from "../../../lib/course/grade/grading.ts";
 import { submissionsIn } from "../../../lib/course/grade/submissions.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
+import { meterThatWaitsFor, PATIENT_METER } from "./meters.ts";
 import { solution, VOTES_TWICE } from "./solution.ts";
 
 const ROOT = join(import.meta.dirname!, "../../..");
@@ -68,6 +69,7 @@ function gradeIn(
   out: string,
   overrides: Partial<GradeOptions> = {},
   warn?: (line: string) => void,
+  meter = PATIENT_METER,
 ) {
   const defaults = {
     assignment: ["election"],
@@ -76,7 +78,13 @@ function gradeIn(
     limit: 300_000,
     total: 900_000,
   };
-  return grade(folder, { ...defaults, out, pseudonyms: false, ...overrides }, async () => {}, warn);
+  return grade(
+    folder,
+    { ...defaults, out, pseudonyms: false, ...overrides },
+    async () => {},
+    warn,
+    meter,
+  );
 }
 
 Deno.test("a correct Raft passes, and submissions that exit, hang, fake results or borrow code fail", async () => {
@@ -136,13 +144,13 @@ Deno.test("a submission has a total time limit, and one that is too large does n
 Deno.test("a submission with an infinite loop is killed and graded", async () => {
   const folder = temporaryDirectory();
   await Deno.writeTextFile(join(folder, "raft.ts"), "export function make() { for (;;); }");
-  const options = { assignment: [], only: ["a leader reads", "no read is"], limit: 3_000 };
+  const options = { assignment: [], only: ["a leader reads", "no read is"], limit: 1_000 };
   const warnings: string[] = [];
   const warn = (line: string) => warnings.push(line);
   const [{ name, marks }] = await gradeIn(folder, join(folder, "grades"), options, warn);
   assertEquals(warnings[0], `${name}: stopped "${marks[0].name}": ${marks[0].message}`);
   for (const { passed, message } of marks) {
-    assertEquals([passed, message], [false, "no progress within 3 s: check for an infinite loop"]);
+    assertEquals([passed, message], [false, "no progress within 1 s: check for an infinite loop"]);
   }
 });
 
@@ -174,7 +182,9 @@ Deno.test("one run can be repeated with its output, also if it passes or never e
   const outputOf = async (overrides: Partial<GradeOptions>) => {
     const lines: string[] = [];
     const options = { only: ["initial election"], showOutput: true, ...overrides };
-    const [{ marks }] = await gradeIn(folder, join(folder, "out"), options, (l) => lines.push(l));
+    const meter = meterThatWaitsFor(() => lines.some((line) => line.endsWith("looping")));
+    const warn = (line: string) => lines.push(line);
+    const [{ marks }] = await gradeIn(folder, join(folder, "out"), options, warn, meter);
     return { lines, marks };
   };
   const several = await outputOf({ submission: ["ann"], seed: 136, seeds: 2 });

@@ -8,6 +8,7 @@ import { writeFiles } from "../../../lib/course/languages/deno_files.ts";
 import { ruleText } from "../../../lib/course/scenarios/course_rules.ts";
 import { findProgram } from "../../support/programs.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
+import { meterThatWaitsFor, PATIENT_METER } from "../grade/meters.ts";
 import { RAFT_MISTAKES } from "../student/mistakes.ts";
 import { FILE_NAMES, type Language, MISTAKES, solution } from "./mistakes.ts";
 
@@ -29,6 +30,8 @@ export interface Graded {
 export async function gradeFiles(
   files: Readonly<Record<string, string>>,
   options: Partial<GradeOptions>,
+  /** The player reaches its limit when it has printed this, which needs `showOutput`. */
+  lastOutput?: string,
 ): Promise<Graded> {
   const directory = temporaryDirectory();
   const [folder, out] = [join(directory, "class"), join(directory, "grades")];
@@ -40,6 +43,9 @@ export async function gradeFiles(
     { ...defaults, seeds: 1, unsandboxed: true, out, ...options },
     () => Promise.resolve(),
     (line) => warnings.push(line),
+    lastOutput === undefined
+      ? PATIENT_METER
+      : meterThatWaitsFor(() => warnings.some((line) => line.endsWith(lastOutput))),
   );
   const read = (path: string) => Deno.readTextFileSync(join(out, path));
   const pages = graded.flatMap(({ marks }) => marks.flatMap(({ page }) => page ?? []));

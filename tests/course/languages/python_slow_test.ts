@@ -108,12 +108,19 @@ Deno.test("a failure of a Python program names the student's line", { ignore }, 
 });
 
 Deno.test("an infinite loop in Python ends at the limit", { ignore }, async () => {
-  const files = {
-    "ann.py": solution("python", inElection("while True: pass")),
-    "bob.py": solution("python", inElection("while True: await asyncio.sleep(1e-6)")),
-  };
+  const files = { "ann.py": solution("python", inElection("while True: pass")) };
   const { byName } = await gradeFiles(files, { only: ["initial election"], limit: 1_000 });
   assertMatch(failuresOf(byName.ann)[0], /check for an infinite loop/);
+});
+
+Deno.test("short timers explain why a Python program reaches the limit", { ignore }, async () => {
+  const polls = inElection(
+    "for count in range(10**9):",
+    "    await asyncio.sleep(1e-6)",
+    '    if count == 50: print("still polling")',
+  );
+  const options = { only: ["initial election"], limit: 1_000, showOutput: true };
+  const { byName } = await gradeFiles({ "bob.py": solution("python", polls) }, options, "polling");
   assertMatch(failuresOf(byName.bob)[0], /within 1 s: a timer fires at intervals .* at raft.py/);
 });
 

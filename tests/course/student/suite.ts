@@ -76,7 +76,8 @@ async function variants(): Promise<void> {
 /** Returns the JSON lines and the CSV table. */
 async function gradeClass(folder: string): Promise<[string, string]> {
   const only = CLASS_SCENARIOS.flatMap((name) => ["--only", name]);
-  const args = ["grade", ".", ...only, "--seeds", "1", "--limit", "3s", "--json"];
+  // Only the endless submission may reach the limit, even on a slow machine.
+  const args = ["grade", ".", ...only, "--seeds", "1", "--limit", "10s", "--json"];
   const { stdout } = await new Deno.Command(BINARY, { args, cwd: folder }).output();
   return [new TextDecoder().decode(stdout), Deno.readTextFileSync(`${folder}/grades/grades.csv`)];
 }
