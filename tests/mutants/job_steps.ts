@@ -77,4 +77,12 @@ export const jobStepMutants: readonly Mutant[] = [
     breaks: "On a full disk, large steps stop all jobs of their coordinator partition.",
     ...killedBy("hazards", "large steps"),
   },
+  {
+    name: "failed-step-may-be-skipped",
+    file: "lib/queue/client/steps/run_state.ts",
+    find: "!this.isWorkflow || !this.uncalled.hasFailure",
+    put: "true",
+    breaks: "After a rollback that removes its failed step, a refunded order is shipped.",
+    ...killedBy("generated", "a sample of generated workflows"),
+  },
 ];

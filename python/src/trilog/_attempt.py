@@ -68,8 +68,6 @@ class Attempt:
         self.treats_timeout_as_error = False
         #: Precedes the traceback that the cluster stores if the attempt fails.
         self.stack_heading = ""
-        #: A remark that follows the message of the handler's error, in its report and in the log.
-        self.error_note = ""
         #: What a call of the handler raises once the attempt has its outcome.
         self.end_reason: BaseException | None = None
         #: The exception with which the attempt has failed. A worker clears it at the report.

@@ -31,14 +31,13 @@ from ._records import (
     Step,
 )
 from ._requests import T
-from ._steps import waits
+from ._steps import uncalled_steps, waits
 from ._steps.messages import SENT_HEADER
 from ._steps.names import Ended
 from ._steps.steps import Steps
 from ._steps.task_order import TaskOrder
 from ._steps.thread_order import ThreadOrder
 from ._steps.wait_calls import WaitCalls
-from ._steps.workflow_run import WorkflowRun
 from ._transport import Transport
 from ._verdicts import SIGNAL_SECONDS, is_final_failure
 
@@ -180,6 +179,7 @@ class Job(BaseJob[Input]):
         self._run = transport.run
         if (steps := self._own_steps) is not None:
             self._order = ThreadOrder(steps.names.count, steps.warn_about_slow_step)
+            steps.uncalled.on_called = self._order.wake
 
     @overload
     def step(
@@ -241,8 +241,7 @@ class Job(BaseJob[Input]):
     ) -> Any:
         steps, patience = self._steps, self._order.patience_of_new_step
         with steps.trying(name) as workflow:
-            if workflow.rethrown.missing is not None:
-                self._await_rethrown(workflow)
+            self._await_failed_steps()
             with self._order.running() as begin_write, workflow.catching(name, retries) as begin:
                 if steps.has_failures:
                     self._order.write(lambda: self._run(steps.store_failures()))
@@ -257,13 +256,14 @@ class Job(BaseJob[Input]):
             ):
                 self._run(steps.after_failure(name))
 
-    def _await_rethrown(self, workflow: WorkflowRun) -> None:
-        with contextlib.ExitStack() as holding:
-            holding.enter_context(workflow.rethrown.holding())
+    def _await_failed_steps(self) -> None:
+        """Returns once the handler has called every step whose failure is stored."""
+        steps = self._steps
+        if steps.uncalled.has_failure():
+            self._order.hold(steps.is_holding_calls, uncalled_steps.PATIENCE)
+        if steps.uncalled.has_failure():
             with self._order.idle(for_wait=True):
-                # The end of this block wakes the threads that have let this call go first.
-                holding.close()
-                workflow.require_rethrown()
+                steps.require_failed_steps()
 
     def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """Stores a cursor, which is a JSON value that the job can overwrite.
@@ -274,8 +274,7 @@ class Job(BaseJob[Input]):
         with self._steps.retrying_errors():
             messages = list(messages)
             operation = self._steps.save(name, value, messages)
-            if workflow := self._steps.holder_of_save:
-                self._await_rethrown(workflow)
+            self._await_failed_steps()
             with self._order.running() as begin_write:
                 begin_write()
                 self._run(operation)
@@ -323,11 +322,14 @@ class Job(BaseJob[Input]):
         if isinstance(claimed, Ended):
             return self._replayed(wait.name, claimed)
         idle = self._order.idle(for_wait=True, is_behind=self._steps.is_behind)
-        with self._steps.retrying_errors(), self._waits.waiting(wait.name), idle:
-            return self._run(self._waits.store(wait, claimed))
+        with self._steps.retrying_errors(), self._waits.waiting(wait.name):
+            self._await_failed_steps()
+            with idle:
+                return self._run(self._waits.store(wait, claimed))
 
     def _replayed(self, name: str, ended: Ended) -> Any:
         self._attempt.log.record_stored_call()
+        self._steps.uncalled.note_call(name)
         self._order.turn(ended.position)
         return self._steps.received(name, ended)
 
@@ -342,6 +344,7 @@ class Job(BaseJob[Input]):
         try:
             with steps.scopes.in_handler():
                 result = handler(self)
+            self._await_failed_steps()
         except BaseException as raised:
             error = raised
         try:
@@ -365,6 +368,7 @@ class AsyncJob(BaseJob[Input]):
         self._run = transport.run
         if (steps := self._own_steps) is not None:
             self._order = TaskOrder(steps.names.count, steps.warn_about_slow_step)
+            steps.uncalled.on_called = self._order.wake
 
     @overload
     async def step(
@@ -429,8 +433,7 @@ class AsyncJob(BaseJob[Input]):
     ) -> Any:
         steps = self._steps
         with steps.trying(name) as workflow:
-            if workflow.rethrown.missing is not None:
-                await self._await_rethrown(workflow)
+            await self._await_failed_steps()
             async with self._order.running():
                 with workflow.catching(name, retries) as begin:
                     if steps.has_failures:
@@ -446,10 +449,14 @@ class AsyncJob(BaseJob[Input]):
             async with self._order.idle(for_wait=True, is_behind=lambda: workflow.is_behind(name)):
                 await self._run(steps.after_failure(name))
 
-    async def _await_rethrown(self, workflow: WorkflowRun) -> None:
-        with workflow.rethrown.holding():
+    async def _await_failed_steps(self) -> None:
+        """See `Job._await_failed_steps`."""
+        steps = self._steps
+        if steps.uncalled.has_failure():
+            await self._order.hold(steps.is_holding_calls, uncalled_steps.PATIENCE)
+        if steps.uncalled.has_failure():
             async with self._order.idle(for_wait=True):
-                workflow.require_rethrown()
+                steps.require_failed_steps()
 
     async def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """See `Job.save`."""
@@ -457,8 +464,7 @@ class AsyncJob(BaseJob[Input]):
             async with self._accepting_cancellation():
                 messages = list(messages)
                 operation = self._steps.save(name, value, messages)
-                if workflow := self._steps.holder_of_save:
-                    await self._await_rethrown(workflow)
+                await self._await_failed_steps()
                 async with self._order.running():
                     await self._order.write(lambda: self._run(operation))
         if self._steps.must_drain:
@@ -498,6 +504,7 @@ class AsyncJob(BaseJob[Input]):
             return await self._replayed(wait.name, claimed)
         idle = self._order.idle(for_wait=True, is_behind=self._steps.is_behind)
         with self._steps.retrying_errors(), self._waits.waiting(wait.name):
+            await self._await_failed_steps()
             async with self._accepting_cancellation(), idle:
                 return await self._run(self._waits.store(wait, claimed))
 
@@ -517,11 +524,14 @@ class AsyncJob(BaseJob[Input]):
 
     async def _replayed(self, name: str, ended: Ended) -> Any:
         self._attempt.log.record_stored_call()
+        self._steps.uncalled.note_call(name)
         try:
             await self._order.turn(ended.position)
         except asyncio.CancelledError:
             self._steps.names.release(name)
             raise
+        if self._order.is_parallel:
+            self._steps.uncalled.note_parallel_tasks()
         return self._steps.received(name, ended)
 
     async def _call(self, handler: Callable[[Any], Any]) -> Any:
@@ -537,6 +547,7 @@ class AsyncJob(BaseJob[Input]):
                 result = await handler(self)
             # A task that the handler has just created may not have called its step yet.
             await asyncio.sleep(0)
+            await self._await_failed_steps()
         except GeneratorExit:
             raise
         except BaseException as raised:

@@ -51,6 +51,8 @@ class Interpreter:
         self._running = set()
         #: The steps that were running beside the failure of `permanent`.
         self._siblings = set()
+        #: The step that a rollback has removed from the handler.
+        self._removed = None
 
     async def handle(self, job):
         self._running, self._siblings, self._covered = set(), set(), set()
@@ -77,6 +79,17 @@ class Interpreter:
         if kind in _REQUEUES:
             raise _REQUEUES[kind](delay=0.007)
         return True
+
+    def note_write(self, name, failed):
+        """Is called after each write, with the steps whose failures the record has."""
+        if self._removed is not None and name != "trilog-failures":
+            self.reactions.append("written")
+        # A handler that reads a cursor may skip any step.
+        if not failed or any(one["kind"] == "cursor" for one in _flattened(self._program["body"])):
+            return
+        if self.reach("rollback", f"after {name}"):
+            self._removed = failed[-1]
+            self._owner.stop_worker()
 
     def _trouble_step(self, name, is_doomed):
         trouble = self._program["trouble"]
@@ -287,6 +300,8 @@ class Interpreter:
 
     async def _step(self, job, part, round):
         name = part["id"] + round
+        if name == self._removed:
+            return [name]
 
         async def work(step):
             await self._pause(part["ms"])

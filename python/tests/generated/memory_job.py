@@ -185,5 +185,6 @@ class MemoryJob:
             self._running = None
         else:
             self.interpreter.reach("stop", f"after {fields['name']} {fields.get('sequence', 0)}")
+            self.interpreter.note_write(fields["name"], self.record.failed_steps())
         await self._form.sleep(0.001 + 0.008 * back)
         return {"suspended": is_open, "value": entry.get("value"), "attempt": number}

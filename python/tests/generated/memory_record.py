@@ -22,6 +22,11 @@ class MemoryRecord:
     def is_in_wait(self):
         return any(entry["isOpen"] for entry in self.entries.values())
 
+    def failed_steps(self):
+        """Leaves out the cancelled steps, which a handler with parallel tasks may skip."""
+        errors = {name: entry.get("error") for name, entry in self.entries.items()}
+        return [name for name, one in errors.items() if one and "Cancelled" not in one["name"]]
+
     def steps(self):
         def value_of(step):
             return step["value"] if step["kind"] in ("step", "cursor") else None

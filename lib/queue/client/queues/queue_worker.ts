@@ -10,7 +10,6 @@ import type { Job } from "../workers/job.ts";
 import {
   awaitingRepair,
   awaitsRepair,
-  noteOf,
   PermanentError,
   UnreportedOutcomeError,
 } from "../workers/job_errors.ts";
@@ -158,8 +157,7 @@ function printFailure(error: Error, job: Job): void {
   }
   const isFinal = job.isLastAttempt || error instanceof PermanentError || awaitsRepair(error);
   const consequence = isFinal ? "will not be retried" : "will be retried";
-  const reason = error.message + noteOf(error);
   printWarning(
-    `Job ${labelOf(job)} failed in attempt ${job.attempt} and ${consequence}: ${reason}`,
+    `Job ${labelOf(job)} failed in attempt ${job.attempt} and ${consequence}: ${error.message}`,
   );
 }

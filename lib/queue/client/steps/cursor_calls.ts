@@ -24,7 +24,7 @@ export class CursorCalls {
     const value = storable(state.host, given, `cursor ${visible(name)}`);
     state.host.job.ownLog.endReplay();
     const mayEndRun = state.setsFailureAside;
-    await state.afterRaces(() => state.afterRethrown(() => this.store(name, value, list)));
+    await state.afterRaces(() => state.afterFailedSteps(() => this.store(name, value, list)));
     if (mayEndRun && state.host.job.isDraining) await state.releaseAt(name);
   }
 
@@ -32,8 +32,10 @@ export class CursorCalls {
     const { state } = this;
     state.scopes.noteCursorRead();
     const cursor = state.checked(() => state.names.claim("read cursor", name, "cursor"));
-    if (cursor !== undefined) state.host.job.ownLog.recordStoredCursor();
-    return cursor?.value;
+    if (cursor === undefined) return undefined;
+    state.host.job.ownLog.recordStoredCursor();
+    state.uncalled.noteCursorRead();
+    return cursor.value;
   }
 
   private store(name: string, value: string | null, list: MessageList): Promise<void> {

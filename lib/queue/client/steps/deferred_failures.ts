@@ -1,7 +1,6 @@
 /**
  * This module remembers, in a cursor, the final failures that a workflow's handler has not received
- * yet, so that their steps do not run again, and the stored ones that it has rethrown. DESIGN.md in
- * this folder gives the cursor's format.
+ * yet, so that their steps do not run again. DESIGN.md in this folder gives the cursor's format.
  */
 
 import { utf8Length } from "../../../base/encoding/bytes.ts";
@@ -20,8 +19,7 @@ export interface DeferredFailure extends StepFailure {
   readonly finality: Finality;
 }
 
-type Kind = Finality | "rethrown";
-type Row = [step: string, name: string, message: string, mayHaveSucceeded: boolean, Kind];
+type Row = [step: string, name: string, message: string, mayHaveSucceeded: boolean, Finality];
 
 /** Shortens the messages until the rows fit into a cursor, and then leaves out the last rows. */
 function textOf(all: readonly Row[]): string {
@@ -38,25 +36,14 @@ function textOf(all: readonly Row[]): string {
 
 export class DeferredFailures {
   private readonly byStep = new Map<string, DeferredFailure>();
-  private readonly rethrownSteps = new Set<string>();
   private isChanged = false;
 
   /** `cursor` is the stored value, and `write` replaces it with a JSON text. */
   constructor(cursor: unknown, private readonly write: (text: string) => Promise<unknown>) {
     const rows = Array.isArray(cursor) ? cursor as Row[] : [];
     for (const [step, name, message, mayHaveSucceeded, finality] of rows) {
-      if (finality === "rethrown") this.rethrownSteps.add(step);
-      else this.byStep.set(step, { name, message, mayHaveSucceeded, finality });
+      this.byStep.set(step, { name, message, mayHaveSucceeded, finality });
     }
-  }
-
-  get rethrown(): ReadonlySet<string> {
-    return this.rethrownSteps;
-  }
-
-  addRethrown(step: string): void {
-    this.isChanged ||= !this.rethrownSteps.has(step);
-    this.rethrownSteps.add(step);
   }
 
   get(step: string): DeferredFailure | undefined {
@@ -93,7 +80,6 @@ export class DeferredFailures {
       this.byStep,
       ([step, one]): Row => [step, one.name, one.message, one.mayHaveSucceeded, one.finality],
     );
-    const first = Array.from(this.rethrownSteps, (step): Row => [step, "", "", false, "rethrown"]);
-    return this.write(textOf([...first, ...rows]));
+    return this.write(textOf(rows));
   }
 }

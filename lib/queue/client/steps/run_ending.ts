@@ -21,9 +21,15 @@ export class RunEnding {
     const { state } = this;
     const ending = await new Promise<Ending>((resolve) => {
       state.endRun = resolve;
+      const finish = (output: unknown) => {
+        const end = () => Promise.resolve(resolve({ output }));
+        const isDone = state.requested === null && state.host.job.endReason === null;
+        return isDone ? state.afterFailedSteps(end) : end();
+      };
       state.scopes.runHandler(async () => await handler())
-        .then((output) => resolve({ output }), (error) => resolve({ error }));
+        .then(finish, (error) => resolve({ error }));
     });
+    state.uncalled.stop();
     state.advice.stopWatchingHandler();
     const followsRequest = state.requested !== null;
     const hasResult = "output" in ending && !followsRequest;
@@ -44,6 +50,7 @@ export class RunEnding {
     if (state.scopes.attempt.messages.length > 0) await state.prepare(state.scopes.attempt);
     if (state.host.job.endReason !== null) return ending.output;
     state.scopes.complete();
+    state.warnIfPathChanged();
     for (const predicate of [...state.failures.warnings, ...state.failed.warnings]) {
       state.warn(predicate);
     }
@@ -79,10 +86,9 @@ export class RunEnding {
     if (step === undefined && state.order.isBusy) await state.idle();
     const storing = state.phase === "returned" ? failed.storeWithSettled() : failed.store();
     if (storing !== null) await storing;
-    if (state.phase === "returned" && state.rethrown.isAnyMissing && state.mistake === null) {
-      return await this.die(state.rethrown.refuse());
+    if (error instanceof StepError && state.names.hasStoredFailure(error.step)) {
+      state.advice.endedWithStoredFailure(error.step);
     }
-    if (error !== null && step === undefined) state.rethrown.noteThrown(error);
     if (state.phase === "returned" || job.endReason !== null || state.mistake?.mayBeInStep) return;
     const isReleased = (state.requested ?? step?.requeue)?.outcome === "release";
     const isDead = error instanceof PermanentError || (job.isLastAttempt && !isReleased);
@@ -94,7 +100,6 @@ export class RunEnding {
     const { state, state: { failed, host: { job } } } = this;
     state.isOver = true;
     const error = failed.causeOfDeath(thrown);
-    state.rethrown.noteThrown(error);
     const forgetting = job.endReason === null ? failed.forgetDeferred() : null;
     if (forgetting !== null) await forgetting;
     job.reject({ error }).catch(ignoreLostReport);

@@ -15,7 +15,6 @@ import { Interruptions } from "./interruptions.ts";
 import { MessageList } from "./message_list.ts";
 import { MessageScopes } from "./message_scopes.ts";
 import { RaceWatch } from "./race_watch.ts";
-import { RethrownFailures } from "./rethrown_failures.ts";
 import { QueueAdvice, StepAdvice } from "./step_advice.ts";
 import type { StepFailure } from "./step_error.ts";
 import type { StepHost } from "./step_host.ts";
@@ -23,6 +22,7 @@ import { type DeliveredStep, type EndedStep, StepNames } from "./step_names.ts";
 import { StepOrder } from "./step_order.ts";
 import { type Call, never, NO_FIELDS, patiently, resultOf } from "./step_requests.ts";
 import { TimerRaces } from "./timer_races.ts";
+import { UncalledSteps } from "./uncalled_steps.ts";
 
 /** What the handler has returned or thrown, or the step of a workflow that needs another run. */
 export type Ending = { readonly output: unknown } | {
@@ -68,7 +68,7 @@ export class RunState {
   readonly failures: CallFailures;
   readonly interruptions: Interruptions;
   readonly failed: FailedSteps;
-  readonly rethrown: RethrownFailures;
+  readonly uncalled: UncalledSteps;
   readonly races: TimerRaces;
   readonly scopes: MessageScopes = new MessageScopes((predicate) => this.warn(predicate));
   openWait: OpenWait | null = null;
@@ -103,7 +103,7 @@ export class RunState {
       (text) => this.write(this.saveOf(FAILURES_CURSOR, text), []),
     );
     this.failed = new FailedSteps(deferred, (name, error) => this.storeFailure(name, error));
-    this.rethrown = new RethrownFailures(deferred, steps);
+    this.uncalled = new UncalledSteps(host.clock, steps);
   }
 
   get hasHandlerEnded(): boolean {
@@ -133,11 +133,11 @@ export class RunState {
 
   replay({ name, position, value, error }: EndedStep): Promise<unknown> {
     this.host.job.ownLog.recordStoredCall();
+    this.uncalled.noteCall(name);
     return this.order.turnOf(position).then(() => {
       this.host.job.ownLog.recordStoredResult();
       this.interruptions.noteResult(position);
       if (!error) return value;
-      this.rethrown.noteReceived(name, error.message);
       throw stepErrorOf(name, { ...error, mayHaveSucceeded: error.may_have_succeeded });
     });
   }
@@ -155,12 +155,15 @@ export class RunState {
     });
   }
 
-  /** Begins a new call once the run has received the failures that earlier runs have rethrown. */
-  afterRethrown<Value>(call: () => Promise<Value>): Promise<Value> {
-    if (!this.isWorkflow || !this.rethrown.isAnyMissing) return call();
-    const held = this.rethrown.hold();
-    void this.reactToFailures();
-    return held.then(call);
+  /** Begins a new call once the handler has called every step whose failure is stored. */
+  afterFailedSteps<Value>(call: () => Promise<Value>): Promise<Value> {
+    if (!this.isWorkflow || !this.uncalled.hasFailure) return call();
+    return this.uncalled.hold(() => void this.reactToFailures()).then(call);
+  }
+
+  /** Is called when a job is done or suspended. A compensation is usually its newest step. */
+  warnIfPathChanged(): void {
+    if (this.isWorkflow && this.uncalled.last !== null) this.advice.skippedStep(this.uncalled.last);
   }
 
   /** Starts something that must be stored before the job is suspended or its attempt ends. */
@@ -203,9 +206,9 @@ export class RunState {
     this.advice.stopWatchingSteps();
     this.isAwaitingIdle = false;
     const step = this.failed.toRepeat;
-    if (this.hasHandlerEnded || (step === null && !this.rethrown.isHoldingCalls)) return;
+    if (this.hasHandlerEnded || (step === null && !this.uncalled.isOverdue)) return;
     this.phase = "failed";
-    this.endRun(step === null ? { error: this.rethrown.refuse() } : { error: step.thrown, step });
+    this.endRun(step === null ? { error: this.uncalled.refuse() } : { error: step.thrown, step });
   }
 
   private throwNextFailure(): boolean {
@@ -287,7 +290,6 @@ export class RunState {
 
   private async storeFailure(name: string, error: StepFailure): Promise<void> {
     await this.store({ kind: "step", name, error });
-    this.rethrown.noteReceived(name, error.message);
     const reason = printable(`${error.name}: ${error.message}`);
     this.warn(`goes on without step ${visible(name)}, which will not be retried: ${reason}`);
   }

@@ -74,6 +74,23 @@ export class StepAdvice {
     );
   }
 
+  /** Every such job warns, because the line is how an operator finds it. */
+  skippedStep(step: string): void {
+    this.host.warn(
+      `Job ${this.host.job.address} has gone on without calling ${visible(step)}, the last step ` +
+        "or wait that it had stored. If that was a compensation, the job may have continued work " +
+        "that it had undone, so check it. Compensate only for a StepError",
+    );
+  }
+
+  endedWithStoredFailure(step: string): void {
+    this.host.warn(
+      `Job ${this.host.job.address} has ended with the stored failure of step ${visible(step)}, ` +
+        "which no retry repeats. A rerun repeats every step, so start one only if the job has " +
+        "undone its other steps",
+    );
+  }
+
   ignoredRetries(step: string, isWorkflow: boolean): void {
     const reason = isWorkflow
       ? "it is nested. Give the option to the outermost step"

@@ -38,8 +38,10 @@ export class StepCalls {
     if (state.setsFailureAside) {
       const retries = state.checked(() => this.retriesOf(name, options));
       const trace = state.advice.traceOfCall();
-      const tryStep = () => this.tryStep(name, run, retries, race, trace);
-      return await state.afterRaces(() => state.afterRethrown(tryStep));
+      return await state.afterRaces(() => {
+        const tried = new StepTry(state.host.job, retries, state.interruptions.mayHaveReachedCall);
+        return state.afterFailedSteps(() => this.tryStep(name, run, tried, race, trace));
+      });
     }
     if (options?.retries !== undefined) state.advice.ignoredRetries(name, state.isWorkflow);
     const task = { race };
@@ -68,13 +70,12 @@ export class StepCalls {
   private async tryStep(
     name: string,
     run: StepFunction,
-    retries: number,
+    tried: StepTry,
     race: RaceWatch,
     trace: Error | null,
   ) {
-    const { state, state: { advice, races, host: { job } } } = this;
+    const { state, state: { advice, races } } = this;
     const hasContext = state.scopes.caller !== null;
-    const tried = new StepTry(job, retries, state.interruptions.mayHaveReachedCall);
     const task = { race };
     races.begin(race);
     try {

@@ -62,6 +62,11 @@ export class StepNames {
     this.failed.add(name);
   }
 
+  /** Whether an earlier run has stored the failure of this step. */
+  hasStoredFailure(name: string): boolean {
+    return Boolean(this.ended.get(name)?.error);
+  }
+
   setCursor(name: string, value: unknown): void {
     this.ended.set(name, { name, kind: "cursor", value, position: this.ended.size });
   }

@@ -83,7 +83,7 @@ export class WaitCalls {
     const { state } = this;
     const wait = state.openWait = { name: call.name, race: null, followsFailure: false };
     try {
-      const send = () => state.afterRethrown(() => this.sendWhenIdle(wait, call, children));
+      const send = () => state.afterFailedSteps(() => this.sendWhenIdle(wait, call, children));
       if (children) return await state.afterRaces(send);
       // Any other wait has no effect, so it may leave behind a step that hangs.
       state.races.noteCall();
@@ -118,6 +118,7 @@ export class WaitCalls {
     const response = await sent;
     state.isSuspended = response.status === "suspended";
     if (state.isSuspended && !state.isWorkflow) this.adviseSuspended(request);
+    if (state.isSuspended) state.warnIfPathChanged();
     if (response.status === "stored") {
       state.host.job.ownLog.recordPassedWait();
       state.interruptions.noteResult();

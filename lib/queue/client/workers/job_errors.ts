@@ -22,19 +22,6 @@ export function awaitsRepair(error: unknown): boolean {
   return repairable.has(error as object);
 }
 
-const notes = new WeakMap<object, string>();
-
-/** Adds a remark to the report and the log line of an error, and leaves the error unchanged. */
-export function addNote(error: object, note: string): void {
-  notes.set(error, note);
-}
-
-/** Returns the text that follows the message of an error, which is empty without a note. */
-export function noteOf(error: unknown): string {
-  const note = notes.get(error as object);
-  return note === undefined ? "" : ` (${note})`;
-}
-
 /** The error of a failed attempt, in the form in which a worker reports it. */
 export interface ReportedError {
   readonly message: string;
@@ -51,8 +38,7 @@ const MAX_CAUSES = 4;
 /** Describes any thrown value within the size that a coordinator stores. It never throws. */
 export function reportedErrorOf(thrown: unknown): ReportedError {
   try {
-    const note = noteOf(thrown);
-    const message = firstBytes(messageOf(thrown), MAX_MESSAGE_BYTES - utf8(note).length) + note;
+    const message = firstBytes(messageOf(thrown), MAX_MESSAGE_BYTES);
     const stack = stackOf(thrown);
     const remainingBytes = MAX_ERROR_BYTES - utf8(message).length;
     return { message, stack: stack === null ? null : firstBytes(stack, remainingBytes) };

@@ -21,7 +21,10 @@ class Advice:
     def once(self, subject: str, predicate: str) -> None:
         if subject not in self._queue.advised:
             self._queue.advised.add(subject)
-            log.warning("Job %s %s", self._job["address"], predicate)
+            self._warn(predicate)
+
+    def _warn(self, predicate: str) -> None:
+        log.warning("Job %s %s", self._job["address"], predicate)
 
     def suspended_after_failure(self, step: str) -> None:
         self.once(
@@ -51,6 +54,20 @@ class Advice:
                 "after it was added. Adding that id again then starts a second job. With "
                 "client.workflow, an id lasts until its job has finished",
             )
+
+    def skipped_step(self, step: str) -> None:
+        """Every such job warns, because the line is how an operator finds it."""
+        self._warn(
+            f"has gone on without calling {step!r}, the last step or wait that it had stored. If "
+            "that was a compensation, the job may have continued work that it had undone, so "
+            "check it. Compensate only for a StepError"
+        )
+
+    def ended_with_stored_failure(self, step: str) -> None:
+        self._warn(
+            f"has ended with the stored failure of step {step!r}, which no retry repeats. A rerun "
+            "repeats every step, so start one only if the job has undone its other steps"
+        )
 
     def ignored_retries(self, step: str) -> None:
         reason = f"only a workflow retries single steps. Use {self._declaration}"

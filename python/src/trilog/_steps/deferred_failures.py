@@ -1,7 +1,6 @@
 """Remembers, in a cursor, the final failures that a workflow's handler has not received yet.
 
-Their steps then do not run again. The cursor also names the stored failures that the handler has
-rethrown. TypeScript's library reads and writes the same cursor.
+Their steps then do not run again. TypeScript's library reads and writes the same cursor.
 """
 
 import json
@@ -24,14 +23,13 @@ class DeferredFailure(NamedTuple):
     name: str
     message: str
     may_have_succeeded: bool
-    finality: Finality | Literal["rethrown"]
+    finality: Finality
 
 
 class DeferredFailures:
     def __init__(self, cursor: object) -> None:
         rows = [DeferredFailure(*row[:5]) for row in cursor] if isinstance(cursor, list) else []
-        self._by_step = {row.step: row for row in rows if row.finality != "rethrown"}
-        self.rethrown = [row.step for row in rows if row.finality == "rethrown"]
+        self._by_step = {row.step: row for row in rows}
         self._is_changed = False
 
     def __bool__(self) -> bool:
@@ -46,11 +44,6 @@ class DeferredFailures:
     def add(self, step: str, failure: Fields, finality: Finality) -> None:
         if (row := self.get(step)) is None or row.finality not in ("settled", finality):
             self._by_step[step] = DeferredFailure(step, **failure, finality=finality)
-            self._is_changed = True
-
-    def add_rethrown(self, step: str) -> None:
-        if step not in self.rethrown:
-            self.rethrown.append(step)
             self._is_changed = True
 
     def note_stored(self, step: str) -> None:
@@ -70,8 +63,7 @@ class DeferredFailures:
         """
         if not self._is_changed:
             return None
-        rows = [DeferredFailure(step, "", "", False, "rethrown") for step in self.rethrown]
-        rows += self._by_step.values()
+        rows = list(self._by_step.values())
         length = max((len(row.message) for row in rows), default=0)
         while len(json.dumps(rows)) > MAX_VALUE_BYTES:
             kept = rows if length else rows[: int(0.9 * len(rows))]

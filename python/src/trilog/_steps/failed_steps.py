@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from .._errors import Retry, StepError
 from .._options import Fields
-from .._verdicts import Verdict
+from .._verdicts import Verdict, members_of
 from .deferred_failures import DeferredFailures
 
 #: A server stores twice as many units of UTF-16, so it never shortens these texts further.
@@ -39,9 +39,25 @@ def step_error_of(step: str, failure: Fields) -> StepError:
     return StepError(step, name, message, may_have_succeeded=failure["may_have_succeeded"])
 
 
+def failed_steps_in(raised: BaseException) -> list[str]:
+    """Returns the steps whose errors are this one, or among its causes, contexts and members."""
+    seen: dict[int, BaseException] = {}
+    waiting = [raised]
+    while waiting:
+        if id(error := waiting.pop()) not in seen:
+            seen[id(error)] = error
+            linked = (error.__cause__, error.__context__, *members_of(error))
+            waiting += [one for one in linked if one is not None]
+    return [error.step for error in seen.values() if isinstance(error, StepError)]
+
+
+def is_cancellation(failure: Fields) -> bool:
+    return bool(failure["name"] == _CANCELLATION["name"])
+
+
 def replayed_error_of(step: str, failure: Fields) -> Exception:
     """A timeout around a cancelled step has raised `TimeoutError`, so a replay raises it too."""
-    if failure["name"] == _CANCELLATION["name"]:
+    if is_cancellation(failure):
         return asyncio.TimeoutError(f"An earlier run has cancelled step {step!r}")
     return step_error_of(step, failure)
 

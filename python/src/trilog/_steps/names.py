@@ -75,10 +75,9 @@ class Names:
             self._used.add(name)
         return ended
 
-    def has_own_cursor(self) -> bool:
-        """Whether the job has a cursor besides those of the library."""
-        cursors = (name for name, ended in self._ended.items() if ended.kind == "cursor")
-        return any(not name.startswith("trilog-") for name in cursors)
+    def has_stored_failure(self, name: str) -> bool:
+        """Whether an earlier run has stored the failure of this step."""
+        return (ended := self._ended.get(name)) is not None and ended.error is not None
 
     def release(self, name: str) -> None:
         """Lets the handler repeat a call that has failed."""

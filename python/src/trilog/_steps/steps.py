@@ -17,7 +17,7 @@ from typing import Any, Literal, NoReturn
 
 from .._attempt import Attempt
 from .._clock import monotonic
-from .._errors import Suspended, TrilogError, invalid
+from .._errors import StepError, Suspended, TrilogError, invalid
 from .._json import as_json, convert
 from .._logs import escaped
 from .._options import Fields
@@ -26,12 +26,12 @@ from .._requests import Operation
 from .._verdicts import chain_of, is_final_failure, verdict_of
 from . import deferred_failures, input_defaults, transactions
 from .advice import Advice
-from .failed_steps import replayed_error_of
+from .failed_steps import failed_steps_in, replayed_error_of
 from .failures import Failures
 from .messages import MessageList, Scope, Scopes
 from .names import Ended, Names, step_key
 from .outgoing import Outgoing
-from .rethrown_failures import failed_steps_in
+from .uncalled_steps import UncalledSteps
 from .workflow_run import WorkflowRun
 from .writes import storable, write
 
@@ -77,7 +77,8 @@ class Steps:
         if attempt.queue.is_workflow:
             cursor = self.names.value_of_cursor(deferred_failures.CURSOR)
             deferred = deferred_failures.DeferredFailures(cursor)
-            self.workflow = WorkflowRun(attempt, deferred, self.names.has_own_cursor())
+            self.workflow = WorkflowRun(attempt, deferred)
+        self.uncalled = UncalledSteps([] if self.workflow is None else attempt.job["steps"])
         self._advice = Advice(attempt)
         self._data: object = None
         self._defaults_cursor: object = None
@@ -132,7 +133,8 @@ class Steps:
                 # Nothing more is stored, so that a retry of the dead job runs its steps again.
                 self._attempt.has_unstored_failure = self._is_over = True
                 workflow.failed.reveal_causes()
-            workflow.note_handler_error(error)
+            if isinstance(error, StepError) and self.names.has_stored_failure(error.step):
+                self._advice.ended_with_stored_failure(error.step)
             workflow.may_raise = False
         if isinstance(error, asyncio.CancelledError) and end_reason is not None:
             # No step can be stored any more, and a task that stayed would look like a hung handler.
@@ -169,7 +171,6 @@ class Steps:
         for name, failure in failures:
             yield from self.store("step", name, {"error": failure})
             failed.mark_stored(name)
-            self.workflow.rethrown.received[name] = failure["message"]
             reason = escaped(f"{failure['name']}: {failure['message']}")
             self._warn(f"goes on without step {name!r}, which will not be retried: {reason}")
 
@@ -189,7 +190,6 @@ class Steps:
         is_settled = any(map(failed.deferred.is_settled, failed_steps_in(error)))
         if is_settled and not self._is_over and not self._is_ending:
             yield from self.store_failures()
-            workflow.note_handler_error(error)
         if self._is_over or is_final_failure(self._attempt, error):
             failed.deferred.drop_unsettled()
         else:
@@ -233,8 +233,8 @@ class Steps:
         if (workflow := self.workflow) is None:
             return error if hidden is None or self._is_permanent(error) else hidden
         ending, workflow.ending, workflow.may_raise = workflow.ending, None, False
-        if error is None and ending is None:
-            ending = workflow.rethrown.refusal()
+        if error is None and ending is None and self._mistake is None:
+            self.warn_if_path_changed()
         if error is None and ending is None and (step := workflow.failed.to_repeat):
             reason = f"which its handler did not await, and which has failed: {step.verdict.cause}"
             self._warn(f"is done without step {step.name!r}, {reason}")
@@ -289,8 +289,6 @@ class Steps:
         if ended.error is None:
             return ended.value
         self._note_step_error(name)
-        if self.workflow is not None:
-            self.workflow.rethrown.received[name] = ended.error["message"]
         raise replayed_error_of(name, ended.error)
 
     def note_result(self, index: float = math.inf) -> None:
@@ -314,11 +312,21 @@ class Steps:
         is_handler = self.scopes.has_handler_begun and not self.scopes.is_called_by_step
         return self.workflow is not None and is_handler
 
-    @property
-    def holder_of_save(self) -> WorkflowRun | None:
-        """The run, if a save must wait for a failure that an earlier run has rethrown."""
-        is_held = self.workflow is not None and self.workflow.rethrown.missing is not None
-        return self.workflow if is_held else None
+    def is_holding_calls(self) -> bool:
+        """Whether a new call must wait, because a parallel branch may yet call a failed step."""
+        return self.uncalled.has_failure() and self.may_go_on and self._attempt.end_reason is None
+
+    def require_failed_steps(self) -> None:
+        """Ends an idle run that would go on without calling a step whose failure is stored."""
+        if self.workflow is not None and self.uncalled.has_failure():
+            if self.may_go_on:
+                self.workflow.ending = self.uncalled.refusal()
+            raise Suspended
+
+    def warn_if_path_changed(self) -> None:
+        """Is called when a job is done or suspended. A compensation is usually its newest step."""
+        if self.uncalled.last is not None and self._attempt.end_reason is None:
+            self._advice.skipped_step(self.uncalled.last)
 
     def go_on(self, name: str) -> None:
         """Is called before a new step, save or wait, which may compensate for a cancelled step."""
@@ -447,6 +455,7 @@ class Steps:
             cursor = self.names.claim("read cursor", name, "cursor")
         if cursor is not None:
             self._attempt.log.record_stored_cursor()
+            self.uncalled.note_cursor_read()
         return cursor
 
     def save(self, name: str, value: object, messages: Iterable[NewMessage]) -> Operation[None]:

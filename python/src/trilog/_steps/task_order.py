@@ -132,6 +132,21 @@ class TaskOrder:
         async with self._held:
             yield
 
+    async def hold(self, is_held: Callable[[], bool], patience: float) -> None:
+        """Waits while `is_held` returns True, which it asks again after `wake`."""
+        self._note_caller()
+        deadline = self._loop.time() + patience
+        while is_held() and self._loop.time() < deadline:
+            await self._await_ending(deadline)
+
+    def wake(self) -> None:
+        self._ended.set()
+
+    @property
+    def is_parallel(self) -> bool:
+        """Whether a call has come from another task than the handler's."""
+        return self._is_parallel
+
     async def _await_ending(self, deadline: float) -> None:
         self._ended.clear()
         if deadline == math.inf:

@@ -126,6 +126,18 @@ class ThreadOrder:
                 self._is_held = False
                 self._note_change()
 
+    def hold(self, is_held: Callable[[], bool], patience: float) -> None:
+        """Waits while `is_held` returns True, which it asks again after `wake`."""
+        with self._changed:
+            self._note_caller()
+            deadline = monotonic() + patience
+            while is_held() and (remaining := deadline - monotonic()) > 0:
+                self._wait(remaining)
+
+    def wake(self) -> None:
+        with self._changed:
+            self._note_change()
+
     def _time_until_idle(self, deadline: float, is_behind: Callable[[], bool]) -> float:
         if self._ready or self._writers or self._is_held or (not self._running and is_behind()):
             return math.inf

@@ -59,11 +59,9 @@ class WaitCalls:
             raise Suspended
         if (own := self._steps.open_wait) is None or own.name != wait.name or own.is_unneeded:
             raise Suspended
-        if (workflow := self._steps.workflow) is not None:
-            workflow.require_rethrown()
         own.follows_failure = False
         yield from self._steps.store_failures()
-        if workflow is not None and workflow.failed.to_repeat is not None:
+        if (workflow := self._steps.workflow) is not None and workflow.failed.to_repeat is not None:
             workflow.end_for_retry()
         require_room_for_children(wait)
         try:
@@ -89,6 +87,7 @@ class WaitCalls:
             if response["suspended"]:
                 if self._steps.workflow is None:
                     self._steps.advise_suspended(wait.name, fields)
+                self._steps.warn_if_path_changed()
                 self._attempt.end(None, {}, Suspended())
                 raise Suspended
         finally:

@@ -14,7 +14,6 @@ from .._errors import Release, Retry, StepError, Suspended
 from .._verdicts import Verdict, chain_of, is_final_failure, members_of, verdict_of, verdict_of_all
 from .deferred_failures import DeferredFailures
 from .failed_steps import FailedStep, FailedSteps, failure_of
-from .rethrown_failures import RethrownFailures
 from .task_groups import errors_of, failing_groups
 
 #: Identifies the run in which this branch has received a result that no interrupted run had.
@@ -22,11 +21,10 @@ _past_interruption: ContextVar[object] = ContextVar("trilog_past_interruption", 
 
 
 class WorkflowRun:
-    def __init__(self, attempt: Attempt, deferred: DeferredFailures, has_own_cursor: bool) -> None:
+    def __init__(self, attempt: Attempt, deferred: DeferredFailures) -> None:
         self._attempt = attempt
         self._identity = object()
         self.failed = FailedSteps(deferred)
-        self.rethrown = RethrownFailures(deferred, has_own_cursor)
         #: The error of the step for which the run has ended, so that the step is repeated.
         self.ending: BaseException | None = None
         #: Whether the handler can still react to a `StepError`.
@@ -111,12 +109,7 @@ class WorkflowRun:
         return is_stored or self.dies_of(error) or is_final_failure(self._attempt, error)
 
     def is_behind(self, name: str | None = None) -> bool:
-        """Whether the failure of another step than this one must be raised first.
-
-        A call that is held back for a rethrown failure goes first too.
-        """
-        if self.rethrown.is_holding_calls:
-            return True
+        """Whether the failure of another step than this one must be raised first."""
         return self._is_raising and self.failed.next_to_raise not in (None, name)
 
     def is_due(self, name: str) -> bool:
@@ -133,18 +126,6 @@ class WorkflowRun:
             self.ending = Release(delay=0) if step is None else step.verdict.cause
             del step
         raise Suspended
-
-    def require_rethrown(self) -> None:
-        """Ends an idle run that would go on without a failure that an earlier run has rethrown."""
-        if self.rethrown.missing is not None:
-            self.ending = self.ending or self.rethrown.refusal()
-            raise Suspended
-
-    def note_handler_error(self, error: BaseException | None) -> None:
-        """Remembers the stored failures that the handler has rethrown."""
-        if self.ending is None and self._is_failure(error):
-            assert error is not None
-            self._attempt.error_note = self.rethrown.note_raised(error)
 
     def dies_of(self, error: BaseException | None) -> bool:
         """Whether the handler has raised an error instead of going on from a failure."""

@@ -78,7 +78,7 @@ def fail(attempt: Attempt, error: BaseException) -> None:
             text = "Job %s returns to its queue, because it has failed while its worker stops"
             _log(attempt, logging.WARNING, error, text)
         return
-    fields["error"] = _reported(cause, attempt.stack_heading, attempt.error_note)
+    fields["error"] = _reported(cause, attempt.stack_heading)
     if attempt.end(route, fields, ended_error(), cause):
         is_routine = isinstance(error, Retry) and not attempt.is_last
         message = fields["error"]["message"]
@@ -133,7 +133,7 @@ def _handler_frames(error: BaseException) -> TracebackType | None:
     return frames
 
 
-def _reported(error: BaseException, heading: str, note: str = "") -> Fields:
+def _reported(error: BaseException, heading: str) -> Fields:
     try:
         text = str(error)
     except Exception:
@@ -143,8 +143,7 @@ def _reported(error: BaseException, heading: str, note: str = "") -> Fields:
         name, is_plain = error.name, error.name in ("PermanentError", "Retry")
     if not text or not is_plain:
         text = f"{name}: {text}" if text else name
-    ending = f" ({note})".encode() if note else b""
-    message = text.encode(errors="replace")[: max(0, _MAX_MESSAGE_BYTES - len(ending))] + ending
+    message = text.encode(errors="replace")[:_MAX_MESSAGE_BYTES]
     parts = traceback.format_exception(type(error), error, _handler_frames(error))
     # A long message at the end would displace the frames.
     shortened = [_shortened(part.encode(errors="replace")) for part in parts]

@@ -3,6 +3,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { type Clock, sleep } from "../../../../lib/base/time/clock.ts";
 import { PermanentError } from "../../../../lib/queue/client/workers/job_errors.ts";
+import { FAILURES_CURSOR } from "../../../../lib/queue/client/steps/deferred_failures.ts";
 import { StepError } from "../../../../lib/queue/client/steps/step_error.ts";
 import { CHOSEN_DELAY_MS, INSERTED_WAIT, type Interruption } from "./judge.ts";
 import { flattened, type Part, type Program } from "./programs.ts";
@@ -52,6 +53,8 @@ export class Interpreter {
   private readonly running = new Set<string>();
   /** The steps that were running beside the failure of `permanent`. */
   private siblings: string[] = [];
+  /** The step that a rollback has removed from the handler. */
+  private removed: string | null = null;
 
   constructor(
     private readonly program: Program,
@@ -86,6 +89,18 @@ export class Interpreter {
     if (kind === "stop") this.around.stopWorker();
     if (kind === "cancel") this.around.cancel();
     return true;
+  }
+
+  /** Is called after each write, with the steps whose failures the record has. */
+  noteWrite(name: string, failed: string[]): void {
+    if (this.removed !== null && name !== FAILURES_CURSOR) this.reactions.push("written");
+    // A handler that reads a cursor may skip any step.
+    if (failed.length === 0 || flattened(this.program.body).some(({ kind }) => kind === "cursor")) {
+      return;
+    }
+    if (!this.reach("rollback", `after ${name}`)) return;
+    this.removed = failed.at(-1)!;
+    this.around.stopWorker();
   }
 
   /** Returns the promise of `job.retry` or `job.release` if the handler calls one here. */
@@ -291,6 +306,7 @@ export class Interpreter {
 
   private step(job, part, round: string, isCombined = false): Promise<unknown> {
     const name = part.id + round;
+    if (name === this.removed) return Promise.resolve([name]);
     return job.step(name, async (step) => {
       if (this.hasInterrupted && this.interruption?.kind === "cancel") {
         this.reactions.push("started");

@@ -11,10 +11,11 @@ import { flattened, isParallel, isRace, type Part, partsOf, type Program } from 
 /**
  * What happens at one point of a handler. Only a `wait` happens in every run. The handler itself asks
  * for a `retry` or a `release`. With `permanent`, a step fails, and the next sibling to end throws a
- * `PermanentError`.
+ * `PermanentError`. A `rollback` stops the worker after a write, and removes from the handler the step
+ * whose failure was stored last.
  */
 export interface Interruption {
-  readonly kind: "failure" | "stop" | "wait" | Program["trouble"];
+  readonly kind: "failure" | "stop" | "wait" | "rollback" | Program["trouble"];
   readonly point: string;
 }
 
@@ -34,7 +35,8 @@ export interface Outcome {
    * What the handler has done after a refused call (`caught`, or even `refunded`), after a
    * cancellation (`started` a step), or after a sibling's failure (`rejected` its job). A workflow's
    * handler `saw` an error that a retry would have cured, or a step `overtook` its compensation, or the
-   * handler `compensated` for a step that a timer had beaten.
+   * handler `compensated` for a step that a timer had beaten. After a rollback, the job has `written`
+   * to its record.
    */
   readonly reactions: string[];
   /** How often each step has declined. */
@@ -293,6 +295,12 @@ export function problemOf(
   if (mistakes.includes("refused")) return problemOfRefusal(program, outcome);
   const { state, error, winners, repeated, warnings, reactions, delays } = outcome;
   const kind = interruption?.kind;
+  if (kind === "rollback") {
+    if (reactions.includes("written")) return "the job goes on without its failed step";
+    return state === "dead" ? null : `the job is ${state} without its failed step`;
+  }
+  const warning = warnings.find((line) => line.includes("has gone on without calling"));
+  if (warning !== undefined) return `an unchanged handler gets the warning: ${warning}`;
   if (state === "cancelled") return reactions.includes("started") ? "a step starts too late" : null;
   const failure = program.isWorkflow ? problemOfFailures(program, interruption, outcome) : null;
   if (failure !== null) return failure;

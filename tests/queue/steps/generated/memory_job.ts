@@ -174,6 +174,7 @@ export class MemoryJob {
     if (call.kind === "step") this.attempt = 1;
     if (isOpen) end({ outcome: "suspend" });
     else this.interpreter.reach("stop", `after ${call.name} ${call.sequence}`);
+    if (!isOpen) this.interpreter.noteWrite(call.name, this.record.failedSteps);
     await sleep(this.clock, LATENCY_MS);
     if (isOpen) job.markSuspended();
     else if (job === this.running) job.attempt = this.attempt;

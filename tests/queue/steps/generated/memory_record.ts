@@ -36,6 +36,10 @@ export class MemoryRecord {
     return Object.values(this.entries).some(({ isOpen }) => isOpen);
   }
 
+  get failedSteps(): string[] {
+    return Object.keys(this.entries).filter((name) => this.entries[name].error);
+  }
+
   get steps(): Record<string, unknown> {
     const valueOf = ({ kind, value, error }) =>
       error ? FAILED : kind === "step" || kind === "cursor" ? value : null;
