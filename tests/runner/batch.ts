@@ -38,8 +38,12 @@ export function passedCompletely({ failed, skipped, reasons }: FileResult): bool
 export const V8_FLAGS =
   "--v8-flags=--min-semi-space-size=16,--initial-old-space-size=256,--single-threaded-gc";
 
-/** A thread at this niceness gets a third of the usual share, so it yields but does not starve. */
-const BACKGROUND_NICENESS = 5;
+/** Background batches are long, and reach a gibibyte anyway. Starting there saves another tenth. */
+const BACKGROUND_V8_FLAGS = "--v8-flags=--min-semi-space-size=64,--max-semi-space-size=64," +
+  "--initial-old-space-size=1024,--single-threaded-gc";
+
+/** A thread at this niceness gets a thirtieth of the usual share, so it hardly delays a server. */
+const BACKGROUND_NICENESS = 15;
 
 const END_LINE = new RegExp(`^${END_OF_FILE}.* \\.\\.\\. ok .*\\n`, "gm");
 
@@ -99,8 +103,9 @@ export async function runBatch(
     join(workspace.path, name)
   );
   Deno.writeTextFileSync(module, moduleOf(paths, recordsPath));
+  const v8Flags = isBackground ? BACKGROUND_V8_FLAGS : V8_FLAGS;
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["test", "-A", "--no-check", V8_FLAGS, "--config", join(ROOT, "deno.json"), module],
+    args: ["test", "-A", "--no-check", v8Flags, "--config", join(ROOT, "deno.json"), module],
     cwd: ROOT,
     env: { NO_COLOR: "1", ...workspace.env },
     stdin: "null",

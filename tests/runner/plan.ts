@@ -76,13 +76,25 @@ export function isBackground(batch: Batch): boolean {
 /** The numbers of batches that may run at a time. */
 export interface Places {
   readonly foreground: number;
-  /** The batches that only compute: this many among the foreground, and as many in the background. */
+  /** The batches among the foreground that only compute. */
   readonly computing: number;
+  readonly background: number;
+}
+
+/**
+ * Returns the places for the batches that have not finished. Tests with servers mostly wait, and
+ * background batches use that time best: a server also costs processor time while it waits for a
+ * busy core. Further foreground batches therefore start only if nothing else can use the cores.
+ */
+export function placesFor(unfinished: readonly Batch[], cores: number, isIdle: boolean): Places {
+  const hasBackground = unfinished.filter(isBackground).length >= cores;
+  const foreground = cores + (hasBackground ? 0 : 1) + (isIdle ? 1 : 0);
+  return { foreground, computing: Math.ceil(cores / 2), background: cores };
 }
 
 /**
  * Returns a batch for which there is a place, if any. A background batch has a low priority and fills
- * the moments in which all others wait, so it takes no place of theirs as long as they need it.
+ * the moments in which all others wait, so it takes no place of theirs.
  */
 export function batchToStart(
   waiting: readonly Batch[],
@@ -91,11 +103,10 @@ export function batchToStart(
 ): Batch | undefined {
   const [foreground, runningForeground] = [waiting, running]
     .map((batches) => batches.filter((batch) => !isBackground(batch)));
-  const free = places.foreground - runningForeground.length;
-  if (free > 0 && foreground.length > 0) {
+  if (runningForeground.length < places.foreground && foreground.length > 0) {
     return nextBatch(foreground, runningForeground, places.computing);
   }
-  const hasPlace = running.filter(isBackground).length < Math.max(places.computing, free);
+  const hasPlace = running.filter(isBackground).length < places.background;
   return hasPlace ? waiting.find(isBackground) : undefined;
 }
 

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { chooseTests, distancesFrom } from "./affected.ts";
 import { ROOT } from "./durations.ts";
 import { MAIN_TESTS } from "./main_tests.ts";
-import { batchesOf, batchToStart, nextBatch, secondsOf, shardsOf } from "./plan.ts";
+import { batchesOf, batchToStart, nextBatch, placesFor, secondsOf, shardsOf } from "./plan.ts";
 import { allTestFiles, classify, FAST_BUDGET_SECONDS, type TestFile } from "./test_files.ts";
 
 /** Classifies files that compute for so many seconds. Those with null have not been measured. */
@@ -98,14 +98,22 @@ Deno.test("a background batch takes no place that a test with servers could use"
   const [a, b, first, second] = batchesOf(
     filesOf({ virtual_a: 200, virtual_b: 160, "tests/e2e/first": 50, "tests/e2e/second": 40 }),
   );
-  const places = { foreground: 2, computing: 1 };
+  const places = { foreground: 2, computing: 1, background: 1 };
   assertEquals(batchToStart([b, second], [a, first], places), second);
   assertEquals(batchToStart([a, b], [first, second], places), a);
   assertEquals(batchToStart([b], [a, first, second], places), undefined);
-  assertEquals(batchToStart([b], [a], places), b, "it gets the places that are left at the end");
   const held = { ...places, foreground: 0 };
   assertEquals(batchToStart([a, b, first], [], held), a);
   assertEquals(batchToStart([b, first], [a], held), undefined);
+});
+
+Deno.test("further tests with servers start only if no background batch can use the cores", () => {
+  const [a, b, first] = batchesOf(
+    filesOf({ virtual_a: 200, virtual_b: 160, "tests/e2e/first": 50 }),
+  );
+  assertEquals(placesFor([a, b, first], 2, false), { foreground: 2, computing: 1, background: 2 });
+  assertEquals(placesFor([b, first], 2, false).foreground, 3);
+  assertEquals(placesFor([first], 2, true).foreground, 4);
 });
 
 Deno.test("shards take equally long, and hold each file once", () => {

@@ -3,7 +3,7 @@
 import { cpus } from "node:os";
 import { type BatchResult, type FileResult, runBatch } from "./batch.ts";
 import { MEASURED_DURATIONS, updateDurations } from "./durations.ts";
-import { type Batch, batchesOf, batchToStart, isBackground } from "./plan.ts";
+import { type Batch, batchesOf, batchToStart, isBackground, placesFor } from "./plan.ts";
 import { sumOf, type TestFile } from "./test_files.ts";
 
 /** At most four cores are used, because the machine's users share ten ranges of ports. */
@@ -47,9 +47,8 @@ export interface RunOptions {
 }
 
 /**
- * Runs the files. By default, the foreground has one process more than the cores, because tests
- * wait, and another while processor time is left over. With a higher load, the servers under test
- * would lose their leaders.
+ * Runs the files, by default in the places that `placesFor` gives. With a higher load, the servers
+ * under test would lose their leaders.
  */
 export async function runFiles(
   files: readonly TestFile[],
@@ -62,8 +61,9 @@ export async function runFiles(
   const running = new Set<Batch>();
   const results: FileResult[] = [];
   const finished = Promise.withResolvers<void>();
-  const fill = (count = jobs ?? CORES + 1) => {
-    const places = { foreground: isHeld() ? 0 : count, computing: Math.ceil(CORES / 2) };
+  const fill = (isIdle = false) => {
+    const usual = placesFor([...waiting, ...running], CORES, isIdle);
+    const places = { ...usual, foreground: isHeld() ? 0 : jobs ?? usual.foreground };
     for (let batch; (batch = batchToStart(waiting, [...running], places));) {
       waiting.splice(waiting.indexOf(batch), 1);
       running.add(batch);
@@ -84,10 +84,7 @@ export async function runFiles(
     for (const { path } of [...running].flat()) console.log(`Interrupted: ${path}`);
   });
   const idleShare = idleMeter();
-  const timer = setInterval(
-    () => fill(jobs ?? CORES + (idleShare() > IDLE_SHARE ? 2 : 1)),
-    POLL_MS,
-  );
+  const timer = setInterval(() => fill(idleShare() > IDLE_SHARE), POLL_MS);
   fill();
   await finished.promise.finally(() => clearInterval(timer));
   return results.sort((left, right) => left.path < right.path ? -1 : 1);
