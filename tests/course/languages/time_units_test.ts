@@ -30,6 +30,10 @@ const CORRECT = [
   "if time.Since(rf.heard).Milliseconds() > 300 || len(rf.log) > 100 {",
   "func pause(duration time.Duration) { time.Sleep(duration) }",
   'wg.Add(1)\n// time.Sleep(300)\nlog.Print("time.Sleep(300)")',
+  "const workers = 16\n\twg.Add(workers)\n\trf.sent.Add(64)",
+  "timeout := 150\nfunc (rf *Raft) reset(timeout time.Duration) { rf.timer.Reset(timeout) }",
+  "wait := 150\nrf.wait, rf.heard = time.Duration(wait)*time.Millisecond, now\ntime.Sleep(rf.wait)",
+  "elapsed := time.Since(rf.heard)\nelapsed /= time.Millisecond\nif elapsed > 300 {",
   "a = b\nb = a\ntime.Sleep(a)\ntime.Sleep(2 * a)\ntime.Sleep(",
 ];
 

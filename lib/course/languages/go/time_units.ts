@@ -10,9 +10,13 @@ import type { FileTexts } from "../language.ts";
 const COMMENT_OR_STRING = /\/\/.*|\/\*[^]*?\*\/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`[^`]*`/g;
 /** Each of these ends where an expression begins. */
 const ASSIGNMENT = /\b(\w+)(?:[ \t]+[\w.]+[ \t]*=|[ \t]*[:*+]?=|:)(?!=)/g;
-const DURATION_ARGUMENT = /\btime\.(?:Sleep|After|AfterFunc|Tick|New\w+)\(|\.(?:Add|Reset)\(/g;
+/** An `Add` that begins a statement belongs to a counter or a `WaitGroup`, and not to a time. */
+const DURATION_ARGUMENT =
+  /\btime\.(?:Sleep|After|AfterFunc|Tick|New\w+)\(|\.Reset\(|\.(?<!^[ \t]*[\w.]+)Add\(/gm;
 const COMPARISON = /(\w+|(?:\btime\.Since|\.Sub)\([^()\n]*\))[ \t]*[<>]=?/g;
 
+/** Matches names whose value the search cannot follow: parameters, quotients and tuples. */
+const UNKNOWN_NAMES = /\b(?:\w+ time\.Duration[,)]|\w+ *\/=|[\w.]+(?:, *[\w.]+)+ *:?=(?!=))/g;
 const FUNCTION = /^func (?:\([^)]*\) )?(\w+)\((.*\}$|[^]*?^\})/gm;
 const ELAPSED_TIME = /(?:\btime\.Since|\.Sub)\([^()]*\)$/;
 /** These calls have a unit only if their argument has one. */
@@ -60,6 +64,9 @@ function definitionsIn(codes: readonly string[]): Definitions {
     for (const [, name, body] of code.matchAll(FUNCTION)) {
       for (const match of body.matchAll(/\breturn\b/g)) add(name, match);
     }
+  }
+  for (const [names] of codes.flatMap((code) => [...code.matchAll(UNKNOWN_NAMES)])) {
+    for (const [, name] of names.matchAll(NAME)) definitions.delete(name);
   }
   return definitions;
 }
