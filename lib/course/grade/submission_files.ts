@@ -6,7 +6,7 @@
 import { dirname, extname, join } from "@std/path";
 import { unzipSync } from "fflate";
 import { systemErrorReason } from "../../terminal/system_errors.ts";
-import { filesInTar, isGzip, type TarFile } from "./tar_archives.ts";
+import { filesInTar, isTar, type TarFile } from "./tar_archives.ts";
 
 export interface SubmittedFile {
   /** The path inside the submission, with `/` as its separator. */
@@ -21,6 +21,7 @@ export class UnusableSubmission extends Error {}
 /** Canvas and browsers number a repeated name before its last extension, as in `lab.tar-1.gz`. */
 export const ARCHIVE = /\.(zip|tgz|tar|tar(-\d+| ?\(\d+\))?\.gz)$/i;
 export const SOURCE_FILE = /\.(ts|js|mjs|go|py)$/i;
+const LEADING_PARTS = /^(\.{0,2}[/\\])+/;
 const MAX_FILES = 1_000;
 const MAX_BYTES = 16 * 1024 * 1024;
 /** An archive may be larger than its modules, because it often contains a repository. */
@@ -57,23 +58,35 @@ export function sourceText({ path, bytes, read }: SubmittedFile): string {
   return new TextDecoder(data[0] === 0xff && data[1] === 0xfe ? "utf-16le" : "utf-8").decode(data);
 }
 
-/** Lists an archive without its entries that point outside it. Of equal paths, the last one counts. */
+/**
+ * Lists an archive, whose content determines its format. Like `tar` and `unzip`, this removes a
+ * leading `/` or `../` from a path, and omits any other path that points outside. Of equal paths,
+ * the last one counts.
+ */
 export function filesInArchive(archive: SubmittedFile): SubmittedFile[] {
   if (archive.bytes > MAX_ARCHIVE_BYTES) {
-    throw new UnusableSubmission("the archive is larger than 256 MiB");
+    throw new UnusableSubmission("the archive is larger than 256 MiB; pack only the source files");
   }
   const data = archive.read();
-  const isZip = /\.zip$/i.test(archive.path) && !isGzip(data);
+  if (data.length === 0) throw new UnusableSubmission("the archive is empty; upload it again");
+  // The name decides only which format a damaged archive is reported to have.
+  const isZip = !isTar(data) && (hasZipSignature(data) || /\.zip$/i.test(archive.path));
   const files = new Map<string, SubmittedFile>();
   for (const entry of isZip ? zipEntries(data) : tarEntries(data)) {
     // Windows PowerShell writes backslashes.
-    const parts = entry.path.split(/[/\\]/).filter((part) => part !== ".");
+    const parts = entry.path.replace(LEADING_PARTS, "").split(/[/\\]/).filter((part) =>
+      part !== "."
+    );
     const path = parts.join("/");
     const isWanted = path !== "" &&
       parts.every((part) => part !== "" && !part.includes(":") && !isToolOutput(part));
     if (isWanted) files.set(path, { ...entry, path });
   }
   return [...files.values()];
+}
+
+function hasZipSignature(data: Uint8Array): boolean {
+  return data[0] === 0x50 && data[1] === 0x4b;
 }
 
 /** Nothing is inflated until it is read. */
@@ -93,9 +106,14 @@ function tarEntries(data: Uint8Array): SubmittedFile[] {
   try {
     files = filesInTar(data, MAX_ARCHIVE_BYTES);
   } catch (thrown) {
-    throw new UnusableSubmission(`the tar archive is damaged: ${(thrown as Error).message}`);
+    throw new UnusableSubmission(
+      "the tar archive is damaged, or uses another compression than gzip " +
+        `(${(thrown as Error).message}); pack it again with \`tar czf\``,
+    );
   }
-  if (files === null) throw new UnusableSubmission("the archive holds more than 256 MiB");
+  if (files === null) {
+    throw new UnusableSubmission("the archive holds more than 256 MiB; pack only the source files");
+  }
   return files.map(({ name, content }) => ({
     path: name,
     bytes: content.length,

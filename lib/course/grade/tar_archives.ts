@@ -10,8 +10,16 @@ export interface TarFile {
 }
 
 const REGULAR_FILES = ["File", "OldFile", "ContiguousFile"];
+const MAGIC = "ustar";
+const MAGIC_OFFSET = 257;
 
-export function isGzip(data: Uint8Array): boolean {
+/** The oldest format has no signature, so it is recognised only if it is compressed. */
+export function isTar(data: Uint8Array): boolean {
+  const magic = data.subarray(MAGIC_OFFSET, MAGIC_OFFSET + MAGIC.length);
+  return isGzip(data) || String.fromCharCode(...magic) === MAGIC;
+}
+
+function isGzip(data: Uint8Array): boolean {
   return data[0] === 0x1f && data[1] === 0x8b;
 }
 

@@ -2,6 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
+import { zipSync } from "fflate";
 import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
 import { copySubmission, submissionsIn } from "../../../lib/course/grade/submissions.ts";
@@ -49,17 +50,18 @@ function copiesOf(archives: Record<string, Uint8Array>) {
   return Object.fromEntries(copies);
 }
 
-Deno.test("a tar archive is named without its extensions, and its content tells if it is compressed", () => {
+Deno.test("a tar archive is named without its extensions, and its content tells its format", () => {
   const tar = tarOf(entry("./", "", { type: TYPES.folder }), entry("./raft.ts", RAFT));
   const gzip = gzipSync(tar);
   const copies = copiesOf({
     ...{ "a.tar": tar, "b.tgz": gzip, "c.TAR.GZ": gzip, "d.tar.gz": tar, "e.zip": gzip },
+    ...{ "g.zip": tar, "h.tar.gz": zipSync({ "raft.ts": Buffer.from(RAFT) }) },
     // The tar of macOS pads what it writes to a pipe.
     "f.tar (1).gz": Buffer.concat([gzip, Buffer.alloc(BLOCK)]),
   });
   assertEquals(
     copies,
-    Object.fromEntries([..."abcdef"].map((name) => [name, { "raft.ts": RAFT }])),
+    Object.fromEntries([..."abcdefgh"].map((name) => [name, { "raft.ts": RAFT }])),
   );
 });
 
@@ -94,12 +96,12 @@ Deno.test("the long names and the metadata of GNU and macOS are understood", () 
 });
 
 Deno.test("links and paths that lead outside are left out, and an appended file replaces its namesake", () => {
-  const outside = ["../out.ts", "a/../../out.ts", "/out.ts", "..\\out.ts", "C:/out.ts"];
+  const outside = ["a/../../out.ts", "a\\..\\..\\out.ts", "/a/../../out.ts", "C:/out.ts"];
   const copies = copiesOf({
     "ann.tar": tarOf(
       entry("raft.ts", "old"),
       ...outside.map((name) => entry(name, "outside")),
-      ...[pax("path", "../out.ts"), entry("harmless.ts", "outside")],
+      ...[pax("path", "a/../../out.ts"), entry("harmless.ts", "outside")],
       entry("hard.ts", "", { type: TYPES.hardLink, link: "../bob/raft.ts" }),
       entry("up", "", { type: TYPES.symlink, link: ".." }),
       ...[entry("up/in.ts", "inside"), entry("raft.ts", RAFT)],
@@ -108,10 +110,20 @@ Deno.test("links and paths that lead outside are left out, and an appended file 
   assertEquals(copies, { ann: { "raft.ts": RAFT, "up/in.ts": "inside" } });
 });
 
+Deno.test("a folder that was packed by its absolute path or from its sibling is graded", () => {
+  const copies = copiesOf({
+    "a.tar": tarOf(entry("/lab/raft.ts", RAFT)),
+    "b.tar": tarOf(entry("../../lab/raft.ts", RAFT)),
+    "c.zip": zipSync({ "..\\lab\\raft.ts": Buffer.from(RAFT) }),
+  });
+  const files = { "lab/raft.ts": RAFT };
+  assertEquals(copies, { a: files, b: files, c: files });
+});
+
 Deno.test("a damaged or huge archive gets a reason, and does not affect the others", () => {
   const tar = tarOf(entry("raft.ts", RAFT.repeat(100)));
   const mebibyte = gzipSync(Buffer.alloc(2 ** 20));
-  const { ann, bomb, large, ...damaged } = copiesOf({
+  const { ann, bomb, large, empty, ...damaged } = copiesOf({
     "ann.tar": tar,
     "bomb.tgz": Buffer.concat(Array(10_000).fill(mebibyte)),
     "large.tar": tarOf(entry("raft.ts", " ".repeat(17 * 2 ** 20))),
@@ -119,7 +131,9 @@ Deno.test("a damaged or huge archive gets a reason, and does not affect the othe
     "changed.tar": Buffer.concat([Buffer.from("R"), tar.subarray(1)]),
     ...{ "empty.tar": Buffer.alloc(0), "text.tgz": gzipSync(RAFT) },
   });
-  assertEquals([Object.keys(ann), bomb], [["raft.ts"], "the archive holds more than 256 MiB"]);
+  assertEquals(Object.keys(ann), ["raft.ts"]);
+  assertMatch(bomb, /^the archive holds more than 256 MiB/);
+  assertMatch(empty, /^the archive is empty/);
   assertMatch(large, /more than 16 MiB/);
-  for (const reason of Object.values(damaged)) assertMatch(reason, /^the tar archive is damaged: /);
+  for (const reason of Object.values(damaged)) assertMatch(reason, /^the tar archive is damaged, /);
 });
