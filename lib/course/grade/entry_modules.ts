@@ -1,6 +1,6 @@
 /** This module chooses, among the files of a submission, the modules that the grader loads. */
 
-import { extname } from "@std/path";
+import { basename, extname } from "@std/path";
 import { type Language, languageOf } from "../languages/language.ts";
 import { exceedsLimits, SOURCE_FILE, sourceText, type SubmittedFile } from "./submission_files.ts";
 
@@ -20,6 +20,8 @@ const ENTRY_PATTERNS: Readonly<Record<Part, RegExp>> = {
   raft: /(^|\/)raft\.(ts|js|mjs|go|py)$/i,
   keyValue: /(^|\/)kv\.(ts|js|mjs)$/i,
 };
+/** Matches the names that students give to a copy, such as `raft (1).ts` or `raft_old.go`. */
+const COPY_NAME = /(^|\/)raft[^a-z/][^/]*$/i;
 /** Matches the definition of the function or class with which every Raft is created. */
 const DEFINITIONS: Readonly<Record<Language, RegExp>> = {
   typescript:
@@ -56,15 +58,15 @@ export function entryModules(
   files: readonly SubmittedFile[],
   starters: readonly string[],
 ): EntryModules {
-  const untouched = new Set(starters.map(normalized));
-  const isEdited = (file: SubmittedFile) => !untouched.has(normalized(sourceText(file)));
+  const isEdited = differsFrom(starters);
   const named = (part: Part) => files.filter(({ path }) => ENTRY_PATTERNS[part].test(path));
   const keyValue = choose("keyValue", named("keyValue"), isEdited);
   // Where no file with a Raft's name holds any work, the content of the others decides.
-  const hasNamedRaft = named("raft").some(isEdited);
+  const namedRafts = named("raft").filter(isEdited);
+  const hasNamedRaft = namedRafts.length > 0;
   const others = files.filter(({ path }) =>
     SOURCE_FILE.test(path) && !isEntry(path) &&
-    (!hasNamedRaft || /(^|\/)raft\W[^/]*$/i.test(path))
+    (!hasNamedRaft || (COPY_NAME.test(path) && !namedRafts.every((raft) => needs(raft, path))))
   );
   const unnamed = exceedsLimits(others) ? [] : others.filter(definesRaft).filter(isEdited);
   const isUnnamedChosen = !hasNamedRaft && unnamed.length > 0;
@@ -85,6 +87,24 @@ export function entryModules(
   const path = `${folderOf(only.path)}raft${extname(only.path).toLowerCase()}`;
   const kept = files.filter((file) => file !== only && file.path !== path);
   return { files: [...kept, { ...only, path }], entries: { ...entries, raft: [path] }, ignored };
+}
+
+/** Returns whether the student has written one of the entry modules. */
+export function holdsWork({ files, entries }: EntryModules, starters: readonly string[]): boolean {
+  const paths = Object.values(entries).flat();
+  return files.filter(({ path }) => paths.includes(path)).some(differsFrom(starters));
+}
+
+function differsFrom(starters: readonly string[]): (file: SubmittedFile) => boolean {
+  const untouched = new Set(starters.map(normalized));
+  return (file) => !untouched.has(normalized(sourceText(file)));
+}
+
+/** Returns whether a Raft takes its definition from the file at `path`, if that file has one. */
+function needs(raft: SubmittedFile, path: string): boolean {
+  return languageOf(raft.path) === "go"
+    ? !definesRaft(raft)
+    : sourceText(raft).includes(basename(path, extname(path)));
 }
 
 function choose(

@@ -18,6 +18,7 @@ import {
   ENTRY_NAMES,
   type EntryModules,
   entryModules,
+  holdsWork,
   isEntry,
   KV_FILE,
   type Part,
@@ -151,9 +152,9 @@ function holdsRaft({ entries, isLoose, files }: Submission): boolean {
     (!isLoose || unlessForbidden(() => files().some(definesRaft), false));
 }
 
-/** Names the solutions inside a submission that its row does not mention, and that it does not use. */
+/** Names the solutions inside a submission that it does not use, and that may be other students'. */
 function warnOfLeftOut(only: Submission, solutions: readonly Submission[], { warn }: Search): void {
-  const { path, entries, ignored } = only;
+  const { path, entries, ignored, problem } = only;
   if (entries.raft.length > 1) return;
   const files = only.files();
   const entry = files.find((file) => file.path === entries.raft[0]);
@@ -163,6 +164,8 @@ function warnOfLeftOut(only: Submission, solutions: readonly Submission[], { war
     SOURCE_FILE.test(name)
       ? files.some((file) => file.path === name) && !isEntry(name) && !ignored.includes(name) &&
         !isUsed(name)
+      : ARCHIVE.test(name)
+      ? problem !== null || ignored.includes(name)
       : !entry?.path.startsWith(`${name}/`);
   const others = solutions.map((one) => basename(one.path)).filter(isLeftOut);
   if (others.length === 0) return;
@@ -204,8 +207,8 @@ function membersOf(folder: string, { out, starters }: Search): Submission[] {
     // A single source file keeps the name that it has outside an export.
     const single = [sources, aliases].find(({ length }) => length === 1)?.[0];
     const isTaken = entries.some((other) => nameOf(other, entries) === student);
-    const list = () => unwrapped(uploadedFiles(folder, uploads));
-    const submission = inspect(single ?? (isTaken ? name : student), path, starters, list);
+    const find = () => modulesAmong(uploadedFiles(folder, uploads), starters);
+    const submission = inspect(single ?? (isTaken ? name : student), path, starters, find);
     return [{ ...submission, aliases, isLoose: true }];
   });
 }
@@ -268,13 +271,13 @@ function inspect(
   name: string,
   path: string,
   starters: readonly string[] = [],
-  list = () => filesOf(path),
+  find = () => modulesAt(path, starters),
 ): Submission {
   try {
-    const modules = entryModules(list(), starters);
+    const modules = find();
     const paths = modules.files.map((file) => file.path).sort();
     const hasEntry = Object.values(modules.entries).flat().length > 0;
-    const files = () => entryModules(list(), starters).files;
+    const files = () => find().files;
     return { name, path, ...modules, files, problem: hasEntry ? null : noEntryReason(paths) };
   } catch (thrown) {
     return { name, path, ...NO_MODULES, problem: unusableReason(thrown) };
@@ -291,10 +294,12 @@ function someOf(paths: readonly string[]): string {
   return listed([...paths.slice(0, MAX_NAMED_FILES), ...others]);
 }
 
-function filesOf(path: string): SubmittedFile[] {
+function modulesAt(path: string, starters: readonly string[]): EntryModules {
   const { isFile, isDirectory } = Deno.statSync(path);
-  if (isFile && SOURCE_FILE.test(path)) return [singleFile(path, "raft")];
-  if (isFile && ARCHIVE.test(path)) return filesInArchive(fileAt(path, basename(path)));
+  if (isFile && SOURCE_FILE.test(path)) return entryModules([singleFile(path, "raft")], starters);
+  if (isFile && ARCHIVE.test(path)) {
+    return entryModules(filesInArchive(fileAt(path, basename(path))), starters);
+  }
   if (!isDirectory) {
     throw new UnusableSubmission(
       `${
@@ -302,20 +307,32 @@ function filesOf(path: string): SubmittedFile[] {
       } is not a folder, a zip or tar archive, or a source file that the grader can run`,
     );
   }
-  return unwrapped(filesInFolder(path));
+  return modulesAmong(filesInFolder(path), starters);
 }
 
-/** Learning platforms keep an archive that a student uploads among that student's files. */
-function unwrapped(files: SubmittedFile[]): SubmittedFile[] {
-  const archives = files.filter((file) => ARCHIVE.test(file.path));
-  const isWrapper = archives.length === 1 && !files.some((file) => isEntry(file.path));
-  return isWrapper ? filesInArchive(archives[0]) : files;
+/**
+ * Learning platforms keep an archive that a student uploads among that student's files. An archive
+ * may also be a backup, so any work outside it takes precedence.
+ */
+function modulesAmong(files: readonly SubmittedFile[], starters: readonly string[]): EntryModules {
+  const own = entryModules(files, starters);
+  const archives = files.filter(({ path }) => ARCHIVE.test(path));
+  const pathsOf = (some: SubmittedFile[]) => some.map(({ path }) => path).sort();
+  if (holdsWork(own, starters)) return { ...own, ignored: [...own.ignored, ...pathsOf(archives)] };
+  const open = (archive: SubmittedFile) => entryModules(filesInArchive(archive), starters);
+  const isWrapper = archives.length === 1 && !files.some(({ path }) => isEntry(path));
+  const solved = isWrapper ? archives : archives.filter((one) => holdsWork(open(one), starters));
+  if (solved.length > 1) throw new UnusableSubmission(unclearReason(pathsOf(solved)));
+  return solved.length === 0 ? own : open(solved[0]);
+}
+
+function unclearReason(paths: readonly string[]): string {
+  return `it is unclear which of ${someOf(paths)} is the solution; keep only one`;
 }
 
 /** Returns the reason why it is unclear which module to load for a part, or null. */
 export function ambiguityOf({ entries }: Submission, part: Part): string | null {
-  if (entries[part].length <= 1) return null;
-  return `it is unclear which of ${someOf(entries[part])} is the solution; keep only one`;
+  return entries[part].length <= 1 ? null : unclearReason(entries[part]);
 }
 
 /** Copies the sources of a submission. Returns the reason why it cannot be graded, or null. */

@@ -64,7 +64,7 @@ Deno.test("every student has a module to grade or a reason, and nothing else is 
 
 const RAFT = "export function make() {}\n";
 
-function rowsOf(files: Record<string, string>, starters: string[] = []): string[] {
+function rowsOf(files: Record<string, string | Uint8Array>, starters: string[] = []): string[] {
   return submissionsIn(folderWith(files), null, starters).map((one) => {
     const copy = join(temporaryDirectory(), "copy");
     const outcome = copySubmission(one, copy) ?? ambiguityOf(one, "raft") ?? one.entries.raft;
@@ -130,6 +130,46 @@ Deno.test("an untouched starter yields to another solution, and an ignored one i
     "cyd: raft.ts",
     "dev: raft.ts, not raft.py, not raft (1).ts",
   ]);
+});
+
+Deno.test("a copy of a solution is named, unlike a module that the solution needs", () => {
+  const rows = rowsOf({
+    ...{ "ann/raft.ts": RAFT, "ann/raft_final.ts": RAFT, "ann/raft2.ts": RAFT },
+    ...{ "bob/raft.ts": 'export { make } from "./raft_core.ts";', "bob/raft_core.ts": RAFT },
+    ...{ "cyd/raft.go": "", "cyd/raft_make.go": "func Make() {}" },
+  });
+  assertEquals(rows.map((row) => row.split(", not ").sort()), [
+    ["ann: raft.ts", "raft2.ts", "raft_final.ts"],
+    ["bob: raft.ts"],
+    ["cyd: raft.go"],
+  ]);
+});
+
+Deno.test("an archive among a student's files is graded or named, and replaces no work", () => {
+  const [starter, lab] = ["// to do", zipOf("lab/raft.ts")];
+  const rows = rowsOf({
+    ...{ "ann/raft (1).ts": RAFT, "ann/backup.zip": lab },
+    ...{ "bob/raft.ts": starter, "bob/lab.zip": lab },
+    ...{ "cyd/lab.zip": lab, "cyd/logs.zip": zipOf("run.log") },
+    ...{ "dev/raft.ts": RAFT, "dev/final.tgz": "damaged" },
+    ...{ "eve/a.zip": lab, "eve/b.zip": lab },
+    ...{ "fay/raft.ts": starter, "fay/logs.zip": zipOf("run.log") },
+  }, [starter]);
+  assertEquals(rows, [
+    "ann: raft.ts, not backup.zip",
+    "bob: lab/raft.ts",
+    "cyd: lab/raft.ts",
+    "dev: raft.ts, not final.tgz",
+    "eve: it is unclear which of a.zip and b.zip is the solution; keep only one",
+    "fay: raft.ts",
+  ]);
+});
+
+Deno.test("an archive that replaces the starter beside it causes no warning", () => {
+  const folder = folderWith({ "raft.ts": RAFT, "lab.zip": zipOf("lab/raft.ts") });
+  const warnings: string[] = [];
+  const [only] = submissionsIn(folder, null, [RAFT], (line) => warnings.push(line));
+  assertEquals([only.entries.raft, warnings], [["lab/raft.ts"], []]);
 });
 
 Deno.test("the zip file of a whole class is refused with the advice to unpack it", () => {
