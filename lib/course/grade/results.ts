@@ -145,7 +145,7 @@ export function notGradedReason({ marks }: GradedSubmission): string | null {
  * Returns a CSV table with one row per submission. A row has 1 or 0 for each scenario (passed or
  * failed), and the sum of those numbers. A scenario that was not graded leaves its cell and the sum
  * empty. Scripts look for the sum both at the position of `passed` and in the last column, so
- * `total` repeats it.
+ * `points` repeats it. A name such as `total` would read as the number of scenarios.
  */
 export function csvOf(graded: readonly GradedSubmission[]): string {
   const names = graded[0]?.marks.map(({ name }) => name) ?? [];
@@ -167,7 +167,7 @@ export function csvOf(graded: readonly GradedSubmission[]): string {
       sum,
     ];
   });
-  const header = ["submission", ...leading, "passed", ...trailing, "not graded", "total"];
+  const header = ["submission", ...leading, "passed", ...trailing, "not graded", "points"];
   return csvText([header, ...rows]);
 }
 

@@ -49,7 +49,7 @@ Deno.test("results are written in formats that spreadsheets and Gradescope can r
   ];
   assertEquals(
     csvOf(graded),
-    "\uFEFFsubmission,passed,agreement,not graded,total\r\n" +
+    "\uFEFFsubmission,passed,agreement,not graded,points\r\n" +
       `"'=Ada ""A"", L.",1,1,,1\r\nJosé,0,0,,0\r\n`,
   );
   assertStringIncludes(gradesPage(graded), "with the seeds 2 to 6.");
@@ -75,7 +75,7 @@ Deno.test("a scenario that was not graded has an empty cell, a reason and no sco
   ];
   assertEquals(
     csvOf(graded),
-    "\uFEFFsubmission,passed,a,not graded,total\r\nann,1,1,,1\r\nbob,,,no files,\r\n",
+    "\uFEFFsubmission,passed,a,not graded,points\r\nann,1,1,,1\r\nbob,,,no files,\r\n",
   );
   assertEquals(gradescopeOf(graded[1]).tests, [
     { name: "log: a", max_score: 1, status: "failed", output: "not graded: no files" },
