@@ -65,6 +65,16 @@ def saga(job, step):
         raise
 
 
+def charging(job, step):
+    step("charge")
+    saga(job, step)
+
+
+def saving(job, step):
+    job.save("phase", 1)
+    failing_refund(job, step)
+
+
 def failing_refund(job, step):
     try:
         step("check")
@@ -141,13 +151,16 @@ async def timing_out(job, step):
         raise trilog.PermanentError("too slow") from None
 
 
-def racing(last_step):
+def racing(last_step, has_loser_failed=False):
     """Returns a handler whose replay cancels the loser before that has called its step."""
 
     async def handle(job, step):
         began = asyncio.Event()
 
         async def hang(_):
+            if has_loser_failed:
+                asyncio.get_running_loop().call_soon(began.set)
+                raise trilog.PermanentError("no flight")
             began.set()
             await asyncio.sleep(60)
 
@@ -165,11 +178,11 @@ def racing(last_step):
     [
         (saga, swallowing),
         (failing_refund, lambda job, step: step("ship")),
-        (saga, lambda job, step: "shipped"),
+        (charging, lambda job, step: step("charge")),
         (saga, lambda job, step: (job.save("new", 1), saga(job, step))),
         (saga, lambda job, step: (job.sleep("pause", 0.01), saga(job, step))),
         (async_saga, async_rollback),
-        (async_saga, lambda job, step: asyncio.sleep(0)),
+        (async_saga, lambda job, step: step("pack")),
         (async_saga, lambda job, step: job.sleep("pause", 60)),
         (timing_out, lambda job, step: step("ship")),
     ],
@@ -201,6 +214,10 @@ def test_an_unchanged_saga_dies_of_the_same_error_and_its_worker_says_why(retrie
         (saga, in_threads, ["mail"]),
         (async_refunding, async_catching, ["mail"]),
         (racing("check"), racing("book"), ["book"]),
+        (racing("check", True), racing("book", True), ["book"]),
+        (saving, saving, ["late refund"]),
+        (charging, lambda job, step: "unsubscribed", []),
+        (async_saga, lambda job, step: asyncio.sleep(0), []),
     ],
 )
 def test_a_job_goes_on_unless_its_handler_skips_a_failed_step(retried, first, second, expected):
@@ -227,3 +244,9 @@ def test_a_worker_names_a_job_that_goes_on_after_compensating_outside_steps(
 ):
     retried(catch_all, second)
     eventually(lambda: "has gone on without calling 'refund'" in caplog.text)
+
+
+def test_a_return_before_the_first_step_causes_no_warning(retried, caplog):
+    job, _ = retried(catch_all, lambda job, step: "unsubscribed")
+    job.result(PATIENCE)
+    assert "has gone on without calling" not in caplog.text

@@ -289,7 +289,12 @@ def test_a_gather_that_has_failed_begins_no_wait(client, name, caplog):
 
 def test_a_test_can_give_a_step_its_failure(client, name):
     queue = client.workflow(name)
-    queue.handler(lambda job: job.step("ship", lambda _: pytest.fail("it has run")))
+
+    @queue.handler
+    def order(job):
+        job.step("charge", lambda _: None)
+        job.step("ship", lambda _: pytest.fail("it has run"))
+
     unclear = trilog.StepError("ship", "TimeoutError", "late", may_have_succeeded=True)
     [error] = run_job(queue, None, failures={"ship": unclear}).errors
     assert (error.name, error.may_have_succeeded) == ("TimeoutError", True)

@@ -70,6 +70,7 @@ export function hasResults(
 
 export class LocalJob {
   readonly record: LocalRecord;
+  givenSteps: ReadonlySet<string> = new Set();
   private readonly offset = nextOffset++;
   private readonly timestampMs = systemClock.wallMs();
   private readonly childQueues = new Map<string, QueueOptions>();
@@ -156,6 +157,7 @@ export class LocalJob {
         clock: turnClock,
         job,
         interruptedAfter: this.interruptedAfter,
+        givenSteps: this.givenSteps,
         store: (call) => Promise.resolve(this.store(job, call, end)),
         warn: printWarning,
         prepareChild: ({ queue, declared }) => void this.childQueues.set(queue, declared),

@@ -72,6 +72,7 @@ export async function runJob<Input, Output, Data, Result>(
     job.record.set(step, "step", null, failureOf(step, given));
   }
   job.record.preset("cursor", cursors);
+  job.givenSteps = new Set(Object.keys({ ...steps, ...failures }));
   const run = await job.run();
   if (run.state !== "done" || declared.output === undefined || !hasResults(declared)) {
     return run as Required<JobRun<Result>>;

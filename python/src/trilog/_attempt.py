@@ -62,6 +62,8 @@ class Attempt:
         self.retry_rules = [RetryRule(queue.retry_for)]
         #: The steps that may have had their effects in this run, although they are not stored.
         self.unstored_steps: set[str] = set()
+        #: The steps that a test has given. No run has stored them, so others may precede them.
+        self.given_steps: frozenset[str] = frozenset()
         #: Whether the handler has raised an error instead of going on from a step's failure.
         self.has_unstored_failure = False
         #: If True, a timeout is retried only as a `TimeoutError` of the handler would be.

@@ -53,13 +53,18 @@ class Interpreter:
         self._siblings = set()
         #: The step that a rollback has removed from the handler.
         self._removed = None
+        self._has_called_step = False
 
     async def handle(self, job):
         self._running, self._siblings, self._covered = set(), set(), set()
         if busy_ms := self._program["busyMs"]:
             self._submit(partial(self._pause, busy_ms), keeps_context=False)
         body = self._program["body"]
+        self._has_called_step = False
         value = await self._run(job, body, "")
+        if self._removed is not None and not self._has_called_step:
+            # A handler that calls no step at all may finish.
+            await self._call(job.step, "added", lambda _: None)
         if body["parts"][-1]["kind"] != "timeout":
             await self._arrive(job, "the end", True)
         return value
@@ -302,6 +307,7 @@ class Interpreter:
         name = part["id"] + round
         if name == self._removed:
             return [name]
+        self._has_called_step = True
 
         async def work(step):
             await self._pause(part["ms"])

@@ -72,8 +72,9 @@ Deno.test("a job begins nothing under a handler that skips its failed step", () 
       [saga({ undo: (job, step) => step("refund").then(() => job.waitFor("paid")) }), rolledBack],
       [saga({ end: () => fail(new Error("unrelated")) }), rolledBack],
       [saga({ body: saving }), rolledBack],
+      [saga({ body: saving }), saga({ body: (job) => job.save("phase", 1) })],
       [saga(), rolledBack],
-      [saga(), () => "shipped"],
+      [saga(), (_, step) => step("charge")],
       [saga(), (_, step) => step("ship").catch(() => step("mail")).finally(() => step("log"))],
       [saga(), (_, step) => Promise.allSettled([step("charge"), step("ship"), step("mail")])],
       [saga(), saving],
@@ -108,12 +109,13 @@ Deno.test("an unchanged saga dies of the same error, and its worker says why", (
   smallScenario(async (world) => {
     const bodies = [
       check,
+      (job, step) => job.save("phase", 1).then(() => check(job, step)),
       (job, step) => Promise.all([job.waitFor("never"), step("check", bug)]),
       (_, step) => Promise.all([step("a").then(() => step("b", bug)), step("check", bug)]),
     ];
     const outcome = await retried(world, bodies.map((body) => [saga({ body }), saga({ body })]));
-    assertEquals(outcome, { ends: Array(3).fill("a bug"), calls: [[], [], []] });
-    assertEquals(warningsOf(world, 'step "check", which no retry repeats').length, 3);
+    assertEquals(outcome, { ends: Array(4).fill("a bug"), calls: [[], [], [], []] });
+    assertEquals(warningsOf(world, 'step "check", which no retry repeats').length, 4);
   }));
 
 Deno.test("a job goes on once its handler has called the failed step, even after a delay", () =>
@@ -143,6 +145,15 @@ Deno.test("an unchanged handler whose cursor has passed its failed step goes on"
       });
     const outcome = await retried(world, [[resuming, resuming]]);
     assertEquals(outcome, { ends: ["done"], calls: [["mail"]] });
+  }));
+
+Deno.test("a handler may return before its first step, which warns only after a failure", () =>
+  smallScenario(async (world) => {
+    const waiting = (job, step) => step("mail").then(() => job.waitFor("paid"));
+    const unneeded = () => "unsubscribed";
+    const { ends } = await retried(world, [[saga(), unneeded], [waiting, unneeded]]);
+    assertEquals(ends, ["done", "done"]);
+    assertEquals(warningsOf(world, "has gone on without calling").length, 1);
   }));
 
 Deno.test("a job whose failures cursor has a row of release 0.8.0 goes on", () =>

@@ -57,6 +57,19 @@ Deno.test("runJob begins with stored failures, also in a plain queue, and knows 
   assert((await runJob(orders, saga, 1, { failures: { ship: new TypeError() } })).failures.ship);
 });
 
+Deno.test("runJob runs the steps that precede a given failure", async () => {
+  const run = await runJob(
+    client.workflow("trips", { retries: 0 }),
+    async (job) => {
+      await job.step("flight", () => 1);
+      await job.step("hotel", () => 2).catch(() => job.step("cancel flight", () => 3));
+    },
+    1,
+    { failures: { hotel: new Error("full") } },
+  );
+  assertEquals([run.state, run.steps], ["done", { flight: 1, "cancel flight": 3 }]);
+});
+
 Deno.test("a workflow is retried, and runs no catch block, if it cannot create its children", async () => {
   const validate = () => ({ issues: [{ message: "is wrong" }] });
   const parcels = client.workflow("parcels", { input: { "~standard": { validate } } });

@@ -17,14 +17,14 @@ export class CursorCalls {
 
   async save(name: string, given: unknown, options: SaveOptions<Destination>): Promise<void> {
     const { state } = this;
-    const list = state.checked(() => {
-      state.names.claim("save cursor", name, "cursor");
-      return this.messagesOf(name, options);
-    });
+    const stored = state.checked(() => state.names.claim("save cursor", name, "cursor"));
+    const list = state.checked(() => this.messagesOf(name, options));
     const value = storable(state.host, given, `cursor ${visible(name)}`);
     state.host.job.ownLog.endReplay();
     const mayEndRun = state.setsFailureAside;
-    await state.afterRaces(() => state.afterFailedSteps(() => this.store(name, value, list)));
+    const store = () => this.store(name, value, list);
+    // A replay repeats the saves that preceded a failed step.
+    await state.afterRaces(stored === undefined ? () => state.afterFailedSteps(store) : store);
     if (mayEndRun && state.host.job.isDraining) await state.releaseAt(name);
   }
 

@@ -23,6 +23,7 @@ export class RunEnding {
       state.endRun = resolve;
       const finish = (output: unknown) => {
         const end = () => Promise.resolve(resolve({ output }));
+        if (!state.names.hasCalls) state.uncalled.noteReturnBeforeSteps();
         const isDone = state.requested === null && state.host.job.endReason === null;
         return isDone ? state.afterFailedSteps(end) : end();
       };

@@ -103,7 +103,8 @@ export class RunState {
       (text) => this.write(this.saveOf(FAILURES_CURSOR, text), []),
     );
     this.failed = new FailedSteps(deferred, (name, error) => this.storeFailure(name, error));
-    this.uncalled = new UncalledSteps(host.clock, steps);
+    const ofEarlierRuns = steps.filter(({ name }) => !host.givenSteps?.has(name));
+    this.uncalled = new UncalledSteps(host.clock, ofEarlierRuns);
   }
 
   get hasHandlerEnded(): boolean {

@@ -17,6 +17,8 @@ export interface StepHost {
   readonly isInWait?: boolean;
   /** The number of stored steps when a run was last cut off, if one ever was. */
   readonly interruptedAfter?: number | null;
+  /** The steps that a test has given. No run has stored them, so other steps may precede them. */
+  readonly givenSteps?: ReadonlySet<string>;
   /** Sends a call to the coordinator, and repeats it until it has a response. */
   readonly store: (call: StepCall) => Promise<StepResponse>;
   readonly warn: (line: string) => void;

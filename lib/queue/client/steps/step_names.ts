@@ -22,6 +22,8 @@ export interface EndedStep extends DeliveredStep {
 }
 
 export class StepNames {
+  /** Whether the handler has called a step or a wait in this run. */
+  hasCalls = false;
   private readonly ended = new Map<string, EndedStep>();
   private readonly used = new Set<string>();
   private readonly failed = new Set<string>();
@@ -49,7 +51,9 @@ export class StepNames {
         : "the handler has used this name already. In a loop, add the item to the name";
       throw invalidCall(action, name, reason);
     }
-    if (kind !== "cursor") this.used.add(name);
+    if (kind === "cursor") return ended;
+    this.used.add(name);
+    this.hasCalls = true;
     return ended;
   }
 

@@ -56,6 +56,16 @@ export class UncalledSteps {
   /** A stored cursor lets an unchanged handler resume behind any step. */
   noteCursorRead(): void {
     this.last = null;
+    this.excuseFailures();
+  }
+
+  /** Such a handler has found that its job is not needed, or has done its work without steps. */
+  noteReturnBeforeSteps(): void {
+    if (this.hasFailure) this.excuseFailures();
+    else this.last = null;
+  }
+
+  private excuseFailures(): void {
     for (const name of this.failed) this.noteCall(name);
   }
 
@@ -69,8 +79,9 @@ export class UncalledSteps {
     const [step] = this.failed;
     const message = "Cannot continue the job: it may have compensated for the failure of step " +
       `${visible(step)}, but this handler goes on without calling that step. Restore the call ` +
-      "and the code that catches its error, and retry the job if it is dead. The step's function " +
-      "may be empty";
+      "and the code that catches its error, ahead of any new step, and retry the job if it is " +
+      "dead. The step's function may be empty. If the handler is unchanged, something that it " +
+      "reads outside steps has changed its path";
     return new TrilogError("invalid_argument", message);
   }
 }

@@ -51,6 +51,13 @@ def failed_steps_in(raised: BaseException) -> list[str]:
     return [error.step for error in seen.values() if isinstance(error, StepError)]
 
 
+def _as_cancellation(failure: Fields) -> Fields:
+    """The task of this step was cancelled instead of receiving its error, as a replay may be."""
+    reason = f"{failure['name']}: {failure['message']}"
+    message = f"The handler has cancelled the step after it had failed: {reason}"
+    return {**failure, "name": _CANCELLATION["name"], "message": message[:_MAX_MESSAGE_CHARACTERS]}
+
+
 def is_cancellation(failure: Fields) -> bool:
     return bool(failure["name"] == _CANCELLATION["name"])
 
@@ -159,7 +166,6 @@ class FailedSteps:
         """
         with self._lock:
             finals = [step for step in self._pending.values() if step.is_final]
-            stored = [*self._unstored.values(), *(finals if with_pending else ())]
             given_up = [name for name, is_passed in self._cancelled.items() if is_passed]
             self.go_on()
             is_raised = any(step.raised for step in self._unstored.values())
@@ -167,7 +173,11 @@ class FailedSteps:
                 for step in (*finals, *self._unstored.values()):
                     step.is_passed = True
                     self.deferred.add(step.name, step.failure, "settled")
-            failures = [(step.name, step.failure) for step in stored]
+            failures = [
+                (step.name, step.failure if step.raised else _as_cancellation(step.failure))
+                for step in self._unstored.values()
+            ]
+            failures += [(step.name, step.failure) for step in finals if with_pending]
             return failures + [(name, _CANCELLATION) for name in given_up]
 
     @property

@@ -94,9 +94,10 @@ _context: ContextVar[Scope | None] = ContextVar("trilog_scope", default=None)
 
 
 class Scopes:
-    def __init__(self, warn: Callable[[str], None]) -> None:
+    def __init__(self, warn: Callable[[str], None], on_return: Callable[[], None]) -> None:
         """`warn` receives the rest of a sentence that begins with the job."""
         self._warn = warn
+        self._on_return = on_return
         self.attempt = Scope(self, None)
         #: The steps whose messages are neither stored nor discarded yet.
         self._unstored: list[Scope] = []
@@ -125,6 +126,7 @@ class Scopes:
             yield
         finally:
             _reset(token)
+        self._on_return()
 
     @contextlib.contextmanager
     def in_step(self, name: str) -> Iterator[Scope]:

@@ -44,6 +44,8 @@ class Names:
         self._ended: dict[str, Ended] = {}
         self._used: set[str] = set()
         self._failed: set[str] = set()
+        #: Whether the handler has called a step or a wait in this run.
+        self.has_calls = False
         #: The number of steps and waits that earlier runs have stored.
         self.count = 0
         for index, step in enumerate(delivered):
@@ -73,6 +75,7 @@ class Names:
             raise invalid(f"{action} {name!r}", reason)
         if kind != "cursor":
             self._used.add(name)
+            self.has_calls = True
         return ended
 
     def has_stored_failure(self, name: str) -> bool:

@@ -65,7 +65,7 @@ class Steps:
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
         self.names = Names(attempt.job["steps"])
-        self.scopes = Scopes(self._warn)
+        self.scopes = Scopes(self._warn, self._note_return)
         self.outgoing = Outgoing(attempt, self.scopes, self.checked)
         self._save_numbers = itertools.count(1)
         self.open_wait: OpenWait | None = None
@@ -78,7 +78,10 @@ class Steps:
             cursor = self.names.value_of_cursor(deferred_failures.CURSOR)
             deferred = deferred_failures.DeferredFailures(cursor)
             self.workflow = WorkflowRun(attempt, deferred)
-        self.uncalled = UncalledSteps([] if self.workflow is None else attempt.job["steps"])
+        of_earlier_runs = [
+            step for step in attempt.job["steps"] if step["name"] not in attempt.given_steps
+        ]
+        self.uncalled = UncalledSteps([] if self.workflow is None else of_earlier_runs)
         self._advice = Advice(attempt)
         self._data: object = None
         self._defaults_cursor: object = None
@@ -114,6 +117,10 @@ class Steps:
             self._advice.once("defaults", f"has defaults in its input. {error}. {advice}")
         else:
             yield from self._save(input_defaults.CURSOR, {"value": value})
+
+    def _note_return(self) -> None:
+        if not self.names.has_calls:
+            self.uncalled.note_return_before_steps()
 
     def end_handler(self, error: BaseException | None) -> float:
         """Returns how many seconds the run waits for the steps that are still running."""
@@ -462,7 +469,8 @@ class Steps:
         """Copies the value and the messages at once. The caller runs one write at a time."""
         listed = MessageList()
         with self.checked():
-            self.names.claim("save cursor", name, "cursor")
+            if self.names.claim("save cursor", name, "cursor") is not None:
+                self.uncalled.note_repeated_save()
             given = list(messages)
             if not all(isinstance(message, NewMessage) for message in given):
                 reason = "its messages are not a list of trilog.NewMessage(topic, value)"

@@ -38,6 +38,16 @@ class UncalledSteps:
         self.last = None
         self._forget(list(self._failed))
 
+    def note_repeated_save(self) -> None:
+        """A replay repeats the saves that preceded a failed step."""
+        self._forget(list(self._failed))
+
+    def note_return_before_steps(self) -> None:
+        """Such a handler has found that its job is not needed, or has worked without steps."""
+        if not self.has_failure():
+            self.last = None
+        self._forget(list(self._failed))
+
     def note_parallel_tasks(self) -> None:
         """A replay is faster, so it may cancel a task before that has reached its step."""
         cancelled, self._cancelled = self._cancelled, []
@@ -60,5 +70,7 @@ class UncalledSteps:
             "continue the job",
             f"it may have compensated for the failure of step {steps[0]!r}, but this handler goes "
             "on without calling that step. Restore the call and the code that catches its error, "
-            "and retry the job if it is dead. The step's function may be empty",
+            "ahead of any new step, and retry the job if it is dead. The step's function may be "
+            "empty. If the handler is unchanged, something that it reads outside steps has changed "
+            "its path",
         )

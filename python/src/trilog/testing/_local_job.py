@@ -54,6 +54,7 @@ class Delivery(Attempt):
         super().__init__(owner, owner.queue, job, terms)
         self._owner = owner
         self.handler = owner.handler
+        self.given_steps = owner.given_steps
         self.started_at = monotonic()
         self.child_queues: dict[str, Definition] = {}
         self.wait: Fields = {}
@@ -99,6 +100,7 @@ class LocalJob:
         self.queue = queue
         self.handler: Handler = handler
         self.attempt = 1
+        self.given_steps: frozenset[str] = frozenset()
         self.run: JobRun[Any] = JobRun(queue.name, json.loads(job["text"]))
         self._ended: dict[str, Fields] = {}
         self._sizes: dict[str, int] = {}

@@ -101,6 +101,7 @@ def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> Lo
     for name, error in failures.items():
         is_unclear = isinstance(error, StepError) and error.may_have_succeeded
         job.store_failure(name, failure_of(error, may_have_succeeded=is_unclear))
+    job.given_steps = frozenset([*stored["step"], *failures])
     return job
 
 

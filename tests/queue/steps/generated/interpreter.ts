@@ -55,6 +55,7 @@ export class Interpreter {
   private siblings: string[] = [];
   /** The step that a rollback has removed from the handler. */
   private removed: string | null = null;
+  private hasCalledStep = false;
 
   constructor(
     private readonly program: Program,
@@ -74,7 +75,11 @@ export class Interpreter {
     this.covered = [];
     this.running.clear();
     if (busyMs > 0) withoutContext(() => this.limit(() => this.pause(busyMs)));
-    return this.run(job, body, "");
+    this.hasCalledStep = false;
+    const result = this.run(job, body, "");
+    if (this.removed === null) return result;
+    // A handler that calls no step at all may finish.
+    return result.then((value) => this.hasCalledStep ? value : job.step("added", () => {}));
   }
 
   /** Returns whether to interrupt the handler in this way at this point. */
@@ -307,6 +312,7 @@ export class Interpreter {
   private step(job, part, round: string, isCombined = false): Promise<unknown> {
     const name = part.id + round;
     if (name === this.removed) return Promise.resolve([name]);
+    this.hasCalledStep = true;
     return job.step(name, async (step) => {
       if (this.hasInterrupted && this.interruption?.kind === "cancel") {
         this.reactions.push("started");
