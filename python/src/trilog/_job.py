@@ -49,7 +49,9 @@ _OPTION_HEADERS = {
     "trilog-priority",
     "trilog-not-before",
     "trilog-expires",
+    "trilog-parent",
     "trilog-only-group",
+    "trilog-copy-group",
     "trilog-rerun-of",
     SENT_HEADER,
 }

@@ -27,7 +27,7 @@ import type {
   WaitForOptions,
 } from "../steps/step_types.ts";
 
-const OPTION_HEADERS = [
+export const OPTION_HEADERS = [
   ID_HEADER,
   PRIORITY_HEADER,
   NOT_BEFORE_HEADER,
