@@ -24,7 +24,7 @@ import { corrupt, readOrCorrupt, unlessCorrupt } from "./corrupt_file.ts";
 import { type ReadableFile, withFile } from "./disk.ts";
 import { PREAMBLE_BYTES } from "./file_format.ts";
 import { PAGE_BYTES } from "./journal_batch.ts";
-import { parseSnapshotName, type SegmentId, segmentPath } from "./layout.ts";
+import { joinPath, parseSnapshotName, type SegmentId, segmentPath } from "./layout.ts";
 import { checksumSeed, countOf, RecordKind, RecordReader, type StoredRecord } from "./record.ts";
 import { hardStateIn, readHead } from "./segment.ts";
 import { listSegments } from "./segment_chain.ts";
@@ -248,13 +248,16 @@ function endsBefore(
   return withFile(disk, segmentPath(directory, newest), "read", (file) => file.size()) < mark.bytes;
 }
 
-/** Returns the total size of a log's segments, without reading them. */
-export function sizeOfSegments({ disk, directory }: LogDirectory): number {
-  return listSegments(disk, directory).reduce(
-    (sum, segment) =>
-      sum + withFile(disk, segmentPath(directory, segment), "read", (file) => file.size()),
-    0,
-  );
+/**
+ * Returns the size of a log's segments and of its oldest snapshot, without reading them. That
+ * snapshot is the base if the log has one, so a copy of the log needs this much space.
+ */
+export function sizeOfLog({ disk, directory }: LogDirectory): number {
+  const snapshots = disk.list(directory).filter((name) => parseSnapshotName(name) !== null).sort();
+  return [
+    ...listSegments(disk, directory).map((segment) => segmentPath(directory, segment)),
+    ...snapshots.slice(0, 1).map((name) => joinPath(directory, name)),
+  ].reduce((sum, path) => sum + withFile(disk, path, "read", (file) => file.size()), 0);
 }
 
 /** After a read error, reads page by page, so that a bad sector does not hide its neighbours. */

@@ -325,6 +325,25 @@ for (
   });
 }
 
+Deno.test("a copy does not start unless the log's snapshot fits too", async () => {
+  const { hosting, disk } = openImage(await withUsed());
+  const old = hosting.get("g")!;
+  const { store } = old.partition!.replica;
+  const base = { last: { index: 5, term: 1 }, timeMs: 0, membership: initialMembers };
+  const writer = store.beginSnapshot(base);
+  writer.write(new Uint8Array(100_000));
+  writer.commit();
+  store.adoptSnapshot(base, { term: 1, vote: "r2", commit: 5 });
+  disk.capacityBytes = disk.usedBytes + 50_000;
+  const next = initialState("g", { epoch: 2 });
+  await assertRejects(
+    () =>
+      hosting.continueInNewEpoch(old, next, () => hosting.openLogOf(old), copying(), "complete"),
+    TrilogError,
+    "the copy needs",
+  );
+});
+
 Deno.test("a topic that is deleted while its log is copied for the next epoch stays deleted", async () => {
   const opened = openImage(await withUsed());
   const { hosting } = opened;

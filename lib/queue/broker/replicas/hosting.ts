@@ -20,7 +20,7 @@ import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { LogFields } from "../../../base/logging/logger.ts";
 import type { LogId, Membership } from "../../../consensus/raft/types.ts";
-import { sizeOfSegments } from "../../../consensus/storage/damaged_log.ts";
+import { sizeOfLog } from "../../../consensus/storage/damaged_log.ts";
 import { causeOfRefusal, isDiskFull } from "../../../consensus/storage/disk.ts";
 import {
   compareGroups,
@@ -538,7 +538,7 @@ export class Hosting {
     extent: "complete" | "salvaged",
   ): Promise<void> {
     this.close(superseded, true);
-    const bytes = sizeOfSegments(this.logDirectoryOf(superseded));
+    const bytes = sizeOfLog(this.logDirectoryOf(superseded));
     await this.copyRoom.run(initial.raftGroupId, bytes, async () => {
       const hosted = await this.replaceByCopy(superseded, initial, openSource, copy);
       if (extent === "salvaged" || this.copyRoom.mayKeepOldLog(this.sizeOfOpenLogs())) {
@@ -557,8 +557,11 @@ export class Hosting {
   }
 
   private sizeOfOpenLogs(): number {
-    return this.groups.values()
-      .reduce((sum, { partition }) => sum + (partition?.replica.store.bytes() ?? 0), 0);
+    return this.served()
+      .reduce(
+        (sum, { replica }) => sum + replica.store.bytes() + replica.checkpoints.newestBytes,
+        0,
+      );
   }
 
   /** Copies a log, and durably lists the copy in its place. Returns the new, unopened replica. */
