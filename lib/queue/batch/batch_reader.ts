@@ -107,9 +107,12 @@ export function decodedRecordsOf(
 }
 
 /** Yields the records of one batch with their headers still encoded. */
-export function recordsAsStored(batch: Uint8Array): Generator<StoredRecord, void, undefined> {
+export function recordsAsStored(
+  batch: Uint8Array,
+  max: SizeLimits = LARGEST_LIMITS,
+): Generator<StoredRecord, void, undefined> {
   const header = readBatchHeader(batch);
-  return recordsIn(openRecords(batch, header), header, storedHeaders);
+  return recordsIn(openRecords(batch, header, max), header, storedHeaders);
 }
 
 /**

@@ -300,7 +300,7 @@ function checkSeparately(
   if (copier === null) return { request, header, copier };
   const batch = header === null ? request.batch : copier.convert(request.batch);
   const following = untilRefusal(
-    request.following,
+    request.following.slice(0, MAX_UNIQUE_MESSAGES - 1),
     (message) => ({ ...message, batch: copier.convert(message.batch) }),
   );
   return { request: { ...request, batch, following }, header, copier };

@@ -22,6 +22,7 @@ import {
 import { compress, type Compression } from "../../batch/compression.ts";
 import { compressLarge } from "../../batch/large_compression.ts";
 import { decompressedRecords, RECORDS_PER_STEP } from "../../batch/large_validation.ts";
+import { STANDARD_LIMITS } from "../../batch/size_limits.ts";
 import { VarintReader } from "../../batch/varint.ts";
 import { COPY_GROUP_HEADER, ONLY_GROUP_HEADER } from "../../protocol/jobs/only_group.ts";
 import { isRerunMessage } from "../../protocol/jobs/reruns.ts";
@@ -52,7 +53,9 @@ export class RerunCopier {
    * is invalid or large, because a new checksum would hide damage.
    */
   convert(batch: Uint8Array): Uint8Array {
-    if (!recordsAsStored(batch).some((record) => this.isRerun(record))) return batch;
+    // The batch may not be validated yet, and a few hundred bytes can inflate to many megabytes.
+    const stored = recordsAsStored(batch, STANDARD_LIMITS);
+    if (!stored.some((record) => this.isRerun(record))) return batch;
     const header = validateBatch(batch);
     const { bytes, at, end } = openRecords(batch, header);
     const plain = batchWith(header, "none", bytes.subarray(at, end));
