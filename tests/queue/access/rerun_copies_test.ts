@@ -10,6 +10,7 @@ import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { CorruptBatchError } from "../../../lib/queue/batch/varint.ts";
 import { RerunCopier } from "../../../lib/queue/broker/produce/rerun_copies.ts";
+import { findJob } from "../../../lib/queue/client/search/find_job.ts";
 import { onlyGroupHeader } from "../../../lib/queue/protocol/jobs/only_group.ts";
 import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
 import { PASSWORD, World } from "../../cli/backup/world.ts";
@@ -78,6 +79,42 @@ Deno.test("a copied rerun runs only in its group, and an authorised one replaces
   await world.cluster.run(3_000);
   assertEquals(ran, ["a~rerun-y"]);
   assertEquals(await world.settle(queue.retry(DEAD)), 0);
+});
+
+Deno.test("dead copies get reruns of their own, to which their ids lead", async () => {
+  await using app = await withDeadJob();
+  const { world, shop, queue } = app;
+  const copies = ["a~rerun-x-mail", "a~rerun-x-sms"];
+  for (const id of copies) {
+    await world.settle(shop.enqueue("pay", '"charge"', { id, headers: RESERVED }));
+  }
+  await world.cluster.run(1_000);
+  const { added, retired } = await world.settle(queue.rerun(DEAD, { tag: "fix" }));
+  assertEquals([added, retired], [3, 3]);
+  await world.cluster.run(1_000);
+  for (const id of ["a", ...copies]) {
+    const found = await world.settle(findJob(app.root, "pay", { address: null, id }));
+    const status = await world.settle(queue.job({ id }).status());
+    assertEquals([found.id, status.id], [`${id}~rerun-fix`, `${id}~rerun-fix`]);
+  }
+});
+
+Deno.test("a copy that holds the id of a rerun does not get the dead job cancelled", async () => {
+  await using app = await withDeadJob();
+  const { world, shop, queue } = app;
+  await world.cluster.run(5_000);
+  await world.settle(shop.enqueue("pay", "1", { id: "a~rerun-fix", headers: RESERVED }));
+  await world.cluster.run(1_000);
+  const { retired, stillDead } = await world.settle(queue.rerun(DEAD, { tag: "fix" }));
+  assertEquals([retired, stillDead.length], [0, 1]);
+});
+
+Deno.test("a batch that inflates beyond the limit is not searched for reruns", () => {
+  const builder = new BatchBuilder();
+  builder.add(null, new Uint8Array(2_000_000), 7, []);
+  const producer = { producerId: 3, producerEpoch: 1, baseSequence: 5 };
+  const batch = builder.finish({ compression: "lz4", ...producer });
+  assertThrows(() => new RerunCopier("pay").convert(batch), Error, "larger than the limit");
 });
 
 Deno.test("a schedule and a job's message become copies too", async () => {

@@ -62,7 +62,7 @@ export class EarlierReruns {
   }
 
   private withIdOf(job: SearchedJob): EarlierRerun[] {
-    return stemsFor(nameOf(job), job.queue)
+    return stemsFor(nameOf(job), job.queue, job.isImitation)
       .flatMap((stem) => this.byStem.get(stem) ?? [])
       .filter(({ topic }) => topic === job.topic);
   }

@@ -16,6 +16,7 @@ const MAX_SUFFIX_BYTES = 88;
 export interface NamedJob extends JobAddress {
   readonly queue: string;
   readonly id: string | null;
+  readonly isImitation: boolean;
 }
 
 export function isRerunWith(tag: string, { id }: Pick<NamedJob, "id">): boolean {
@@ -24,22 +25,36 @@ export function isRerunWith(tag: string, { id }: Pick<NamedJob, "id">): boolean 
 
 /**
  * The suffix replaces that of an earlier rerun. A filter that matches a job and its reruns therefore
- * adds one job, and does not double their number with each call.
+ * adds one job, and does not double their number with each call. An imitation keeps its whole id,
+ * because its rerun would otherwise take the place of the job that it seems to repeat.
  */
 export function rerunIdOf(job: NamedJob, tag: string): string {
   const groupPart = groupPartOf(job.queue, job.topic);
-  const base = baseOf(job.id ?? "", groupPart) || formatJobAddress(job);
+  const base = baseOf(job.id ?? "", groupPart, job.isImitation) || formatJobAddress(job);
   const suffix = groupPart + RERUN_MARK + tag;
   return (isValidJobId(base + suffix) ? base : shortened(base)) + suffix;
 }
 
 /** Returns the stems that the reruns of an id can have, with any tag and in any topic of a group. */
-export function stemsFor(id: string, group: string): string[] {
+export function stemsFor(id: string, group: string, isImitation: boolean): string[] {
   return ["", groupPartOf(group, null)].flatMap((groupPart) => {
-    const base = baseOf(id, groupPart);
+    const base = baseOf(id, groupPart, isImitation);
     const mayBeShortened = utf8Length(base) > MAX_ID_BYTES - MAX_SUFFIX_BYTES;
     return [base + groupPart, ...mayBeShortened ? [shortened(base) + groupPart] : []];
   });
+}
+
+/**
+ * Returns the reruns of an id whose job may be forgotten. If the id is the stem of a rerun, it is not
+ * that of a rerun itself, whatever it looks like.
+ */
+export function rerunsOfId<Job>(
+  id: string,
+  group: string,
+  withStem: (stem: string) => Job[],
+): Job[] {
+  const own = stemsFor(id, group, true).flatMap(withStem);
+  return own.length > 0 ? own : stemsFor(id, group, false).flatMap(withStem);
 }
 
 /** Returns the hash of an id in hexadecimal if a stem may be its shortened form, or else null. */
@@ -53,8 +68,8 @@ export function sharedPrefixOf(id: string): string {
   return prefix.isWellFormed() ? prefix : prefix.slice(0, -1);
 }
 
-function baseOf(id: string, groupPart: string): string {
-  const stem = stemOfRerun(id);
+function baseOf(id: string, groupPart: string, isImitation: boolean): string {
+  const stem = isImitation ? null : stemOfRerun(id);
   return stem?.endsWith(groupPart) ? stem.slice(0, stem.length - groupPart.length) : stem ?? id;
 }
 

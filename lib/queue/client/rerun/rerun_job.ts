@@ -132,8 +132,9 @@ function requireNoObstacle(job: SearchedJob, topics: GroupTopics): void {
 
 /** Returns what a reference says about a job that is forgotten. With an id, its position is not used. */
 function namesOf(queue: string, { address, id }: JobTarget, topics: GroupTopics): NamedJob[] {
-  if (address !== null) return [{ ...address, queue, id }];
-  return [...topics].map((topic) => ({ topic, partition: 0, offset: 0, queue, id }));
+  const name = { queue, id, isImitation: false };
+  if (address !== null) return [{ ...address, ...name }];
+  return [...topics].map((topic) => ({ topic, partition: 0, offset: 0, ...name }));
 }
 
 async function storedRerunOf(

@@ -67,7 +67,7 @@ export class Retirements {
     });
     this.add(
       job,
-      rerun !== undefined && repeatsDeath({ ...rerun, original: originalOf(rerun) }, job),
+      rerun?.isImitation === false && repeatsDeath({ ...rerun, original: originalOf(rerun) }, job),
     );
   }
 

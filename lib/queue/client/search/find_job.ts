@@ -5,7 +5,7 @@ import { visible } from "../../../base/text/visible.ts";
 import { stemOfJob } from "../../protocol/jobs/reruns.ts";
 import { formatJobAddress } from "../jobs/job_address.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
-import { sharedPrefixOf, stemsFor } from "../rerun/rerun_ids.ts";
+import { rerunsOfId, sharedPrefixOf, stemsFor } from "../rerun/rerun_ids.ts";
 import { allFoundJobs } from "./job_search.ts";
 import type { SearchAccess } from "./search_sources.ts";
 import type { SearchedJob } from "./source_reads.ts";
@@ -59,13 +59,19 @@ async function firstIn(jobs: AsyncIterable<SearchedJob>, raftGroupId: string | n
 
 /** A cancelled job is listed by the time of its cancellation, so newer jobs may follow it. */
 async function newestWithId(jobs: AsyncIterable<SearchedJob>, id: string, group: string) {
-  const stems: (string | null)[] = stemsFor(id, group);
-  let [holder, rerun]: (SearchedJob | undefined)[] = [];
+  const stems: (string | null)[] = [...stemsFor(id, group, true), ...stemsFor(id, group, false)];
+  const newestByStem = new Map<string | null, SearchedJob>();
+  let holder: SearchedJob | undefined;
   for await (const job of jobs) {
+    const stem = stemOfJob(job);
     if (job.id === id && isNewer(job, holder)) {
       if (job.state !== "cancelled") return job;
       holder = job;
-    } else if (stems.includes(stemOfJob(job)) && isNewer(job, rerun)) rerun = job;
+    } else if (stems.includes(stem) && isNewer(job, newestByStem.get(stem))) {
+      newestByStem.set(stem, job);
+    }
   }
-  return rerun && isNewer(rerun, holder) ? rerun : holder;
+  const reruns = [...newestByStem.values()];
+  return rerunsOfId(id, group, (stem) => reruns.filter((job) => stemOfJob(job) === stem))
+    .reduce((newest, job) => isNewer(job, newest) ? job : newest, holder);
 }

@@ -1,7 +1,7 @@
 /** This module finds the rerun that has taken the place of a job, and the jobs that a retry skips. */
 
 import { formatJobAddress } from "../../client/jobs/job_address.ts";
-import { stemsFor } from "../../client/rerun/rerun_ids.ts";
+import { rerunsOfId, stemsFor } from "../../client/rerun/rerun_ids.ts";
 import { type ExpectedJobs, hasEnded, type PinnedAddress } from "../../protocol/mod.ts";
 import type { GroupMachine, SharePartition } from "../machine.ts";
 import { type IdentifiedJob, newestOf } from "../work_groups/results/job_index.ts";
@@ -26,8 +26,11 @@ export function rerunInPlaceOf(
   const state = held?.state ?? "forgotten";
   const isGone = state === "cancelled" || state === "forgotten";
   if (!isGone && !(isForSignal && hasEnded(state))) return null;
-  const reruns = stemsFor(id, name)
-    .flatMap((stem) => results.rerunsWith(stem, (result) => !isExpired(context, result)));
+  const reruns = rerunsOfId(
+    id,
+    name,
+    (stem) => results.rerunsWith(stem, (result) => !isExpired(context, result)),
+  );
   // An id may have been used again, and a rerun of its earlier job does not replace the later one.
   const newest = newestOf(held ? [held, ...reruns] : reruns);
   const place = sharePartitions.values().find(({ number }) => number === newest?.sharePartition);
@@ -118,7 +121,8 @@ export function rerunOf(
   if (results === undefined || owner === undefined) return null;
   const { topic, partition } = owner;
   const job = results.idOf(sharePartition, offset);
-  const reruns = stemsFor(job?.id ?? formatJobAddress({ topic, partition, offset }), group.name)
+  const name = job?.id ?? formatJobAddress({ topic, partition, offset });
+  const reruns = stemsFor(name, group.name, job?.isImitation ?? false)
     .flatMap((stem) => results.rerunsWith(stem, ({ outcome }) => outcome !== "cancelled"))
     .filter((rerun) => owners.get(rerun.sharePartition)?.topic === topic);
   const newest = newestOf(job ? [job, ...reruns] : reruns);
