@@ -180,6 +180,7 @@ def racing(last_step, has_loser_failed=False):
         (failing_refund, lambda job, step: step("ship")),
         (charging, lambda job, step: step("charge")),
         (saga, lambda job, step: (job.save("new", 1), saga(job, step))),
+        (saving, lambda job, step: (job.save("phase", 1), step("ship"))),
         (saga, lambda job, step: (job.sleep("pause", 0.01), saga(job, step))),
         (async_saga, async_rollback),
         (async_saga, lambda job, step: step("pack")),

@@ -276,7 +276,9 @@ class Job(BaseJob[Input]):
         with self._steps.retrying_errors():
             messages = list(messages)
             operation = self._steps.save(name, value, messages)
-            self._await_failed_steps()
+            # A replay repeats the saves that preceded a failed step.
+            if not self._steps.names.is_stored(name):
+                self._await_failed_steps()
             with self._order.running() as begin_write:
                 begin_write()
                 self._run(operation)
@@ -466,7 +468,8 @@ class AsyncJob(BaseJob[Input]):
             async with self._accepting_cancellation():
                 messages = list(messages)
                 operation = self._steps.save(name, value, messages)
-                await self._await_failed_steps()
+                if not self._steps.names.is_stored(name):
+                    await self._await_failed_steps()
                 async with self._order.running():
                     await self._order.write(lambda: self._run(operation))
         if self._steps.must_drain:

@@ -156,7 +156,7 @@ Deno.test("a handler may return before its first step, which warns only after a 
     assertEquals(warningsOf(world, "has gone on without calling").length, 1);
   }));
 
-Deno.test("a job whose failures cursor has a row of release 0.8.0 goes on", () =>
+Deno.test("a job whose failures cursor has a row of an unknown kind goes on", () =>
   smallScenario(async (world) => {
     const rows = [["check", "", "", false, "rethrown"]];
     const first = (job, step) => job.save("trilog-failures", rows).then(() => saga()(job, step));

@@ -82,6 +82,9 @@ class Names:
         """Whether an earlier run has stored the failure of this step."""
         return (ended := self._ended.get(name)) is not None and ended.error is not None
 
+    def is_stored(self, name: str) -> bool:
+        return name in self._ended
+
     def release(self, name: str) -> None:
         """Lets the handler repeat a call that has failed."""
         self._used.discard(name)

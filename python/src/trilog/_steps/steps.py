@@ -469,8 +469,7 @@ class Steps:
         """Copies the value and the messages at once. The caller runs one write at a time."""
         listed = MessageList()
         with self.checked():
-            if self.names.claim("save cursor", name, "cursor") is not None:
-                self.uncalled.note_repeated_save()
+            self.names.claim("save cursor", name, "cursor")
             given = list(messages)
             if not all(isinstance(message, NewMessage) for message in given):
                 reason = "its messages are not a list of trilog.NewMessage(topic, value)"

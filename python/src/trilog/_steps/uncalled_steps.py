@@ -38,10 +38,6 @@ class UncalledSteps:
         self.last = None
         self._forget(list(self._failed))
 
-    def note_repeated_save(self) -> None:
-        """A replay repeats the saves that preceded a failed step."""
-        self._forget(list(self._failed))
-
     def note_return_before_steps(self) -> None:
         """Such a handler has found that its job is not needed, or has worked without steps."""
         if not self.has_failure():
