@@ -135,6 +135,12 @@ export const BENCHMARKS: Scripts = {
     needsBinary: true,
     description: "measure the SQS API beside ElasticMQ, and 2,000 idle long polls",
   },
+  "busy-machine": {
+    script: "tools/bench/busy_machine.ts",
+    needsBinary: true,
+    description: "count the elections of 500 partitions under load beside busy loops; writes a " +
+      "table of docs/figures/overload.md",
+  },
   "store": {
     script: "tools/bench/full_store.ts",
     needsBinary: true,
