@@ -19,13 +19,13 @@ const DIVERGENCE = "tests/consensus/multiraft/divergence_test.ts";
 
 export const replicaMutants: readonly Mutant[] = [
   {
-    name: "returning-learner-wakes-no-leader",
-    file: "lib/consensus/multiraft/rollback_check.ts",
-    find: "mustFindLeader && this.attempts >= ATTEMPTS_BEFORE_WAKING",
-    put: "false",
-    breaks: "A restarted learner never catches up with a group that has quiesced without it.",
+    name: "leader-forgets-left-out-member",
+    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    find: "    this.leftOut.tick(nowMs);\n",
+    put: "",
+    breaks: "A restarted member never catches up with a group that has quiesced without it.",
     killers: [BEATS],
-    filter: "restarted learner",
+    filter: "all other members",
   },
   {
     name: "diverged-replica-goes-on",

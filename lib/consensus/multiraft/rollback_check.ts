@@ -8,9 +8,8 @@
  * A query is retried because connections may not exist yet. The retries are limited because a
  * member that is down remembers nothing when it restarts.
  *
- * The query also wakes a leader that has quiesced without this replica. That can fail, for example
- * if the leader has joined since. A voter then wakes the group with its campaign. A replica that
- * cannot campaign instead asks the members that it knows to wake, and they wake their leader.
+ * The query also wakes a leader that has quiesced without this replica. A leader that the query
+ * does not reach finds the replica by itself (see left_out_members.ts).
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -23,8 +22,6 @@ import type { GroupMember, ReplicaContext } from "./replica_context.ts";
 const FIRST_RETRY_DELAY_MS = 100;
 const MAX_RETRY_DELAY_MS = 5_000;
 const MAX_ATTEMPTS = 12;
-/** The attempts before a replica without a leader wakes its group, which last 1.5 seconds. */
-const ATTEMPTS_BEFORE_WAKING = 4;
 
 export class RollbackCheck<HostedReplica extends GroupMember> {
   private readonly responded = new Set<ReplicaId>();
@@ -43,15 +40,9 @@ export class RollbackCheck<HostedReplica extends GroupMember> {
     if (nowMs < this.nextAttemptMs) return;
     const { group, raft } = this.replica;
     const { self } = this.context;
-    const { nodes, voters, outgoing } = raft.membership;
-    const others = Object.keys(nodes).filter((id) => id !== self);
+    const others = Object.keys(raft.membership.nodes).filter((id) => id !== self);
     const pending = others.filter((id) => !this.responded.has(id));
-    const mustFindLeader = raft.leader === null && others.length > 0 && !voters.includes(self) &&
-      !outgoing.includes(self);
-    if (mustFindLeader && this.attempts >= ATTEMPTS_BEFORE_WAKING) {
-      for (const id of others) this.context.sendFrame(id, group, [FrameKind.wake, null]);
-    }
-    const isRetried = pending.length > 0 || mustFindLeader;
+    const isRetried = pending.length > 0;
     this.nextAttemptMs = nowMs +
       Math.min(FIRST_RETRY_DELAY_MS * 2 ** this.attempts, MAX_RETRY_DELAY_MS);
     if (isRetried) this.attempts += 1;
