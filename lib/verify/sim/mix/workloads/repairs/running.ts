@@ -59,6 +59,7 @@ export class RunningRepairs implements RunningWorkload {
   private tag = 0;
   private readonly reruns = { begun: 0, ended: 0 };
   private isAssisting = false;
+  private isProbing = false;
 
   constructor(private readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {}
 
@@ -72,10 +73,12 @@ export class RunningRepairs implements RunningWorkload {
   async probe(): Promise<void> {
     if (!this.isAssisting) this.world.judge.watch(this.assist());
     const first = this.purchases.length;
+    this.isProbing = true;
     for (let polls = 0; !this.purchases.slice(first).some(({ isDone }) => isDone); polls += 1) {
       if (polls % POLLS_PER_PROBE === 0) await this.open().then(() => this.add("none"));
       await this.world.sleep(POLL_MS);
     }
+    this.isProbing = false;
   }
 
   pending(): string[] {
@@ -222,13 +225,16 @@ export class RunningRepairs implements RunningWorkload {
     purchase.shipments.add(job.idempotencyKey);
   }
 
-  /** Repairs what remains. After a loss, it also cancels the jobs whose signals or children may be gone. */
+  /**
+   * Repairs what remains. After a loss, it also cancels the jobs whose signals or children may be
+   * gone. That waits for the end of a probe, whose job is suspended too while its child runs.
+   */
   private async assist(): Promise<void> {
     const { world } = this;
     for (this.isAssisting = true; this.isAssisting; await world.sleep(POLL_MS)) {
       if (this.pending().length === 0) continue;
       await this.repair(world.operator);
-      if (this.excuse === null) continue;
+      if (this.excuse === null || this.isProbing) continue;
       for (const state of ["suspended", "dead"] as const) {
         await this.queueOf(world.operator, PURCHASES).cancel({ state }).catch(
           ignoreBecause("faults make requests fail"),
