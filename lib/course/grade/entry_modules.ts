@@ -95,6 +95,13 @@ export function holdsWork({ files, entries }: EntryModules, starters: readonly s
   return files.filter(({ path }) => paths.includes(path)).some(differsFrom(starters));
 }
 
+/** Returns whether a source file is neither an entry module, named as ignored, nor needed by the Raft. */
+export function isOverlooked({ files, entries, ignored }: EntryModules, path: string): boolean {
+  const raft = files.find((file) => file.path === entries.raft[0]);
+  return raft !== undefined && files.some((file) => file.path === path) && !isEntry(path) &&
+    !ignored.includes(path) && !needs(raft, path);
+}
+
 function differsFrom(starters: readonly string[]): (file: SubmittedFile) => boolean {
   const untouched = new Set(starters.map(normalized));
   return (file) => !untouched.has(normalized(sourceText(file)));
@@ -102,9 +109,10 @@ function differsFrom(starters: readonly string[]): (file: SubmittedFile) => bool
 
 /** Returns whether a Raft takes its definition from the file at `path`, if that file has one. */
 function needs(raft: SubmittedFile, path: string): boolean {
-  return languageOf(raft.path) === "go"
-    ? !definesRaft(raft)
-    : sourceText(raft).includes(basename(path, extname(path)));
+  if (languageOf(raft.path) === "go") return !definesRaft(raft);
+  // A short name, such as a student's, is often a part of another word.
+  const stem = RegExp.escape(basename(path, extname(path)));
+  return new RegExp(`(?<!\\w)${stem}(?!\\w)`).test(sourceText(raft));
 }
 
 function choose(

@@ -34,7 +34,8 @@ import {
   ungradedScenario,
 } from "./results.ts";
 import { partOf, type Selection, selectScenarios, selectSubmissions } from "./selection.ts";
-import { ambiguityOf, copySubmission, type Submission, submissionsIn } from "./submissions.ts";
+import { ambiguityOf, copySubmission, submissionsIn } from "./submissions.ts";
+import type { Submission } from "./inspection.ts";
 import { summaryOf } from "./summary.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";

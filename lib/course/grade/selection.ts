@@ -5,7 +5,7 @@ import { suggestion } from "../../base/text/suggest.ts";
 import { languageOf, offers } from "../languages/language.ts";
 import type { Course } from "./deno_course.ts";
 import type { Part } from "./entry_modules.ts";
-import type { Submission } from "./submissions.ts";
+import type { Submission } from "./inspection.ts";
 
 /** The names of scenarios, by assignment. */
 export type Selection = ReadonlyMap<string, readonly string[]>;

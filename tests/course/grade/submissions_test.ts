@@ -7,6 +7,7 @@ import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { installedDeno } from "../../../lib/course/grade/deno_runtime.ts";
 import { defaultOut } from "../../../lib/course/grade/grading.ts";
+import { inspect, modulesAmong } from "../../../lib/course/grade/inspection.ts";
 import { selectScenarios, selectSubmissions } from "../../../lib/course/grade/selection.ts";
 import {
   ambiguityOf,
@@ -165,11 +166,23 @@ Deno.test("an archive among a student's files is graded or named, and replaces n
   ]);
 });
 
+Deno.test("the search reads each of a student's archives once, and the copy only the chosen one", () => {
+  const reads: string[] = [];
+  const files = Object.entries({ "lab.zip": zipOf("raft.ts"), "logs.zip": zipOf("run.log") })
+    .map(([path, data]) => ({ path, bytes: data.length, read: () => (reads.push(path), data) }));
+  const submission = inspect("ann", "ann", [], () => modulesAmong(files, []));
+  assertEquals(reads.splice(0), ["lab.zip", "logs.zip"]);
+  assertEquals(copySubmission(submission, join(temporaryDirectory(), "copy")), null);
+  assertEquals(reads, ["lab.zip"]);
+});
+
 Deno.test("an archive that replaces the starter beside it causes no warning", () => {
-  const folder = folderWith({ "raft.ts": RAFT, "lab.zip": zipOf("lab/raft.ts") });
-  const warnings: string[] = [];
-  const [only] = submissionsIn(folder, null, [RAFT], (line) => warnings.push(line));
-  assertEquals([only.entries.raft, warnings], [["lab/raft.ts"], []]);
+  for (const archive of ["lab.zip", "upload/lab.zip"]) {
+    const folder = folderWith({ "raft.ts": RAFT, [archive]: zipOf("lab/raft.ts") });
+    const warnings: string[] = [];
+    const [only] = submissionsIn(folder, null, [RAFT], (line) => warnings.push(line));
+    assertEquals([only.entries.raft, warnings], [["lab/raft.ts"], []]);
+  }
 });
 
 Deno.test("the zip file of a whole class is refused with the advice to unpack it", () => {
@@ -223,6 +236,28 @@ Deno.test("a class that a loose raft.ts turns into one submission causes a warni
   );
   assertEquals(warningOf({ "raft.ts": 'export { make } from "./a.ts";', "a.ts": RAFT }), "");
   assertEquals(warningOf({ "raft.go": "", "raft.py": "", "old/raft.py": "" }), "");
+});
+
+Deno.test("a solution is named unless the Raft mentions its name as a whole word", () => {
+  const raft = `import "./raft_old_log.ts"; // It cannot lead yet.\n${RAFT}`;
+  assertEquals(rowsOf({ "bob/raft.ts": raft, "bob/raft_old.ts": RAFT }), [
+    "bob: raft.ts, not raft_old.ts",
+  ]);
+  assertMatch(classOf({ "raft.ts": raft, "ann.ts": RAFT })[1], /solutions in ann.ts;/);
+  const python = "class Raft(base.Raft): pass";
+  assertEquals(
+    classOf({ "raft.py": `import base\n${python}`, "base.py": "class Raft: pass" })[1],
+    "",
+  );
+});
+
+Deno.test("a damaged file in one archive of a wrapped export affects only its student", () => {
+  const damaged = zipSync({ "log.ts": utf8("log ".repeat(50)), "raft.ts": utf8(RAFT) });
+  // The first file's data follows its local header and name, and no deflate block starts with 0xff.
+  damaged[30 + "log.ts".length] = 0xff;
+  const rows = rowsOf({ "export/ann_1_10_lab.zip": damaged, "export/bob_2_11_raft.ts": RAFT });
+  assertMatch(rows[0], /^ann_1_10_lab: the zip file is damaged/);
+  assertEquals(rows.slice(1), ["bob_2_11_raft: raft.ts"]);
 });
 
 Deno.test("a class inside wrapping folders has a row for each student", () => {
