@@ -41,6 +41,15 @@ export const jobIdMutants: readonly Mutant[] = [
     killers: [TABLE_TEST],
   },
   {
+    name: "all-following-batches-searched",
+    file: "lib/queue/broker/produce/job_ids.ts",
+    find: "request.following.slice(0, MAX_UNIQUE_MESSAGES - 1),",
+    put: "request.following,",
+    breaks: "The search for reruns inflates any number of batches, and holds the event loop.",
+    killers: ["tests/queue/access/rerun_copies_test.ts"],
+    filter: "one request can append",
+  },
+  {
     name: "tick-repeats",
     file: "lib/queue/partition/tick_history.ts",
     find: "fromMs < tickMs && tickMs < toMs",

@@ -9,10 +9,12 @@ import { addsOnlyCopies } from "../../../lib/queue/access/rerun_permission.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { CorruptBatchError } from "../../../lib/queue/batch/varint.ts";
+import { JobIds } from "../../../lib/queue/broker/produce/job_ids.ts";
 import { RerunCopier } from "../../../lib/queue/broker/produce/rerun_copies.ts";
+import { idHashOf } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { findJob } from "../../../lib/queue/client/search/find_job.ts";
 import { onlyGroupHeader } from "../../../lib/queue/protocol/jobs/only_group.ts";
-import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
+import { addUserMethod, MAX_UNIQUE_MESSAGES } from "../../../lib/queue/protocol/mod.ts";
 import { PASSWORD, World } from "../../cli/backup/world.ts";
 
 const DEAD = { state: "dead" };
@@ -115,6 +117,32 @@ Deno.test("a batch that inflates beyond the limit is not searched for reruns", (
   const producer = { producerId: 3, producerEpoch: 1, baseSequence: 5 };
   const batch = builder.finish({ compression: "lz4", ...producer });
   assertThrows(() => new RerunCopier("pay").convert(batch), Error, "larger than the limit");
+});
+
+Deno.test("only the messages that one request can append are searched for reruns", async () => {
+  await using app = await withDeadJob();
+  const { world } = app;
+  const partition = world.cluster.deployment.brokers[0].broker.servedReplica("pay", 0);
+  const opened = new Set();
+  const [first, ...following] = Array.from({ length: MAX_UNIQUE_MESSAGES + 20 }, (_, at) => {
+    const id = `a~rerun-${at}`;
+    const builder = new BatchBuilder();
+    builder.add(null, utf8("1"), 7, labelled(id));
+    const batch = builder.finish();
+    return {
+      ...{ idHash: idHashOf(id), dueAtMs: 0, uniqueForMs: 60_000 },
+      get batch() {
+        opened.add(at);
+        return batch;
+      },
+    };
+  });
+  const jobIds = new JobIds(null, partition.clusterLevel, { recordProduce() {} }, null);
+  const call = { caller: { name: "shop" }, from: "", principal: { kind: "user", name: "shop" } };
+  const request = { ...first, following, merged: null };
+  const response = await world.settle(jobIds.append(partition, request, call));
+  assertEquals(1 + response.following.length, MAX_UNIQUE_MESSAGES);
+  assertEquals(opened.size, MAX_UNIQUE_MESSAGES);
 });
 
 Deno.test("a schedule and a job's message become copies too", async () => {

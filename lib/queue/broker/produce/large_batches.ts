@@ -35,12 +35,10 @@ const ASSIGNMENT_DELAY_MS = 200;
 const DEAD_LETTER_BYTES = 4 * 1024;
 
 /** The parts of a `ServedPartition` that the admission uses. */
-type Partition = ServedReplica & { compaction(): object | null };
+type Partition = ServedReplica & { compaction(): object | null; clusterLevel(): number | null };
 
 /** What a partition needs from its broker to accept large batches. */
 export interface LargeBatchHost {
-  /** Returns the cluster's feature level, or null while it is unknown. */
-  clusterLevel(): number | null;
   /** Returns the topic's limit if it was raised, 0 if it was not, and null while that is unknown. */
   raisedLimit(): number | null;
   readonly coordinators: CoordinatorPreparation;
@@ -89,9 +87,9 @@ export class LargeBatches {
 
   /** Whether the cluster's feature level allows large batches. */
   get areSupported(): boolean {
-    const { host, partition: { replica } } = this;
+    const { host, partition } = this;
     return host !== null &&
-      Math.max(replica.level, host.clusterLevel() ?? 0) >= LARGE_BATCHES_LEVEL;
+      Math.max(partition.replica.level, partition.clusterLevel() ?? 0) >= LARGE_BATCHES_LEVEL;
   }
 
   /**

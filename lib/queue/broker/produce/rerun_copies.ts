@@ -3,7 +3,7 @@
  * replaces the name of one header by another of the same length, so no size limit can be exceeded.
  */
 
-import { concatBytes, displayText, utf8 } from "../../../base/encoding/bytes.ts";
+import { concatBytes, shortUtf8 } from "../../../base/encoding/bytes.ts";
 import type { Principal } from "../../../consensus/net/credentials.ts";
 import { addsOnlyCopies } from "../../access/rerun_permission.ts";
 import {
@@ -17,26 +17,22 @@ import {
   openRecords,
   recordsAsStored,
   type StoredRecord,
+  storedRecordsOf,
   validateBatch,
 } from "../../batch/batch_reader.ts";
-import { compress, type Compression } from "../../batch/compression.ts";
-import { compressLarge } from "../../batch/large_compression.ts";
+import { compress, compressInParts } from "../../batch/compression.ts";
 import { decompressedRecords, RECORDS_PER_STEP } from "../../batch/large_validation.ts";
-import { STANDARD_LIMITS } from "../../batch/size_limits.ts";
+import { LARGEST_LIMITS, STANDARD_LIMITS } from "../../batch/size_limits.ts";
 import { VarintReader } from "../../batch/varint.ts";
-import { COPY_GROUP_HEADER, ONLY_GROUP_HEADER } from "../../protocol/jobs/only_group.ts";
-import { isRerunMessage } from "../../protocol/jobs/reruns.ts";
+import { headersOfCopy, isRerunMessage } from "../../protocol/jobs/reruns.ts";
 import type { ServedPartition } from "../served_partition.ts";
-
-const COPY_GROUP_NAME = utf8(COPY_GROUP_HEADER);
 
 /** Returns null if the sender may add reruns. */
 export function rerunCopierFor(
-  { producerOwners: { access }, topic, largeBatches }: ServedPartition,
+  { producerOwners: { access }, topic, clusterLevel }: ServedPartition,
   sender: Principal | null,
 ): RerunCopier | null {
-  const level = largeBatches.host?.clusterLevel() ?? null;
-  return access !== null && addsOnlyCopies(access, sender, topic, level)
+  return access !== null && addsOnlyCopies(access, sender, topic, clusterLevel())
     ? new RerunCopier(topic)
     : null;
 }
@@ -58,44 +54,63 @@ export class RerunCopier {
     if (!stored.some((record) => this.isRerun(record))) return batch;
     const header = validateBatch(batch);
     const { bytes, at, end } = openRecords(batch, header);
-    const plain = batchWith(header, "none", bytes.subarray(at, end));
-    for (const record of recordsAsStored(plain)) this.rename(record);
-    writeBatchHeader(plain, { ...header, compression: "none" });
-    if (header.compression === "none") return plain;
-    const records = compress(header.compression, plain.subarray(BATCH_HEADER_BYTES));
-    const compressed = batchWith(header, header.compression, records);
-    return compressed.length < plain.length ? compressed : plain;
+    const draft = new DraftBatch(header, bytes.subarray(at, end));
+    for (const record of draft.records()) this.rename(record);
+    return draft.finish(compress(header.compression, draft.recordBytes));
   }
 
   /** Converts a validated large batch. `yieldNow` resolves in a later turn of the event loop. */
   async convertLarge(batch: Uint8Array, yieldNow: () => Promise<void>): Promise<Uint8Array> {
     const header = readBatchHeader(batch);
-    const plain = batchWith(header, "none", await decompressedRecords(batch, header, yieldNow));
+    const draft = new DraftBatch(header, await decompressedRecords(batch, header, yieldNow));
     let position = 0;
-    for (const record of recordsAsStored(plain)) {
+    for (const record of draft.records()) {
       if (position++ % RECORDS_PER_STEP === 0) await yieldNow();
       this.rename(record);
     }
-    writeBatchHeader(plain, { ...header, compression: "none" });
-    if (header.compression === "none") return plain;
-    return await compressLarge(plain, header.compression, yieldNow);
+    await yieldNow();
+    return draft.finish(await compressInParts(header.compression, draft.recordBytes, yieldNow));
   }
 
-  /** Changes a record in place if it is a rerun. */
+  /** Writes only the names that change, because decoding loses a name that is not valid UTF-8. */
   private rename(record: StoredRecord): void {
-    if (!this.isRerun(record)) return;
-    const { headers } = record;
-    const reader = new VarintReader(headers, 0, headers.length);
-    for (let left = reader.varint(); left > 0; left -= 1) {
-      const name = headers.subarray(reader.skip(reader.varint()), reader.at);
-      if (displayText(name) === ONLY_GROUP_HEADER) name.set(COPY_GROUP_NAME);
+    const given = headersOf(record);
+    const copied = headersOfCopy(given, this.topic);
+    if (copied === given) return;
+    const reader = new VarintReader(record.headers, 0, record.headers.length);
+    const count = reader.varint();
+    for (let at = 0; at < count; at += 1) {
+      const nameAt = reader.skip(reader.varint());
+      if (copied[at].key !== given[at].key) record.headers.set(shortUtf8(copied[at].key), nameAt);
       reader.skip(Math.max(0, reader.varint()));
     }
   }
 }
 
-function batchWith(header: BatchHeader, compression: Compression, records: Uint8Array): Uint8Array {
-  const batch = concatBytes([new Uint8Array(BATCH_HEADER_BYTES), records]);
-  writeBatchHeader(batch, { ...header, compression });
-  return batch;
+/** An uncompressed copy of a batch, whose records may be changed in place until it is finished. */
+class DraftBatch {
+  readonly recordBytes: Uint8Array;
+  private readonly plain: Uint8Array;
+
+  constructor(private readonly header: BatchHeader, recordBytes: Uint8Array) {
+    this.plain = withRoomForHeader(recordBytes);
+    this.recordBytes = this.plain.subarray(BATCH_HEADER_BYTES);
+  }
+
+  records(): Iterable<StoredRecord> {
+    return storedRecordsOf(this.header, this.recordBytes, LARGEST_LIMITS);
+  }
+
+  /** Returns the batch, which stays uncompressed unless `compressed` is smaller than its records. */
+  finish(compressed: Uint8Array): Uint8Array {
+    const { header } = this;
+    const isSmaller = compressed.length < this.recordBytes.length;
+    const batch = isSmaller ? withRoomForHeader(compressed) : this.plain;
+    writeBatchHeader(batch, isSmaller ? header : { ...header, compression: "none" });
+    return batch;
+  }
+}
+
+function withRoomForHeader(recordBytes: Uint8Array): Uint8Array {
+  return concatBytes([new Uint8Array(BATCH_HEADER_BYTES), recordBytes]);
 }

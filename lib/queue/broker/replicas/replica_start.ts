@@ -177,10 +177,11 @@ function startPartition(
     partition.participant.coordinators = options.coordinators;
   }
   const { coordinators, clusterLevel, validations } = options;
-  if (coordinators !== undefined && clusterLevel !== undefined && validations !== undefined) {
+  if (clusterLevel !== undefined) partition.clusterLevel = clusterLevel;
+  if (coordinators !== undefined && validations !== undefined) {
     const raisedLimit = () =>
       options.assignments.replica(manifest.raftGroupId)?.maxMessageBytes ?? null;
-    partition.largeBatches.host = { clusterLevel, raisedLimit, coordinators, validations };
+    partition.largeBatches.host = { raisedLimit, coordinators, validations };
   }
   replica.onApplied(() => dropTrimmed(partition));
   // A new replica may catch up before the first retention check.

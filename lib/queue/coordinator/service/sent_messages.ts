@@ -77,10 +77,11 @@ export class SentMessages {
     }
     return messages.map((message) => {
       if (message.headers.length === 0) return message;
-      const { topic } = message;
-      const headers = message.headers.filter(({ key }) => !OWN_HEADERS.includes(key));
+      const { topic, headers: given } = message;
+      const kept = given.some(isOwnHeader) ? given.filter((one) => !isOwnHeader(one)) : given;
       const isCopy = addsOnlyCopies(access, principal, topic, clusterLevel());
-      return { ...message, headers: isCopy ? headersOfCopy(headers, topic) : headers };
+      const headers = isCopy ? headersOfCopy(kept, topic) : kept;
+      return headers === given ? message : { ...message, headers };
     });
   }
 
@@ -196,6 +197,10 @@ export class SentMessages {
       () => callCoordinatorOf(client, group, describeWorkMethod, { group }, REQUEST_TIMEOUT_MS),
     );
   }
+}
+
+function isOwnHeader({ key }: { readonly key: string }): boolean {
+  return OWN_HEADERS.includes(key);
 }
 
 /** Returns the message of an error with `action` in place of its own. */

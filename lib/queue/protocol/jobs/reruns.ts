@@ -52,7 +52,11 @@ export function isRerunMessage(headers: readonly Header[], topic: string): boole
     );
 }
 
-/** Returns the headers with which a message runs in the same group, but is no rerun. */
+/**
+ * Returns the headers with which a message runs in the same group, but is no rerun. For any other
+ * message, it returns `headers` itself. Brokers write the new names in place, so nothing else may
+ * change, and a name must keep its length.
+ */
 export function headersOfCopy(headers: readonly Header[], topic: string): readonly Header[] {
   if (!isRerunMessage(headers, topic)) return headers;
   return headers.map(({ key, value }) => ({
