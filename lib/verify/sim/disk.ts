@@ -77,6 +77,8 @@ export class SimDisk implements Disk {
   private failingSyncs = 0;
   private failingReads = 0;
   private extraSyncMs = 0;
+  /** During a start, this holds the kinds of numbered files for which a sync has blocked the process. */
+  private kindsSyncedAtStart: Set<string> | null = null;
   private stallEveryMs = 0;
   private misdirectNext: "lost" | "elsewhere" | null = null;
 
@@ -175,7 +177,7 @@ export class SimDisk implements Disk {
 
   syncDirectory(path: string): void {
     const directory = this.directoryToSync(path);
-    this.process.block(this.syncTimeMs());
+    this.blockForSync(path);
     this.throwIfSyncFails(path);
     this.directoryTree.makeDurable(directory);
   }
@@ -298,6 +300,20 @@ export class SimDisk implements Disk {
   setSlow(extraMs: number, everyMs = 0): void {
     this.stallEveryMs = everyMs;
     this.extraSyncMs = extraMs;
+  }
+
+  /**
+   * Runs the start of a broker. A real one syncs the replayed files of its replicas concurrently
+   * (`replayBeforeOpen`), but a simulated start is a single event. A slow disk therefore delays it
+   * once for each kind of file, and not once for each replica.
+   */
+  duringStart<Result>(start: () => Result): Result {
+    this.kindsSyncedAtStart = new Set();
+    try {
+      return start();
+    } finally {
+      this.kindsSyncedAtStart = null;
+    }
   }
 
   get isSlow(): boolean {
@@ -481,8 +497,15 @@ export class SimDisk implements Disk {
 
   /** @internal */
   syncFileNow(path: string, file: FileContent): void {
-    this.process.block(this.syncTimeMs());
+    this.blockForSync(path);
     this.makeDurable(path, file, file.mark());
+  }
+
+  private blockForSync(path: string): void {
+    const [durationMs, kind] = [this.syncTimeMs(), path.replaceAll(/\d+/g, "N")];
+    if (this.kindsSyncedAtStart?.has(kind)) return;
+    if (this.isSlow && kind !== path) this.kindsSyncedAtStart?.add(kind);
+    this.process.block(durationMs);
   }
 
   private makeDurable(path: string, file: FileContent, mark: number): void {

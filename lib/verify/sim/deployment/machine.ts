@@ -217,7 +217,7 @@ export abstract class Machine extends SimMachine {
       this.crashPoint?.(operation, path);
     };
     try {
-      this.program = this.launch({
+      const options: ProcessOptions = {
         heartbeatMs,
         electionTimeoutMs,
         name: this.name,
@@ -238,7 +238,8 @@ export abstract class Machine extends SimMachine {
         sockets,
         onFatal: (error) => this.exit(error, process),
         newHost: (options) => this.newHost(options),
-      });
+      };
+      this.program = this.disk.duringStart(() => this.launch(options));
       this.lastReplicaId = this.program.server.directory.replicaId;
       this.lastManagerId = this.program.manager?.directory.replicaId ?? null;
       this.failedStarts = 0;
