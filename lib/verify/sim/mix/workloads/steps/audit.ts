@@ -86,18 +86,18 @@ export class StepAudit {
 
   /** An id may be shared, or missing if the table of ids was full. A new topic may reuse an address. */
   private nameAt({ address, ended_at_ms }: Outcome): string | undefined {
-    const jobs = [...this.ledger.jobs.values()].filter((job) => job.address === address);
+    const children = this.childrenAt(address);
+    const jobs = [...this.ledger.jobs.values()]
+      .filter((job) => job.address === null ? children.has(job.name) : job.address === address);
     const wasAdded = ({ workflow }: JobLife) =>
       this.world.clocks.dateAt(workflow.call.startMs) <= ended_at_ms;
-    if (jobs.length === 0) return this.childAt(address);
     return (jobs.length > 1 ? jobs.findLast(wasAdded) : jobs[0])?.name;
   }
 
   /** Only its parent knows the address of a child that has never run, and whose message is gone. */
-  private childAt(address: string): string | undefined {
-    const { jobs } = this.ledger;
-    return jobs.values().flatMap(childrenSeenBy)
-      .find(([name, seen]) => seen.address === address && jobs.get(name)!.address === null)?.[0];
+  private childrenAt(address: string): Set<string> {
+    const children = this.ledger.jobs.values().flatMap(childrenSeenBy);
+    return new Set(children.filter(([, seen]) => seen.address === address).map(([name]) => name));
   }
 
   private async check(job: JobLife): Promise<void> {
