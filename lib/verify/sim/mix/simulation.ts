@@ -16,7 +16,7 @@ import { featuresOf } from "./features.ts";
 import { readFindings } from "./findings.ts";
 import { excuseOfFullTables } from "./limits.ts";
 import { completeUpgrade } from "./operator/servers.ts";
-import { createTopic } from "./operator/topics.ts";
+import { createTopic, useShortTopic } from "./operator/topics.ts";
 import type { Plan, PlannedEvent } from "./plan.ts";
 import type { Effect, RunningWorkload } from "./workload.ts";
 import { type LastingFault, MixWorld } from "./world.ts";
@@ -24,6 +24,8 @@ import { exceededShares } from "./budgets.ts";
 
 /** The time within which work must continue under a lasting fault, and `explain` must name it. */
 const LASTING_FAULT_MS = 30_000;
+/** A slow disk that is still unnamed after this time has had too little to do. */
+const IDLE_DISK_MS = 5_000;
 /** The time within which a server gives up its leaderships once it knows of its fault. */
 const TRANSFERS_MS = 5_000;
 /** The time within which a leader has learned of a budget, and all replicas have evicted. */
@@ -231,11 +233,9 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
       await this.finish("Topics can be created under one lasting fault", this.createTopics());
       await this.requireProgress("under one lasting fault", LASTING_FAULT_MS);
     } else await this.finish(fault.probe.promise, fault.probe.run(), LASTING_FAULT_MS);
-    await this.finish(
-      "`explain` names a lasting fault",
-      this.awaitFinding(fault),
-      LASTING_FAULT_MS,
-    );
+    const finding = this.awaitFinding(fault);
+    const writes = fault.codes.includes("disk_slow") ? this.writeUntil(finding) : null;
+    await this.finish("`explain` names a lasting fault", finding, LASTING_FAULT_MS);
     await this.poll(
       "A server that cannot do a leader's work gives up its leaderships",
       () => fault.keptLeaderships?.() ?? [],
@@ -247,6 +247,15 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const { members, nowMs } = this.world;
     const blockedMs = Math.max(...members.map(({ process }) => process.nowMs)) - nowMs;
     if (blockedMs > SETTLE_MS) await this.pass(blockedMs);
+    if (writes !== null) await this.finish("Every call ends", writes);
+  }
+
+  /** A disk is judged by its share of time in slow syncs, so an idle one is rightly not named. */
+  private async writeUntil(finding: Promise<void>): Promise<void> {
+    let isWanted = true;
+    const end = () => isWanted = false;
+    await Promise.race([finding.then(end, end), this.world.sleep(IDLE_DISK_MS)]);
+    while (isWanted) await useShortTopic(this.world, this.world.memberBrokers.length, 0);
   }
 
   private async awaitFinding({ codes, servers }: LastingFault): Promise<void> {
