@@ -6,6 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const BEATS = "tests/consensus/multiraft/heartbeat_coalescing_test.ts";
+const LEFT_OUT = "tests/consensus/multiraft/left_out_members_test.ts";
 const QUIESCENT_WRITES = "tests/consensus/multiraft/quiescent_writes_test.ts";
 const CHECKPOINTS = "tests/consensus/multiraft/checkpoints_test.ts";
 const SNAPSHOTS = "tests/consensus/multiraft/snapshots_test.ts";
@@ -24,8 +25,31 @@ export const replicaMutants: readonly Mutant[] = [
     find: "    this.leftOut.tick(nowMs);\n",
     put: "",
     breaks: "A restarted member never catches up with a group that has quiesced without it.",
-    killers: [BEATS],
-    filter: "all other members",
+    killers: [LEFT_OUT],
+  },
+  {
+    name: "leader-forgets-exited-member",
+    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    find: "this.leftOut.add(replica, [id], this.context.nowMs());",
+    put: "{}",
+    breaks: "A learner that restarts out of reach never finds its quiescent leader.",
+    killers: [LEFT_OUT],
+  },
+  {
+    name: "left-out-member-accepts-probe",
+    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    find: "member, PROBE)",
+    put: "member, { term: leader.raft.term, lastIndex: leader.raft.lastIndex })",
+    breaks: "The digests differ after each probe, so idle groups keep waking.",
+    killers: [LEFT_OUT],
+  },
+  {
+    name: "missing-replica-wakes-its-leader",
+    file: "lib/consensus/multiraft/host.ts",
+    find: "if (this.coalescer.isLeftOut(replica, from)) break;",
+    put: "",
+    breaks: "Idle groups keep waking while a member runs without its replicas.",
+    killers: [LEFT_OUT],
   },
   {
     name: "diverged-replica-goes-on",

@@ -1,16 +1,16 @@
 /**
- * This module lets a quiescent leader find the members that were down when its group quiesced.
- * Such a member normally contacts the leader when it returns. It cannot do so if the leader has
- * joined since, and the members that it knows have left. The leader therefore repeats its request
- * to quiesce now and then, and the member's refusal wakes the group.
+ * This module lets a quiescent leader find its "left-out" members, which were absent when the group
+ * quiesced or have exited since. Such a member normally contacts the leader when it returns. It
+ * cannot do so if the leader has joined since, and the members that it knows have left. The leader
+ * therefore probes it now and then, and the member's reply wakes the group.
  */
 
 import type { ReplicaId } from "../raft/types.ts";
 import type { Replica } from "./replica.ts";
 
-/** The pause between two rounds of requests, in election timeouts. */
+/** The pause between two rounds of probes, in election timeouts. */
 const TIMEOUTS_PER_ROUND = 5;
-/** A process that is opening thousands of replicas refuses every request, so rounds are small. */
+/** Each reply wakes a group, and a restarted process may have thousands of replicas. */
 const GROUPS_PER_ROUND = 64;
 
 export class LeftOutMembers {
@@ -21,7 +21,7 @@ export class LeftOutMembers {
 
   constructor(
     electionTimeoutMs: number,
-    private readonly askToQuiesce: (leader: Replica, member: ReplicaId) => void,
+    private readonly probe: (leader: Replica, member: ReplicaId) => void,
   ) {
     this.intervalMs = TIMEOUTS_PER_ROUND * electionTimeoutMs;
   }
@@ -29,7 +29,11 @@ export class LeftOutMembers {
   add(leader: Replica, members: readonly ReplicaId[], nowMs: number): void {
     if (members.length === 0) return;
     if (this.members.size === 0) this.nextRoundMs = nowMs + this.intervalMs;
-    this.members.set(leader, members);
+    this.members.set(leader, [...this.members.get(leader) ?? [], ...members]);
+  }
+
+  has(leader: Replica, member: ReplicaId): boolean {
+    return this.members.get(leader)?.includes(member) ?? false;
   }
 
   /** Removes a leader that has woken or closed. */
@@ -43,7 +47,7 @@ export class LeftOutMembers {
     for (const [leader, members] of this.members.entries().take(GROUPS_PER_ROUND).toArray()) {
       this.members.delete(leader);
       this.members.set(leader, members);
-      for (const member of members) this.askToQuiesce(leader, member);
+      for (const member of members) this.probe(leader, member);
     }
   }
 }

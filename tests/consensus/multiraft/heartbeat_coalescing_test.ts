@@ -5,7 +5,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { perfectLink } from "../../../lib/verify/sim/network.ts";
-import { type Node, TestCluster } from "./cluster.ts";
+import { TestCluster } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 
 const GROUPS = Array.from({ length: 20 }, (_, at) => `g${at}`);
@@ -150,61 +150,4 @@ Deno.test("a restarted learner finds a quiescent leader that has joined in its a
   // A broker learns the addresses of the others from the managers.
   learner.host["options"].transport.setAddress(joined.id, joined.address);
   for (const group of GROUPS) await cluster.untilCaughtUp(group);
-});
-
-for (const role of ["voter", "learner"]) {
-  Deno.test(`a ${role} catches up although all other members were replaced in its absence`, async () => {
-    for (let seed = 1; seed <= 3; seed += 1) {
-      const cluster = await quietCluster(seed);
-      const [absent, ...former] = cluster.nodes;
-      const newcomers = [cluster.add("n4"), cluster.add("n5")];
-      const change = async (others: readonly Node[]) => {
-        const members = [absent, ...others];
-        const nodes = Object.fromEntries(
-          members.map(({ id, address }) => [id, { name: id, address }]),
-        );
-        const voters = (role === "voter" ? members : others).map(({ id }) => id);
-        const learners = role === "voter" ? [] : [absent.id];
-        for (const group of GROUPS) {
-          const leader = cluster.replica(await cluster.elected(group), group);
-          await cluster.settle(leader.changeMembers({ voters, learners, nodes }));
-        }
-        await cluster.run(1_000);
-      };
-      await change(former);
-      cluster.kill(absent);
-      await change([...former, ...newcomers]);
-      await change(newcomers);
-      for (const node of former) cluster.kill(node);
-      await cluster.run(20_000);
-      const leaders = GROUPS.map((group) => cluster.replica(cluster.leader(group)!, group));
-      assert(leaders.some(({ quiescent }) => quiescent));
-      cluster.restart(absent);
-      // A broker learns the addresses of the others from the managers.
-      for (const { id, address } of newcomers) {
-        absent.host["options"].transport.setAddress(id, address);
-      }
-      for (const group of GROUPS) await cluster.untilCaughtUp(group);
-      await cluster.untilQuiescent();
-    }
-  });
-}
-
-Deno.test("the search for a member that stays down wakes no group", async () => {
-  const cluster = await quietCluster();
-  const absent = cluster.nodes[0];
-  cluster.kill(absent);
-  const leader = await cluster.elected("g0");
-  for (const group of GROUPS) {
-    cluster.replica(await cluster.elected(group), group).transferLeadership(leader.id);
-  }
-  await cluster.run(1_000);
-  for (const group of GROUPS) await cluster.put(leader, "second", group);
-  await cluster.run(5_000);
-  const resting = leader.host.replicas().filter(({ quiescent }) => quiescent).toArray();
-  assert(resting.length > 0);
-  assertEquals(
-    await cluster.runTo(cluster.nowMs + 20_000, () => resting.some((one) => !one.quiescent)),
-    false,
-  );
 });
