@@ -25,6 +25,7 @@ jobs:
           - suites/sqs suites/localstack suites/openapi suites/relay
           - suites/restic suites/bad-week suites/tenants suites/node-frameworks
           - suites/django suites/python-hosts python-install
+          - suites/previous-release
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:

@@ -127,6 +127,7 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
     "suites/django": ["task", "suite", "django"],
     "suites/python-hosts": ["task", "suite", "python-hosts"],
     "suites/node-frameworks": ["task", "suite", "node-frameworks"],
+    "suites/previous-release": ["task", "suite", "previous-release"],
     "python-install": ["task", "suite", "python-install"],
   };
   return Object.entries(steps).map(([name, words]) => [name, words.map(String)]);

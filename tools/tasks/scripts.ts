@@ -251,6 +251,11 @@ export const SUITES: Scripts = {
     description: "test the Django backend with the oldest and the newest Python and Django; " +
       "needs PostgreSQL and micromamba",
   },
+  "previous-release": {
+    script: "tests/releases/previous/run.ts",
+    description: "run the manual and the Python tests of release 0.7.0 against this build, with " +
+      "the libraries of both ([manual] [python] [old] [new] [PAGE...] [test_NAME.py...])",
+  },
   "peers": {
     script: "tests/clients/docs/peers.ts",
     description: "run the programs for BullMQ and Celery that the manual shows beside trilog's; " +

@@ -58,6 +58,30 @@ const OPTIONAL_PROGRAMS = {
 };
 const PYTHON_MODULES = ["confluent_kafka", "kafka", "boto3"];
 
+/** The client libraries that a page uses. Each is built when the first page needs it. */
+export interface Libraries {
+  /** The folder of their sources, which a page knows as `$REPOSITORY`. */
+  readonly repository: string;
+  /** Returns a folder with an ES module for each entry point of the TypeScript library. */
+  modules(): Promise<string>;
+  /** Returns the folder of the installed Python package, for PYTHONPATH. */
+  pythonPackage(): Promise<string>;
+  /** Returns an interpreter that has the dependencies of that package. */
+  python(needsFrameworks: boolean): Promise<string>;
+}
+
+export const ESM = FORMATS.find(({ name }) => name === "esm")!;
+
+export const CURRENT_LIBRARIES: Libraries = {
+  repository: ROOT,
+  modules: () =>
+    sharedFolder("manual-library", async (built) => {
+      await Promise.all(ENTRY_POINTS.map((entryPoint) => makeModule(built, entryPoint, ESM)));
+    }),
+  pythonPackage: installedWheel,
+  python: (needsFrameworks) => needsFrameworks ? pythonWithFrameworks() : pythonWithTools(),
+};
+
 /** Returns whether this machine can run a script. The missing programs are printed. */
 export function canRun(script: string): boolean {
   const found = [
@@ -82,11 +106,8 @@ function pythonsFor(script: string): (string | null)[] {
 }
 
 /** Installs the client library as a package that both Node.js and Deno find from below `folder`. */
-async function installLibrary(folder: string): Promise<void> {
-  const format = FORMATS.find(({ name }) => name === "esm")!;
-  const modules = await sharedFolder("manual-library", async (built) => {
-    await Promise.all(ENTRY_POINTS.map((entryPoint) => makeModule(built, entryPoint, format)));
-  });
+async function installLibrary(folder: string, libraries: Libraries): Promise<void> {
+  const modules = await libraries.modules();
   const target = join(folder, "node_modules/trilog");
   const exports: Record<string, string> = { ".": `./${LIBRARY.name}.js` };
   Deno.mkdirSync(target, { recursive: true });
@@ -121,23 +142,26 @@ async function linkPackages(folder: string): Promise<void> {
 }
 
 /** Creates the reader's directories in `folder`, and returns the reader's environment. */
-async function prepare(folder: string, script: string): Promise<Record<string, string>> {
+async function prepare(
+  folder: string,
+  script: string,
+  libraries: Libraries,
+): Promise<Record<string, string>> {
   const directories = ["home", "bin", "logs", "tmp"].map((name) => join(folder, name));
   for (const directory of directories) Deno.mkdirSync(directory);
   const [home, bin, logs, temporary] = directories;
   linkCommand(await binary(), join(bin, "trilog"));
   Deno.symlinkSync(Deno.execPath(), join(bin, "deno"));
-  if (/["']trilog(\/\w+)?["']|REPOSITORY/.test(script)) await installLibrary(folder);
+  if (/["']trilog(\/\w+)?["']|REPOSITORY/.test(script)) await installLibrary(folder, libraries);
   if (script.includes(TSX)) await linkPackages(folder);
   // The page has no network from which to fetch the packages that drive a browser.
   if (script.includes(BROWSER)) await import("../browser.ts");
   const inherited = Deno.env.toObject();
   const pythons = pythonsFor(script).map((python) => dirname(python!));
   const usesPackage = PYTHON_PACKAGE.test(script);
-  const environment = PYTHON_FRAMEWORKS.test(script) ? pythonWithFrameworks : pythonWithTools;
-  if (usesPackage) pythons.unshift(dirname(await environment()));
+  if (usesPackage) pythons.unshift(dirname(await libraries.python(PYTHON_FRAMEWORKS.test(script))));
   return {
-    ...usesPackage && { PYTHONPATH: await installedWheel() },
+    ...usesPackage && { PYTHONPATH: await libraries.pythonPackage() },
     PATH: [bin, ...pythons, inherited.PATH].join(":"),
     HOME: home,
     // The self-extracting executable and Deno keep their caches, which take seconds to fill.
@@ -146,7 +170,7 @@ async function prepare(folder: string, script: string): Promise<Record<string, s
     LC_ALL: "C.UTF-8",
     NO_COLOR: "1",
     DENO_NO_UPDATE_CHECK: "1",
-    REPOSITORY: ROOT,
+    REPOSITORY: libraries.repository,
     [WORKSPACE_VARIABLE]: currentWorkspace(),
     TMPDIR: temporary,
     _logs: logs,
@@ -159,11 +183,11 @@ async function prepare(folder: string, script: string): Promise<Record<string, s
  */
 export async function runScript(
   script: string,
-  { patienceSeconds = 60, timeoutMs = PAGE_TIMEOUT_MS } = {},
+  { patienceSeconds = 60, timeoutMs = PAGE_TIMEOUT_MS, libraries = CURRENT_LIBRARIES } = {},
 ): Promise<string | null> {
   const folder = Deno.makeTempDirSync({ dir: currentWorkspace(), prefix: "trilog-docs-" });
   try {
-    const environment = await prepare(folder, script);
+    const environment = await prepare(folder, script, libraries);
     const functions = Deno.readTextFileSync(join(import.meta.dirname!, "reader.sh"));
     const path = join(folder, "page.sh");
     const steps = ["ip link set lo up", `_patience=${patienceSeconds}`, script, "_finish"];

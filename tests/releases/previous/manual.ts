@@ -1,0 +1,67 @@
+/** This module runs the pages of the release's manual, each with its expected differences. */
+
+import { patternOfOutput } from "../../clients/docs/expected_output.ts";
+import { partsOf } from "../../clients/docs/page.ts";
+import { canRun, runScript } from "../../clients/docs/run.ts";
+import { commandsOf, scriptOf } from "../../clients/docs/script.ts";
+import { sourcesOf } from "../builds.ts";
+import type { Check, Outcome } from "./check.ts";
+import { PAGE_DIFFERENCES, type PageDifference } from "./page_differences.ts";
+import { type Age, COMMIT, importReleased, librariesOf } from "./release.ts";
+
+/** Returns the output that a page shows for the last command at or above a line. */
+function outputAt(markdown: string, line: number): string[] {
+  const block = partsOf(markdown).findLast((part) => part.line < line);
+  if (block?.kind !== "block") throw new Error(`Cannot change line ${line}: it is in no block`);
+  return commandsOf(block).findLast((command) => command.line <= line)!.output;
+}
+
+/**
+ * Returns the page with the output that this build prints, so that its later steps still run. That
+ * output must not match the release's, or the page would also pass without the difference.
+ */
+function withDifference(markdown: string, { line, was, is }: PageDifference): string {
+  const lines = markdown.split("\n");
+  const [above, rest] = [lines.slice(0, line - 1), lines.slice(line - 1).join("\n")];
+  const at = rest.indexOf(was);
+  if (at < 0 || at > lines[line - 1].length) {
+    throw new Error(`Cannot change line ${line}: it does not have the text ${was}`);
+  }
+  const changed = [...above, rest.replace(was, () => is)].join("\n");
+  const pattern = new RegExp(`^${patternOfOutput(outputAt(changed, line))}$`);
+  if (pattern.test(`${outputAt(markdown, line).join("\n")}\n`)) {
+    throw new Error(`Cannot change line ${line}: the new output also matches the old one`);
+  }
+  return changed;
+}
+
+async function runPage(page: string, age: Age): Promise<Outcome> {
+  const { readPage } = await importReleased("tests/clients/docs/page.ts");
+  const differences = PAGE_DIFFERENCES
+    .filter((one) => one.page === page)
+    .toSorted((one, other) => one.line - other.line);
+  // A change can move the lines below it, so the last one comes first.
+  const steps = scriptOf(differences.reduceRight(withDifference, readPage(page)));
+  // The example programs belong to the manual, whichever libraries they use.
+  const copiesExamples = steps.includes('"$REPOSITORY"/docs/');
+  const script = copiesExamples ? `REPOSITORY='${await sourcesOf(COMMIT)}'\n${steps}` : steps;
+  if (!canRun(script)) return { state: "skipped", details: [] };
+  const failure = await runScript(script, { libraries: await librariesOf(age) });
+  const notes = differences.map(({ line, reason }) => `expected, line ${line}: ${reason}`);
+  if (failure === null) return { state: "passed", details: notes };
+  return { state: "failed", details: [...notes, failure] };
+}
+
+export const manual = {
+  async files(): Promise<string[]> {
+    const { allPages, readPage } = await importReleased("tests/clients/docs/page.ts");
+    return allPages().filter((page: string) => scriptOf(readPage(page)) !== "");
+  },
+
+  checks(pages: readonly string[], age: Age): Check[] {
+    return pages.map((page) => ({
+      name: `${page}, ${age} libraries`,
+      run: () => runPage(page, age),
+    }));
+  },
+};

@@ -1,0 +1,50 @@
+/** This module exports release 0.7.0 from the history, and builds its client libraries. */
+
+import { join, toFileUrl } from "@std/path";
+import { CURRENT_LIBRARIES, ESM, type Libraries } from "../../clients/docs/run.ts";
+import { environmentWith } from "../../clients/python/tools.ts";
+import { sharedFolder } from "../../runner/shared_folders.ts";
+import { outputOf } from "../../support/programs.ts";
+import { sourcesOf } from "../builds.ts";
+
+export const VERSION = "0.7.0";
+
+/** The last commit of the release, which follows the one that `LEVEL_6_RELEASE` records. */
+export const COMMIT = "c408cf92";
+
+/** The old libraries are those of the release, and the new ones those of this working tree. */
+export const AGES = ["old", "new"] as const;
+
+export type Age = typeof AGES[number];
+
+/** Imports a module of the release, which then works on the release's own files. */
+export async function importReleased(path: string) {
+  return await import(toFileUrl(join(await sourcesOf(COMMIT), path)).href);
+}
+
+export async function librariesOf(age: Age): Promise<Libraries> {
+  if (age === "new") return CURRENT_LIBRARIES;
+  const repository = await sourcesOf(COMMIT);
+  const python = (needsFrameworks: boolean) => {
+    const kind = needsFrameworks ? "frameworks" : "dev";
+    const requirements = Deno.readTextFileSync(join(repository, `python/requirements-${kind}.txt`));
+    return environmentWith(`trilog-${COMMIT}-${kind}`, requirements);
+  };
+  return {
+    repository,
+    python,
+    modules: () =>
+      sharedFolder(`library-${COMMIT}`, async (folder) => {
+        const { makeModule } = await importReleased("tools/package_client.ts");
+        // `makeModule` recognises the library's entry point by its identity.
+        const { ENTRY_POINTS } = await importReleased("tools/package/entry_points.ts");
+        for (const entryPoint of ENTRY_POINTS) await makeModule(folder, entryPoint, ESM);
+      }),
+    pythonPackage: () =>
+      sharedFolder(`python-${COMMIT}`, async (folder) => {
+        const pip = [await python(false), "-m", "pip", "install", "--quiet", "--target", folder];
+        const flags = ["--no-deps", "--no-index", "--no-build-isolation"];
+        await outputOf([...pip, ...flags, join(repository, "python")]);
+      }),
+  };
+}
