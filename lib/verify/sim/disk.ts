@@ -502,9 +502,12 @@ export class SimDisk implements Disk {
   }
 
   private blockForSync(path: string): void {
-    const [durationMs, kind] = [this.syncTimeMs(), path.replaceAll(/\d+/g, "N")];
-    if (this.kindsSyncedAtStart?.has(kind)) return;
-    if (this.isSlow && kind !== path) this.kindsSyncedAtStart?.add(kind);
+    const durationMs = this.syncTimeMs();
+    if (this.kindsSyncedAtStart !== null && this.isSlow) {
+      const kind = path.replaceAll(/\d+/g, "N");
+      if (this.kindsSyncedAtStart.has(kind)) return;
+      if (kind !== path) this.kindsSyncedAtStart.add(kind);
+    }
     this.process.block(durationMs);
   }
 
