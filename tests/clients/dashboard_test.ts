@@ -55,6 +55,10 @@ inBrowser.test("every view is accessible and free of errors, in both themes and 
     await context.close();
   }
   const context = await browser.newContext();
+  const unlisted = await openPage(context, `http://${http}/#/groups/unlisted`);
+  await unlisted.page.waitForSelector("text=The group unlisted is not listed");
+  assertEquals(unlisted.errors, []);
+  await unlisted.page.close();
   const { page } = await openPage(context, `http://${http}/#/topics/logs/0`);
   await page.waitForSelector(".messages pre");
   assert((await page.textContent(".messages pre"))!.startsWith("line "));

@@ -37,7 +37,10 @@ export function Groups({ segments: [selectedId] }) {
     return html`<${Note} kind="empty">No group has consumed anything yet.
       <${ClientCommand} words="consume TOPIC --group NAME --follow" /><//>`;
   }
-  const DetailView = groups.find(({ id }) => id === selectedId)?.state === "work"
+  const selected = groups.find(({ id }) => id === selectedId);
+  const DetailView = selected === undefined
+    ? UnlistedGroup
+    : selected.state === "work"
     ? Work
     : ConsumerGroup;
   return html`
@@ -103,6 +106,14 @@ const OFFSET_COLUMNS = [
  * Returns a group's lag in milliseconds at a chart point, whose `waits` holds the lags by group.
  */
 const lagMsAt = (point, group) => point.waits[group] ?? null;
+
+/** A work group may be missing briefly, and the route for consumer groups would deny that it exists. */
+function UnlistedGroup({ name }) {
+  return html`
+    <${Note}
+      kind="empty">The group ${name} is not listed. It does not exist, or its coordinator has not responded yet.<//>
+  `;
+}
 
 /** Shows one consumer group. */
 function ConsumerGroup({ name }) {
