@@ -105,7 +105,8 @@ Deno.test("a link that flaps is named, and its ends are not given leaderships ba
     deployment.links.heal();
     await cluster.run(upMs);
   };
-  for (let count = 0; count < 4; count += 1) await flap(4_000, 3_000);
+  // Depending on the seed, the failures add up after two to five of these short outages.
+  for (let count = 0; count < 6; count += 1) await flap(4_000, 3_000);
   assertEquals((await world.diagnose()).codes, ["link_broken"]);
   assertEquals(world.ledBy("s1") + world.ledBy("s2"), 0);
   // After two relapses, a server waits for longer than the link stays up.
