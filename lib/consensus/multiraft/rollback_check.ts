@@ -40,8 +40,8 @@ export class RollbackCheck<HostedReplica extends GroupMember> {
     if (nowMs < this.nextAttemptMs) return;
     const { group, raft } = this.replica;
     const { self } = this.context;
-    const others = Object.keys(raft.membership.nodes).filter((id) => id !== self);
-    const pending = others.filter((id) => !this.responded.has(id));
+    const pending = Object.keys(raft.membership.nodes)
+      .filter((id) => id !== self && !this.responded.has(id));
     const isRetried = pending.length > 0;
     this.nextAttemptMs = nowMs +
       Math.min(FIRST_RETRY_DELAY_MS * 2 ** this.attempts, MAX_RETRY_DELAY_MS);
