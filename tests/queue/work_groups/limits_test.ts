@@ -176,6 +176,20 @@ Deno.test("limits: the coordinator fails an attempt that outlasts the timeout de
   assertEquals(world.table().count("dead"), 1);
 });
 
+Deno.test("limits: the timeout of a job counts from the last response that contained it", async () => {
+  const world = filled(1, { retries: 1 });
+  await configure(world, { timeoutMs: 5_000 });
+  const lost = await ask(world, "a", { ...TAKE, sequence: 1 });
+  await world.run(4_000);
+  const jobs = await ask(world, "a", { ...TAKE, sequence: 1 });
+  assertEquals([jobs.length, jobs], [1, lost]);
+  const holdFor = async (forMs: number) => {
+    await world.run(forMs);
+    return (await world.settle(world.call("a", { leased: jobs }))).lost.length;
+  };
+  assertEquals([await holdFor(4_900 + TIMEOUT_GRACE_MS), await holdFor(200)], [0, 1]);
+});
+
 Deno.test("limits: unusable settings are refused, and a long backoff is honoured", async () => {
   const world = filled(0);
   const refusals: [Partial<LimitsUpdate>, Partial<SettingsUpdate>, string][] = [

@@ -52,6 +52,9 @@ export class RequestIntake {
       const jobs = cached.jobs.filter((job) =>
         this.options.workers.leaseOf(job)?.delivery === job.delivery
       );
+      // The worker may receive the jobs only now, and their handlers are entitled to a whole timeout.
+      const repeatedMs = this.options.clock.monotonicMs();
+      for (const job of jobs) this.options.workers.restartTimeout(job, repeatedMs);
       return {
         ...cached,
         jobs,
