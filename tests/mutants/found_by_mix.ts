@@ -370,6 +370,20 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     put: "null",
     breaks: "A step that took effect before a crash fails without mayHaveSucceeded.",
   },
+  {
+    name: "repeated-response-shortens-timeout",
+    file: "lib/queue/coordinator/work_groups/requests/request_intake.ts",
+    find: "this.options.workers.restartTimeout(job, repeatedMs);",
+    put: "void [job, repeatedMs];",
+    breaks: "After a lost response, a job starts again while its handler is within its timeout.",
+  },
+  {
+    name: "lost-reserves-stop-coordinators",
+    file: "lib/consensus/storage/reserve.ts",
+    find: "(this.disk.sharedSpareBytes?.() ?? 0) > RESERVE_BYTES",
+    put: "false",
+    breaks: "After a power loss on a full disk, no outcome of a job can be stored.",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

@@ -47,6 +47,10 @@ export class DiskLayer implements Disk {
   freeBytes(): number | null {
     return this.disk.freeBytes();
   }
+
+  sharedSpareBytes(): number {
+    return this.disk.sharedSpareBytes?.() ?? 0;
+  }
 }
 
 export class FileLayer implements DiskFile {

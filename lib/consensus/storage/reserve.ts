@@ -3,10 +3,11 @@
  * pseudorandom bytes, so that no file system compresses them. Their content is irrelevant.
  *
  * The file `reserve` is for the term and vote. It is deleted when the disk is full, so that
- * elections can continue. Entries are then refused until the file exists again. The file `spare` is
- * for the entries of a log that must keep working, such as the managers' log, without which no
- * topic could be deleted to free space. It is released one block at a time, because other processes
- * on the disk are waiting for space too. Its last part is kept for terms and votes.
+ * elections can continue. Entries are then refused until the file exists again, unless a spare file
+ * can take its place. The file `spare` is for the entries of a log that must keep working, such as
+ * the managers' log, without which no topic could be deleted to free space. It is released one block
+ * at a time, because other processes on the disk are waiting for space too. Its last part is kept
+ * for terms and votes.
  */
 
 import { Prng } from "../../base/prng.ts";
@@ -45,25 +46,19 @@ export class Reserve {
 
   /**
    * Recreates the reserve and as much of the spare file as fits. Throws `disk_full` if there is no
-   * space for the reserve, unless enough of the spare file remains to take its place.
+   * space for the reserve, unless enough of the log's or the broker's spare file remains to take its
+   * place.
    */
   restore(): void {
     if (this.hasReserveFile && this.remainingSpareBytes >= this.spareBytes) return;
-    try {
-      this.restoreReserve();
-      if (this.remainingSpareBytes < this.spareBytes) this.growSpare();
-    } catch (thrown) {
-      if (!isDiskFull(thrown) || this.remainingSpareBytes <= RESERVE_BYTES) throw thrown;
-    }
+    if ((this.disk.sharedSpareBytes?.() ?? 0) > RESERVE_BYTES) this.tryRestore();
+    else this.recreateFiles();
   }
 
-  /**
-   * Like `restore`, but ignores a full disk. It takes only free space, because the reserves of idle
-   * logs would use up the broker's spare file.
-   */
+  /** Like `restore`, but ignores a full disk. */
   tryRestore(): void {
     if (!this.hasReserveFile && (this.disk.freeBytes() ?? Infinity) < RESERVE_BYTES) return;
-    tryWrite(() => this.restore());
+    tryWrite(() => this.recreateFiles());
   }
 
   /**
@@ -94,6 +89,15 @@ export class Reserve {
       (file) => file.truncate(this.remainingSpareBytes),
     );
     return true;
+  }
+
+  private recreateFiles(): void {
+    try {
+      this.restoreReserve();
+      if (this.remainingSpareBytes < this.spareBytes) this.growSpare();
+    } catch (thrown) {
+      if (!isDiskFull(thrown) || this.remainingSpareBytes <= RESERVE_BYTES) throw thrown;
+    }
   }
 
   private restoreReserve(): void {

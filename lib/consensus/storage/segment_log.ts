@@ -5,8 +5,8 @@
  * final name.
  *
  * On a full disk, entries are refused if there is no space for the `reserve` file, which holds disk
- * space for emergencies (reserve.ts). That file is deleted to make space for the term and vote, a
- * base record, or the new segment after an installed snapshot.
+ * space for emergencies, and no spare file can take its place (reserve.ts). The reserve is deleted to
+ * make space for the term and vote, a base record, or the new segment after an installed snapshot.
  *
  * Trimming is safe against crashes because the base record is synced before the first file is
  * removed. Files are removed oldest first. Opening the log ignores and removes all segments before

@@ -9,7 +9,7 @@
 
 import { type Disk, type DiskFile, lacksSpace, tryWrite, withFile } from "./disk.ts";
 import { DiskLayer, FileLayer, isUnder } from "./disk_layer.ts";
-import { JOURNAL_DIRECTORY, SPARE_FILE } from "./layout.ts";
+import { JOURNAL_DIRECTORY, RESERVE_FILE, SPARE_FILE } from "./layout.ts";
 import { filler, RELEASE_ATTEMPTS } from "./reserve.ts";
 
 const HEADER_BYTES = 8;
@@ -106,6 +106,10 @@ export class SpareDisk extends DiskLayer {
     file.writeAt(0, header);
   }
 
+  override sharedSpareBytes(): number {
+    return this.sizeBytes;
+  }
+
   override makeDirectory(path: string): void {
     this.withRoom(path, 0, () => this.disk.makeDirectory(path));
   }
@@ -139,7 +143,9 @@ export class SpareDisk extends DiskLayer {
       } catch (thrown) {
         if (!lacksSpace(thrown)) throw thrown;
         const purpose = path.includes(".snapshot") ? "cleanup" : this.purpose;
-        const isReleased = attempt < RELEASE_ATTEMPTS && this.release(bytes, purpose);
+        // A few logs would otherwise turn the space that all can use into reserves of their own.
+        const isReserve = path.endsWith(`/${RESERVE_FILE}`);
+        const isReleased = !isReserve && attempt < RELEASE_ATTEMPTS && this.release(bytes, purpose);
         this.listener.onFull(bytes + SLACK_BYTES);
         if (!isReleased) throw thrown;
       }

@@ -4,6 +4,7 @@ import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { deflateSync } from "node:zlib";
 import { Prng } from "../../../lib/base/prng.ts";
 import { tryWrite, withFile } from "../../../lib/consensus/storage/disk.ts";
+import { RESERVE_BYTES } from "../../../lib/consensus/storage/reserve.ts";
 import { SpareDisk } from "../../../lib/consensus/storage/spare_disk.ts";
 import { SimDisk } from "../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
@@ -94,15 +95,36 @@ Deno.test("the spare file cannot be compressed", () => {
   assert(deflateSync(bytes).length >= SPARE_BYTES);
 });
 
-Deno.test("a log takes a lost reserve from the spare file only when it gets entries", () => {
+/** Opens a log whose reserve was lost, on a device that is full apart from the spare file. */
+function logWithoutReserve({ hidesLimit = false } = {}) {
   const device = newDevice();
   const disk = open(device);
   resize(disk, SPARE_BYTES);
   openLog(disk).close();
   device.remove(`${directory}/reserve`);
   device.fill(KIB);
-  const log = openLog(disk);
-  assertEquals(disk.sizeBytes, SPARE_BYTES);
-  log.append({ term: 1, vote: null, commit: 0 }, commands(1, 1, 1));
-  assert(device.exists(`${directory}/reserve`));
+  // Under a quota, the file system reports space that no file can get.
+  if (hidesLimit) device.freeBytes = () => 2 ** 30;
+  return { device, disk, log: openLog(disk) };
+}
+
+for (const hidesLimit of [false, true]) {
+  const where = hidesLimit ? "under a quota" : "on a full disk";
+  Deno.test(`the spare file takes the place of a lost reserve ${where}`, () => {
+    const { device, disk, log } = logWithoutReserve({ hidesLimit });
+    log.append({ term: 1, vote: null, commit: 0 }, commands(1, 1, 1));
+    assertEquals([log.lastIndex(), disk.sizeBytes], [1, SPARE_BYTES]);
+    device.setCapacity(null);
+    log.append(null, commands(2, 2, 1));
+    const size = withFile(device, `${directory}/reserve`, "read", (file) => file.size());
+    assertEquals(size, RESERVE_BYTES);
+  });
+}
+
+Deno.test("a log without a reserve refuses entries when the spare file could not store a vote", () => {
+  const { device, disk, log } = logWithoutReserve();
+  disk.writeFor("cleanup", () => fill(disk, "1.segment"));
+  device.fill(KIB);
+  assert(!tryWrite(() => log.append(null, commands(1, 1, 1))));
+  log.append({ term: 1, vote: null, commit: 0 }, []);
 });

@@ -3,7 +3,10 @@
 import { assertEquals } from "@std/assert";
 import { EMPTY_BYTES } from "../../../lib/base/encoding/bytes.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
-import { prioritizeCleanup } from "../../../lib/queue/broker/space/group_space.ts";
+import {
+  prioritizeCleanup,
+  shortenLogWhenFull,
+} from "../../../lib/queue/broker/space/group_space.ts";
 import { sentBy } from "../partition/support.ts";
 
 Deno.test("the batches of a salvaged log cannot use the space for cleanup", () => {
@@ -15,4 +18,17 @@ Deno.test("the batches of a salvaged log cannot use the space for cleanup", () =
     replica.store.aroundAppend([{ kind: EntryKind.noop, data }], () => {});
   }
   assertEquals(purposes, ["cleanup", "data"]);
+});
+
+Deno.test("only the elections of a coordinator may use the space for cleanup", () => {
+  const purposes: string[] = [];
+  const replica = { store: {}, checkpoints: {} };
+  const disk = { writeFor: (purpose: string) => purposes.push(purpose) };
+  shortenLogWhenFull(replica, { local: { disk, isFull: false } });
+  const noop = { kind: EntryKind.noop, data: EMPTY_BYTES };
+  const command = { kind: EntryKind.command, data: new Uint8Array(1) };
+  for (const entries of [[], [noop], [noop, command]]) {
+    replica.store.aroundAppend(entries, () => purposes.push("progress"));
+  }
+  assertEquals(purposes, ["cleanup", "cleanup", "progress"]);
 });
