@@ -158,12 +158,8 @@ export class Observer {
       POLL_INTERVAL_MS,
     );
     this.groups = groups;
-    // Listing work groups queries all coordinator partitions, so it is done only if a work group
-    // exists.
-    const hasWork = [...this.samples.values()].some((samples) =>
-      samples.at(-1)!.counters.leadsWorkGroup
-    );
-    this.work = hasWork ? await workGroups(client) : [];
+    // A coordinator partition without a leader must not delay the status, which shows that fault.
+    if (this.mayHaveWorkGroups()) this.polls.start(() => this.pollWorkGroups(), workGroups);
     this.hasUpdate = true;
     if (clock.monotonicMs() - this.historyReadMs > HISTORY_INTERVAL_MS) {
       this.historyReadMs = clock.monotonicMs();
@@ -174,6 +170,20 @@ export class Observer {
       if (!stale) this.polls.start(() => this.pollLevel(), this);
     }
     this.stuck = stale ? new Map() : await readStuck(status, client.askServer.bind(client));
+  }
+
+  /**
+   * Listing work groups queries all coordinator partitions, so it is avoided if there are none. No
+   * server reports a group while its coordinator changes, so only a list can show that it is gone.
+   */
+  private mayHaveWorkGroups(): boolean {
+    return this.work.length > 0 ||
+      [...this.samples.values()].some((samples) => samples.at(-1)!.counters.leadsWorkGroup);
+  }
+
+  private async pollWorkGroups(): Promise<void> {
+    this.work = await workGroups(this.options.client);
+    this.hasUpdate = true;
   }
 
   private async pollLevel(): Promise<void> {

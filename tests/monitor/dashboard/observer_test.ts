@@ -60,3 +60,35 @@ Deno.test("a dead broker has a last heartbeat even if the managers' new leader k
   assertEquals([typeof afterMs, Math.abs(afterMs - beforeMs) <= 2_000], ["number", true]);
   client.close();
 });
+
+Deno.test("a work group stays listed without a coordinator, and delays no other poll", async () => {
+  const clock = new VirtualClock();
+  const mailers = { group: "mailers", topics: ["emails"], workers: 1, partitions: 1 };
+  let groups = [mailers];
+  let election: PromiseWithResolvers<void> | null = null;
+  const client = clientOf(
+    () => cluster({ brokers: [broker("b1", { alive: election === null })] }),
+    () => election === null && groups.length > 0 ? [gauge("trilog_work_workers", 1)] : [],
+  );
+  client.partitionRequest = async (_topic, partition) => {
+    await election?.promise;
+    return { groups: partition === 0 ? groups : [] };
+  };
+  const observer = new Observer({ client, clock, logger: silentLogger });
+  const seen = async () => {
+    for (let turn = 0; turn < 50; turn += 1) {
+      observer.poll();
+      clock.after(100, () => {});
+      await clock.run(100);
+    }
+    const { work, atMs } = observer.takeObservation()!;
+    return { work, isFresh: clock.wallMs() - atMs <= 2_000 };
+  };
+  assertEquals(await seen(), { work: [mailers], isFresh: true });
+  election = Promise.withResolvers();
+  assertEquals(await seen(), { work: [mailers], isFresh: true });
+  election.resolve();
+  [election, groups] = [null, []];
+  assertEquals(await seen(), { work: [], isFresh: true });
+  client.close();
+});

@@ -107,7 +107,7 @@ const OFFSET_COLUMNS = [
  */
 const lagMsAt = (point, group) => point.waits[group] ?? null;
 
-/** A work group may be missing briefly, and the route for consumer groups would deny that it exists. */
+/** A work group is listed a moment after the page opens, and the route for consumer groups denies it. */
 function UnlistedGroup({ name }) {
   return html`
     <${Note}
