@@ -372,10 +372,19 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   },
   {
     name: "repeated-response-shortens-timeout",
-    file: "lib/queue/coordinator/work_groups/requests/request_intake.ts",
-    find: "this.options.workers.restartTimeout(job, repeatedMs);",
-    put: "void [job, repeatedMs];",
+    file: "lib/queue/coordinator/work_groups/requests/lost_responses.ts",
+    find: "workers.restartTimeout(job, nowMs);",
+    put: "void job;",
     breaks: "After a lost response, a job starts again while its handler is within its timeout.",
+  },
+  {
+    name: "repeated-request-holds-job-for-ever",
+    file: "lib/queue/coordinator/work_groups/requests/lost_responses.ts",
+    find: "nowMs - lease.sinceMs <",
+    put: "0 <",
+    breaks: "A worker that never gets a response keeps its job beyond any timeout.",
+    killers: ["tests/queue/work_groups/limits_test.ts"],
+    filter: "keeps repeating its request",
   },
   {
     name: "lost-reserves-stop-coordinators",

@@ -190,6 +190,18 @@ Deno.test("limits: the timeout of a job counts from the last response that conta
   assertEquals([await holdFor(4_900 + TIMEOUT_GRACE_MS), await holdFor(200)], [0, 1]);
 });
 
+Deno.test("limits: a worker that keeps repeating its request loses the job after two timeouts", async () => {
+  const world = filled(1, { retries: 0 });
+  await configure(world, { timeoutMs: 5_000 });
+  const counts: number[] = [];
+  for (let second = 0; second < 14; second += 1) {
+    counts.push((await ask(world, "a", { ...TAKE, sequence: 1 })).length);
+    await world.run(1_010);
+  }
+  assertEquals(counts.join(""), "11111110000000");
+  assertEquals(world.table().count("leased"), 0);
+});
+
 Deno.test("limits: unusable settings are refused, and a long backoff is honoured", async () => {
   const world = filled(0);
   const refusals: [Partial<LimitsUpdate>, Partial<SettingsUpdate>, string][] = [

@@ -1,6 +1,6 @@
 /**
- * This module finds the jobs of a request whose entry was committed, but whose response this leader
- * has not sent. See "Lost responses" in `../DESIGN.md`.
+ * This module finds the jobs of a request whose entry was committed, but whose response was lost or
+ * never sent. See "Lost responses" in `../DESIGN.md`.
  */
 
 import { toTrilogError, TrilogError } from "../../../../base/errors.ts";
@@ -8,6 +8,7 @@ import type { Delivery, WorkRequest } from "../../../protocol/jobs/work.ts";
 import type { GroupMachine } from "../../machine.ts";
 import { rangesOf } from "../dispatch/read_ahead.ts";
 import { type AssignedJob, jobOf, type Worker, type Workers } from "../dispatch/workers.ts";
+import { TIMEOUT_GRACE_MS } from "../failures/job_timeouts.ts";
 import type { MessageSource } from "../message_source.ts";
 
 export interface LostResponseOptions {
@@ -17,6 +18,22 @@ export interface LostResponseOptions {
 }
 
 const READ_BYTES = 1024 * 1024;
+
+/** Returns the jobs of a cached response that may be sent again, and restarts their timeouts. */
+export function repeatJobs<Job extends Delivery>(
+  { machine, workers }: Omit<LostResponseOptions, "messages">,
+  group: string,
+  jobs: readonly Job[],
+  nowMs: number,
+): Job[] {
+  const timeoutMs = machine.group(group)?.settings.timeoutMs || Infinity;
+  const repeated = jobs.filter((job) => {
+    const lease = workers.leaseOf(job);
+    return lease?.delivery === job.delivery && nowMs - lease.sinceMs < timeoutMs + TIMEOUT_GRACE_MS;
+  });
+  for (const job of repeated) workers.restartTimeout(job, nowMs);
+  return repeated;
+}
 
 /** Returns the orphans that the worker got with a `same` or an `earlier` request than this one. */
 export function unclaimedDeliveries(

@@ -10,6 +10,7 @@ import { type RecentRequests } from "../recent_activity.ts";
 import {
   type LostResponseOptions,
   readDeliveredJobs,
+  repeatJobs,
   unclaimedDeliveries,
 } from "./lost_responses.ts";
 import { deadlineOf } from "./request_queues.ts";
@@ -49,12 +50,7 @@ export class RequestIntake {
       this.options.marks?.reach("work_request_repeated");
       const cached = await worker.lastResponse.response;
       // Since that response, its jobs may have been released, and the lease may have been shortened.
-      const jobs = cached.jobs.filter((job) =>
-        this.options.workers.leaseOf(job)?.delivery === job.delivery
-      );
-      // The worker may receive the jobs only now, and their handlers are entitled to a whole timeout.
-      const repeatedMs = this.options.clock.monotonicMs();
-      for (const job of jobs) this.options.workers.restartTimeout(job, repeatedMs);
+      const jobs = repeatJobs(this.options, group, cached.jobs, this.options.clock.monotonicMs());
       return {
         ...cached,
         jobs,
