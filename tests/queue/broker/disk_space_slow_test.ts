@@ -288,3 +288,16 @@ Deno.test("the spare file keeps its size while a full disk keeps a replica from 
   disk.setCapacity(null);
   await cluster.until("the replica opens", () => !machine.broker.hosting.hasUnopened);
 });
+
+Deno.test("a small broker on a large disk reserves room for its coordinators, and keeps it", async () => {
+  const { cluster, client, machines: [{ disk }], sendMany } = await start(1, 4096 * KIB);
+  disk.fill(100 * 1024 * KIB);
+  await cluster.settle(client.createTopic("t").then(() => sendMany(40)));
+  const spareBytes = () => disk.contentOf(SPARE_FILE).cached.length;
+  await cluster.run(3_000);
+  assertEquals(spareBytes(), 4096 * KIB);
+  disk.fill(1024 * KIB);
+  await cluster.settle(sendMany(8));
+  await cluster.run(3_000);
+  assertEquals(spareBytes(), 4096 * KIB);
+});

@@ -23,7 +23,7 @@ export const UNKNOWN_USAGE: DiskUsage = { usedBytes: null, freeBytes: null };
 
 /** The space that a replica takes besides its log, mostly for its reserve (`storage/reserve.ts`). */
 const REPLICA_OVERHEAD_BYTES = 40 * 1024;
-/** A broker's spare file takes at most this fraction of its stored bytes. */
+/** Beyond its first few mebibytes, a spare file takes at most this fraction of the stored bytes. */
 export const SPARE_SHARE = 1 / 3;
 /** The size at which the spare file stops growing if segments have their default size. */
 const FULL_SPARE_BYTES = 128 * 1024 * 1024;
