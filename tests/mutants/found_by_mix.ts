@@ -389,7 +389,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "lost-reserves-stop-coordinators",
     file: "lib/consensus/storage/reserve.ts",
-    find: "(this.disk.sharedSpareBytes?.() ?? 0) > RESERVE_BYTES",
+    find: "(this.disk.sharedSpare?.()?.sizeBytes ?? 0) > RESERVE_BYTES",
     put: "false",
     breaks: "After a power loss on a full disk, no outcome of a job can be stored.",
   },

@@ -32,8 +32,13 @@ export interface Disk {
   lock(path: string): DiskLock;
   /** Returns the free space in bytes, or null if the system does not report it. */
   freeBytes(): number | null;
-  /** Returns the size of the spare file that all logs on this disk share (spare_disk.ts). */
-  sharedSpareBytes?(): number;
+  /** Returns the spare file that all logs on this disk share (spare_disk.ts), if there is one. */
+  sharedSpare?(): SharedSpare | null;
+}
+
+export interface SharedSpare {
+  readonly sizeBytes: number;
+  readonly isSpent: boolean;
 }
 
 export interface DiskFile {

@@ -3,7 +3,7 @@
  * call.
  */
 
-import type { Disk, DiskFile, DiskLock } from "./disk.ts";
+import type { Disk, DiskFile, DiskLock, SharedSpare } from "./disk.ts";
 
 export class DiskLayer implements Disk {
   constructor(protected readonly disk: Disk) {}
@@ -48,8 +48,8 @@ export class DiskLayer implements Disk {
     return this.disk.freeBytes();
   }
 
-  sharedSpareBytes(): number {
-    return this.disk.sharedSpareBytes?.() ?? 0;
+  sharedSpare(): SharedSpare | null {
+    return this.disk.sharedSpare?.() ?? null;
   }
 }
 

@@ -51,12 +51,13 @@ export class Reserve {
    */
   restore(): void {
     if (this.hasReserveFile && this.remainingSpareBytes >= this.spareBytes) return;
-    if ((this.disk.sharedSpareBytes?.() ?? 0) > RESERVE_BYTES) this.tryRestore();
+    if ((this.disk.sharedSpare?.()?.sizeBytes ?? 0) > RESERVE_BYTES) this.tryRestore();
     else this.recreateFiles();
   }
 
-  /** Like `restore`, but ignores a full disk. */
+  /** Like `restore`, but ignores a full disk. The broker's spare file gets freed space first. */
   tryRestore(): void {
+    if (this.disk.sharedSpare?.()?.isSpent) return;
     if (!this.hasReserveFile && (this.disk.freeBytes() ?? Infinity) < RESERVE_BYTES) return;
     tryWrite(() => this.recreateFiles());
   }

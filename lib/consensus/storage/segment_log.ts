@@ -167,7 +167,11 @@ class SegmentLog implements LogStore {
   }
 
   append(hardState: HardState | null, entries: readonly Entry[]): void {
-    this.aroundAppend(entries, () => this.appendInParts(hardState, entries));
+    const { term, vote } = hardState ?? this.hardState;
+    const isElection = entries.length === 0
+      ? term !== this.hardState.term || vote !== this.hardState.vote
+      : maySpendReserve(entries);
+    this.aroundAppend(entries, () => this.appendInParts(hardState, entries), isElection);
   }
 
   private appendInParts(hardState: HardState | null, entries: readonly Entry[]): void {

@@ -7,7 +7,14 @@
  * It is never synced, and any content is valid.
  */
 
-import { type Disk, type DiskFile, lacksSpace, tryWrite, withFile } from "./disk.ts";
+import {
+  type Disk,
+  type DiskFile,
+  lacksSpace,
+  type SharedSpare,
+  tryWrite,
+  withFile,
+} from "./disk.ts";
 import { DiskLayer, FileLayer, isUnder } from "./disk_layer.ts";
 import { JOURNAL_DIRECTORY, RESERVE_FILE, SPARE_FILE } from "./layout.ts";
 import { filler, RELEASE_ATTEMPTS } from "./reserve.ts";
@@ -106,8 +113,8 @@ export class SpareDisk extends DiskLayer {
     file.writeAt(0, header);
   }
 
-  override sharedSpareBytes(): number {
-    return this.sizeBytes;
+  override sharedSpare(): SharedSpare {
+    return this;
   }
 
   override makeDirectory(path: string): void {

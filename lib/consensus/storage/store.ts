@@ -93,8 +93,11 @@ export interface LogStore {
   rollAfterMs: number;
   /** Decides when a segment that is too old is rolled. By default, it is rolled at once. */
   rollPacing: RollPacing;
-  /** Runs each {@link append}, so that the owner can choose which reserved space it may use. */
-  aroundAppend: (entries: readonly Entry[], append: () => void) => void;
+  /**
+   * Runs each {@link append}, so that the owner can choose which reserved space it may use.
+   * `isElection` says that it stores a term, a vote or a leader's no-op, and no other entry.
+   */
+  aroundAppend: (entries: readonly Entry[], append: () => void, isElection: boolean) => void;
   /**
    * `retainedBytes` is the log's retention size, or 0 for no limit. A segment is limited to an
    * eighth of that size or to 1 MiB, whichever is larger, so that the log exceeds its retention

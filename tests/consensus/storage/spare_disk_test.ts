@@ -128,3 +128,11 @@ Deno.test("a log without a reserve refuses entries when the spare file could not
   assert(!tryWrite(() => log.append(null, commands(1, 1, 1))));
   log.append({ term: 1, vote: null, commit: 0 }, []);
 });
+
+Deno.test("a spent spare file gets freed space before a lost reserve does", () => {
+  const { device, disk, log } = logWithoutReserve();
+  disk.writeFor("data", () => fill(disk, "1.segment"));
+  disk.remove("1.segment");
+  log.append({ term: 1, vote: null, commit: 0 }, commands(1, 1, 1));
+  assert(!device.exists(`${directory}/reserve`));
+});

@@ -2,11 +2,16 @@
 
 import { assertEquals } from "@std/assert";
 import { EMPTY_BYTES } from "../../../lib/base/encoding/bytes.ts";
+import { Prng } from "../../../lib/base/prng.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import {
   prioritizeCleanup,
   shortenLogWhenFull,
 } from "../../../lib/queue/broker/space/group_space.ts";
+import { SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { SimProcess } from "../../../lib/verify/sim/process.ts";
+import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
+import { commands, openLog } from "../../consensus/storage/fixtures.ts";
 import { sentBy } from "../partition/support.ts";
 
 Deno.test("the batches of a salvaged log cannot use the space for cleanup", () => {
@@ -21,14 +26,21 @@ Deno.test("the batches of a salvaged log cannot use the space for cleanup", () =
 });
 
 Deno.test("only the elections of a coordinator may use the space for cleanup", () => {
-  const purposes: string[] = [];
-  const replica = { store: {}, checkpoints: {} };
-  const disk = { writeFor: (purpose: string) => purposes.push(purpose) };
-  shortenLogWhenFull(replica, { local: { disk, isFull: false } });
-  const noop = { kind: EntryKind.noop, data: EMPTY_BYTES };
-  const command = { kind: EntryKind.command, data: new Uint8Array(1) };
-  for (const entries of [[], [noop], [noop, command]]) {
-    replica.store.aroundAppend(entries, () => purposes.push("progress"));
-  }
-  assertEquals(purposes, ["cleanup", "cleanup", "progress"]);
+  const store = openLog(new SimDisk(new SimProcess(new Scheduler(), "b1"), new Prng(1)));
+  let isCleanup = false;
+  const disk = { writeFor: (purpose, append) => (isCleanup = purpose === "cleanup", append()) };
+  shortenLogWhenFull({ store, checkpoints: {} }, { local: { disk, isFull: false } });
+  const usesCleanup = (hardState, entries) => {
+    isCleanup = false;
+    store.append(hardState, entries);
+    return isCleanup;
+  };
+  const noop = { index: 1, term: 1, timeMs: 0, kind: EntryKind.noop, data: EMPTY_BYTES };
+  assertEquals({
+    term: usesCleanup({ term: 1, vote: null, commit: 0 }, []),
+    vote: usesCleanup({ term: 1, vote: "00000000000000a1", commit: 0 }, []),
+    noop: usesCleanup(null, [noop]),
+    commit: usesCleanup({ term: 1, vote: "00000000000000a1", commit: 1 }, []),
+    command: usesCleanup(null, commands(2, 2, 1)),
+  }, { term: true, vote: true, noop: true, commit: false, command: false });
 });

@@ -117,12 +117,10 @@ export function prioritizeCleanup(partition: ServedPartition, { local }: BrokerS
 export function shortenLogWhenFull({ store, checkpoints }: Replica, { local }: BrokerSpace): void {
   let [rollBytes, rolledIndex] = [SHORT_LOG_BYTES, 0];
   checkpoints.keepsOnlyNewest = () => local.isFull;
-  store.aroundAppend = (entries, append) => {
+  store.aroundAppend = (entries, append, isElection) => {
     // An election must succeed even if the log has lost its reserve, and other writes their share.
-    if (entries.every(({ data }) => data.length === 0)) {
-      return local.disk.writeFor("cleanup", append);
-    }
-    const isDue = local.isFull &&
+    if (isElection) return local.disk.writeFor("cleanup", append);
+    const isDue = local.isFull && entries.length > 0 &&
       store.activeSegmentBytes() >= Math.max(rollBytes, checkpoints.newestBytes / 2);
     if (isDue) {
       // If the last roll has freed nothing, its checkpoint may not fit, so the next one waits longer.
