@@ -101,6 +101,11 @@ class Room implements RunningWorkload {
       staying.map((one) => [one, new Set(one.replicas().map(({ group }) => group))]),
     );
     for (const machine of staying) fillTo(machine, percent);
+    if (percent <= ROOMY_PERCENT) {
+      // A drain may have left a broker so little that several times as much would be no room.
+      const freeBytes = Math.max(...staying.map(({ disk }) => disk.freeBytes()!));
+      for (const { disk } of staying) disk.fill(freeBytes);
+    }
     await world.sleep(2 * world.plan.cluster.liveness.intervalMs);
     world.beginLastingFault({
       apply: () => lost.forEach((machine) => machine.keepDown("power")),
