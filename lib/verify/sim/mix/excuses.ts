@@ -103,6 +103,11 @@ export const EXCUSES = {
     sentence: "SQS's `PurgeQueue` frees all ids of its topic.",
   },
   late_retry: { page: "http-api.md", sentence: "repeat it unchanged within a minute" },
+  late_duplicate: {
+    page: "jobs/queue-details.md",
+    sentence:
+      "**A duplicate can still be added** if the network delays its request beyond the retry",
+  },
   late_letter: {
     page: "reference/dead-letters.md",
     sentence: "**A letter can be stored twice**, with the same added headers, if a failure " +

@@ -4,6 +4,7 @@
  * their workload ran. All times are those of the scheduler.
  */
 
+import { limits } from "../../../base/limits.ts";
 import type { TrilogError } from "../../../base/errors.ts";
 import { coordinatorPartitionOf } from "../../../queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../queue/protocol/mod.ts";
@@ -180,6 +181,17 @@ export class History {
       (endMs, sleep) => sleep.fromMs <= endMs ? endMs + sleep.toMs - sleep.fromMs : endMs,
       fromMs + forMs,
     );
+  }
+
+  /** Returns whether a request of a call may have arrived only after a sleep or a long pause. */
+  mayBeHeldThroughSleep(
+    { startMs, effectUntilMs }: Pick<Call, "startMs" | "effectUntilMs">,
+  ): boolean {
+    const holds = this.periodsBetween(["hold"], startMs, effectUntilMs);
+    const untilMs = Math.max(effectUntilMs, ...holds.map(({ toMs }) => toMs));
+    return this.periodsBetween(["sleep", "pause"], startMs, untilMs).some((
+      { kind, fromMs, toMs },
+    ) => kind === "sleep" || toMs - fromMs > limits.requestMemoryMs);
   }
 
   /** Records that no request is held any longer, so that no earlier call can still take effect. */

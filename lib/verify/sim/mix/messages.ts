@@ -124,15 +124,31 @@ export class MessageLedger {
    * its call had a response, another job may have taken the id, so that the retry is a duplicate.
    */
   judgeSighting(
-    { topic, isDuplicate, call: { outcome, startMs, effectUntilMs } }: Message,
+    message: Message,
     { partition, offset }: NonNullable<Message["address"]>,
     evidence: () => string,
   ): void {
+    const { topic, isDuplicate, call: { outcome, startMs, effectUntilMs } } = message;
     if (outcome !== "refused") return;
     const { history, judge } = this.world;
     const loss = history.lossOf(topic, partition, [startMs, effectUntilMs], effectUntilMs, offset);
     const isExcused = isDuplicate && loss !== null && loss.excuse !== "deleted_records";
-    judge.requireExcuse(isExcused ? loss.excuse : null, "A refused call has no effect", evidence);
+    const excuse = isExcused ? loss.excuse : this.excuseForLateDuplicate(message);
+    judge.requireExcuse(excuse, "A refused call has no effect", evidence);
+  }
+
+  /** Returns the last time at which a request may have stored a message. */
+  storedByMs({ isDuplicate, call: { startMs, effectUntilMs } }: Message): number {
+    // A partition recognises the delayed copy of a request only if it has stored its message.
+    const faults = isDuplicate ? this.world.history.faultsBetween(startMs, effectUntilMs) : [];
+    return Math.max(
+      effectUntilMs,
+      ...faults.filter(({ kind }) => kind === "hold").map(({ toMs }) => toMs),
+    );
+  }
+
+  private excuseForLateDuplicate(message: Message): ExcuseName | null {
+    return this.storedByMs(message) > message.call.effectUntilMs ? "late_duplicate" : null;
   }
 
   /** Returns the reason why a topic may lack messages that servers have sent to it since a time. */
@@ -183,7 +199,11 @@ export class MessageLedger {
       const place = address === null ? places[0] : `${address.partition}/${address.offset}`;
       const where = () => `${id} is stored in ${topic} at ${places.join(" and ") || "no offset"}`;
       if (outcome === "refused" && places.length > 0) {
-        judge.fail("A refused call has no effect", where());
+        judge.requireExcuse(
+          this.excuseForLateDuplicate(message),
+          "A refused call has no effect",
+          where,
+        );
       }
       if (places.length > 1) {
         judge.requireExcuse(this.excuseForRepetition(message), "A message is stored once", where);

@@ -138,12 +138,13 @@ export class JobAdder {
 
   /** Checks that one of two jobs with the same id may have lost it before the other was stored. */
   private judgePair(job: Job, other: Job): void {
-    const mayHaveLostId = (holder: Job, { message: { call: { effectUntilMs } } }: Job) => {
+    const mayHaveLostId = (holder: Job, { message }: Job) => {
+      const storedByMs = this.ledger.world.messages.storedByMs(message);
       const { delayMs = 0, uniqueForMs = HOUR_MS } = holder.plan!;
       const { startMs } = holder.message.call;
-      return startMs + delayMs + uniqueForMs - TOLERANCE_MS <= effectUntilMs ||
+      return startMs + delayMs + uniqueForMs - TOLERANCE_MS <= storedByMs ||
         this.ledger.commandsFor(holder, "cancel_job").some(({ call, selection }) =>
-          selection.freeId && call.startMs <= effectUntilMs
+          selection.freeId && call.startMs <= storedByMs
         );
     };
     if (mayHaveLostId(job, other) || mayHaveLostId(other, job)) return;
@@ -156,8 +157,8 @@ export class JobAdder {
   }
 
   private excuseForRepetition(message: Message): ExcuseName | null {
+    if (this.ledger.world.history.mayBeHeldThroughSleep(message.call)) return "late_retry";
     const faults = this.ledger.faultsBetween(message.call.startMs, message.call.effectUntilMs);
-    if (faults.some(({ kind }) => kind === "sleep")) return "late_retry";
     return faults.length === 0 ? null : this.excuseForForgottenId(message, message);
   }
 

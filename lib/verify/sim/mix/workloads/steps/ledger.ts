@@ -34,6 +34,8 @@ export interface Workflow {
   readonly queues: Set<string>;
   /** The times at which a program has learned something about one of its jobs. */
   readonly seenAtMs: number[];
+  /** Whether a copy of the request has added the root again, after the servers had slept. */
+  isAddedTwice: boolean;
 }
 
 export class JobLife {
@@ -93,7 +95,7 @@ export class StepLedger {
 
   /** Records all jobs of a workflow, and returns its root. */
   addWorkflow(root: JobPlan, call: Call): JobLife {
-    const workflow: Workflow = { call, queues: new Set(), seenAtMs: [] };
+    const workflow: Workflow = { call, queues: new Set(), seenAtMs: [], isAddedTwice: false };
     const add = (name: string, plan: JobPlan, parent: JobLife | null) => {
       const job = new JobLife(name, plan, parent, workflow);
       this.jobs.set(name, job);
@@ -115,8 +117,9 @@ export class StepLedger {
     this.world.judge.requireExcuse(this.excuseOf(job), promise, text);
   }
 
-  /** Returns the reason why jobs of a workflow may have vanished or gone back, or null. */
-  excuseOf({ workflow: { call, queues, seenAtMs } }: JobLife): ExcuseName | null {
+  /** Returns the reason why jobs of a workflow may have vanished, gone back or doubled, or null. */
+  excuseOf({ workflow: { call, queues, seenAtMs, isAddedTwice } }: JobLife): ExcuseName | null {
+    if (isAddedTwice) return "late_retry";
     const { history, messages } = this.world;
     // A backup is consistent, so a restore undoes only what was learned after it had begun.
     const isUndone = (loss: Loss) =>
@@ -194,6 +197,9 @@ export class StepLedger {
   recordAddress(name: string, address: string): JobLife {
     const job = this.jobs.get(name)!;
     const isFirst = (job.address ??= address) === address;
+    if (!isFirst && job.parent === null) {
+      job.workflow.isAddedTwice ||= this.world.history.mayBeHeldThroughSleep(job.workflow.call);
+    }
     this.require(job, isFirst, "A job is created once", () => `also exists at ${address}`);
     job.address = address;
     this.recordSight(job);
