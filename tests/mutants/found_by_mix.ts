@@ -387,6 +387,13 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     filter: "keeps repeating its request",
   },
   {
+    name: "refused-deletion-hits-new-topic",
+    file: "lib/consensus/node/group_service.ts",
+    find: "propose(screened?.command ?? command)",
+    put: "propose(command)",
+    breaks: "The delayed copy of a refused deletion deletes the topic that was created since.",
+  },
+  {
     name: "lost-reserves-stop-coordinators",
     file: "lib/consensus/storage/reserve.ts",
     find: "(this.disk.sharedSpare?.()?.sizeBytes ?? 0) > RESERVE_BYTES",

@@ -56,6 +56,8 @@ export type DeduplicatingMachine = StateMachine & {
    * is part of new request ids.
    */
   readonly requestsSeen?: number;
+  /** Returns the response to a command that must not be evaluated again, or null. Only a leader asks. */
+  earlierRefusal?(command: Uint8Array): Packable;
 };
 
 export interface NodeOptions extends Omit<ProcessOptions, "addressesOf" | "onMembership"> {
@@ -169,7 +171,8 @@ export class Node {
       },
     };
     const waitingFor = () => this.bootstrap.waitingFor;
-    this.service = new GroupService({ ...context, random, waitingFor, reads });
+    const earlierRefusal = this.machine.earlierRefusal?.bind(this.machine);
+    this.service = new GroupService({ ...context, random, waitingFor, reads, earlierRefusal });
     this.membership = new MemberService({
       ...context,
       rules: { electionTimeoutMs, takeoverMs: options.takeoverMs ?? limits.takeoverMs, growth },

@@ -6,7 +6,7 @@
  * replicated state and its snapshots.
  */
 
-import { concatBytes } from "../../base/encoding/bytes.ts";
+import { concatBytes, equalBytes } from "../../base/encoding/bytes.ts";
 import { binary, type Decoded, list, packed, record, whole } from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf, TIME_STEPS_LEVEL } from "../../base/levels.ts";
@@ -31,6 +31,9 @@ const CommandKind = {
 } as const;
 /** The first element of a response. */
 const ResponseKind = { done: 0, refused: 1 } as const;
+
+/** MessagePack's nil, which every state machine refuses as malformed. */
+const REFUSED_COPY = Uint8Array.of(0xc0);
 
 /** A session's id. It is the index of the entry that opened the session, so it is never reused. */
 export type SessionId = number;
@@ -72,7 +75,7 @@ function requestOf(kind: Packable, content: Packable): SessionRequest | null {
   return { ...header, commands: [command] };
 }
 
-/** Extracts the application's commands from a session command, for display. */
+/** Extracts the application's commands from a session command. A malformed one has none. */
 export function commandsOf(sessionCommand: Uint8Array): readonly Uint8Array[] {
   try {
     const [kind, content] = unpack(sessionCommand) as [number, Packable];
@@ -80,6 +83,34 @@ export function commandsOf(sessionCommand: Uint8Array): readonly Uint8Array[] {
   } catch {
     return [];
   }
+}
+
+export interface ScreenedCommand {
+  readonly command: Uint8Array;
+  /** Puts the refusals into the response to `command`. */
+  complete(response: Packable): Packable;
+}
+
+/**
+ * Replaces the application's commands that have a refusal, or returns null if none has one. They
+ * keep their positions, because the session may have stored the responses to the whole batch.
+ */
+export function withoutRefusedCommands(
+  bytes: Uint8Array,
+  refusalOf: (command: Uint8Array) => Packable,
+): ScreenedCommand | null {
+  const refusals = commandsOf(bytes).map(refusalOf);
+  if (refusals.every((refusal) => refusal === null)) return null;
+  const request = requestOf(...unpack(bytes) as [number, Packable])!;
+  const commands = request.commands.map((one, at) => refusals[at] === null ? one : REFUSED_COPY);
+  return {
+    command: sessionCommand({ ...request, commands }),
+    complete(response) {
+      const [kind, content] = response as readonly [number, readonly Packable[]];
+      if (kind !== ResponseKind.done) return response;
+      return [kind, content.map((one, at) => refusals[at] ?? one)];
+    },
+  };
 }
 
 /**
@@ -97,7 +128,10 @@ export function describeSessionCommand(
   const request = requestOf(kind, content);
   if (request === null) return `a session command of kind ${kind}`;
   const { session, sequence, commands } = request;
-  return `${commands.map(describe).join("; ")} (session ${session}, request ${sequence})`;
+  const texts = commands.map((one) =>
+    equalBytes(one, REFUSED_COPY) ? "a copy of a refused request" : describe(one)
+  );
+  return `${texts.join("; ")} (session ${session}, request ${sequence})`;
 }
 
 /** The reasons for refusing a command before it reaches the application's state machine. */

@@ -17,7 +17,7 @@ import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { packStandard } from "../../base/encoding/standard_msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { reworded } from "../protocol/compat/released_refusals.ts";
-import { type Changed, changed } from "../protocol/method.ts";
+import { type Changed, changed, type ConclusiveRefusals } from "../protocol/method.ts";
 import type { MetadataState } from "./state.ts";
 
 interface CommandBase<Fields, State> {
@@ -27,6 +27,8 @@ interface CommandBase<Fields, State> {
   /** What a refusal below that level says after "Cannot", if users can meet one. */
   readonly act?: string;
   readonly fields: t.Codec<Fields>;
+  /** The refusals on which a client acts even if another copy of its request is still on its way. */
+  readonly conclusive?: ConclusiveRefusals | undefined;
   /**
    * Returns the text of the command's audit entry. Only administrative operations define it. It
    * receives the state before the command, and returns null if this call needs no entry.

@@ -26,6 +26,7 @@ import {
   registerBroker,
   replaceBroker,
 } from "./brokers.ts";
+import { RefusedRequests } from "./refused_requests.ts";
 import {
   type Actor,
   actorCodec,
@@ -128,6 +129,7 @@ export class MetadataMachine implements StateMachine {
   /** Counts the applied commands and restored snapshots. It is not part of the replicated state. */
   revision = 0;
   private current = new MetadataState();
+  private readonly refused = new RefusedRequests();
   private readonly placementListeners: (() => void)[] = [];
   private readonly groupListeners: (() => void)[] = [];
   private readonly userListeners: (() => void)[] = [];
@@ -173,6 +175,15 @@ export class MetadataMachine implements StateMachine {
       if (thrown instanceof TrilogError) return encodeRefusal(thrown);
       throw thrown;
     }
+  }
+
+  /** Returns the response to a command whose request was refused conclusively, or null. */
+  earlierRefusal(command: Uint8Array): Uint8Array | null {
+    if (this.refused.isEmpty) return null;
+    const parts = unpack(command);
+    const requestId = Array.isArray(parts) ? parts[0] : null;
+    const refusal = typeof requestId === "string" ? this.refused.refusalOf(requestId) : undefined;
+    return refusal === undefined ? null : encodeRefusal(refusal);
   }
 
   /**
@@ -259,7 +270,12 @@ export class MetadataMachine implements StateMachine {
     return this.current.requests.once(requestId, command.name, context, () => {
       refuseFrozenGroupCommand(command, level);
       const fields = command.fields.decode(packedFields, command.name, level);
-      const apply = () => command.apply(this.current, fields, context);
+      const apply = () =>
+        this.refused.watch(
+          requestId,
+          command.conclusive,
+          () => command.apply(this.current, fields, context),
+        );
       const action = actor === null ? null : command.audit?.(fields, this.current) ?? null;
       const result = action === null
         ? apply()

@@ -26,6 +26,7 @@ export const createAssignedTopic = change({
   since: REPLICA_ASSIGNMENTS_LEVEL,
   audit: (fields, state) => createConfiguredTopic.audit?.(fields, state) ?? null,
   fields: createAssignedTopicMethod.fields,
+  conclusive: createAssignedTopicMethod.conclusive,
   apply(state, { assignments, ...topic }, context) {
     const { name, partitions } = topic;
     // Programs that create a topic only if it is missing rely on `topic_exists`, so the assignments

@@ -24,6 +24,7 @@ export const createConfiguredTopic = change({
   since: TOPIC_OPTIONS_LEVEL,
   audit: (fields, state) => createTopic.audit?.(fields, state) ?? null,
   fields: createConfiguredTopicMethod.fields,
+  conclusive: createConfiguredTopicMethod.conclusive,
   apply(state, fields, context) {
     addTopic(state, fields, context);
     setFirstOffsets(state, fields.name, 0);

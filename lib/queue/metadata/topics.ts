@@ -35,6 +35,7 @@ export const createTopic = change({
   name: "topics.create",
   audit: ({ name, partitions }) => `create topic ${name}, partitions: ${partitions}`,
   fields: createTopicMethod.fields,
+  conclusive: createTopicMethod.conclusive,
   apply(state, fields, { timeMs }) {
     const action = `create topic ${fields.name}`;
     if (!isValidName(fields.name)) {
@@ -108,6 +109,7 @@ export const deleteTopic = change({
   name: "topics.delete",
   audit: ({ name }) => `delete topic ${name}`,
   fields: deleteTopicMethod.fields,
+  conclusive: deleteTopicMethod.conclusive,
   apply(state, fields, { timeMs }) {
     const topic = existingTopic(state, "delete", fields.name);
     state.touch(true);

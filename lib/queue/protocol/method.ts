@@ -17,7 +17,7 @@ import type { ErrorCode } from "../../base/errors.ts";
  * A refusal is conclusive if the caller needs only the state that it reveals, such as that a topic
  * exists. `all` is for requests whose effect no caller relies on after a refusal, such as heartbeats.
  */
-type ConclusiveRefusals = readonly ErrorCode[] | "all";
+export type ConclusiveRefusals = readonly ErrorCode[] | "all";
 
 export interface Method<Request, Result> {
   readonly name: string;

@@ -244,6 +244,8 @@ export class MembershipService {
     fields: Fields,
     requestId?: string,
   ): Promise<Reply> {
+    const refusal = this.options.machine.members.refused.refusalOf(requestId ?? "");
+    if (refusal !== undefined) throw refusal;
     const bytes = encodeChange(command, fields, requestId);
     const handleRequest = await this.propose({ kind: "members", command: bytes });
     try {

@@ -28,6 +28,7 @@ import {
 } from "../../metadata/groups/group_records.ts";
 import type { GroupsState, GroupTopic } from "../../metadata/groups/group_state.ts";
 import { GENERATIONS } from "../../metadata/groups/groups.ts";
+import { RefusedRequests } from "../../metadata/refused_requests.ts";
 import { RequestResults, storedRequest } from "../../metadata/requests.ts";
 import { sortedValues } from "../../metadata/state.ts";
 import { AddedPartitions, storedAddedPartitions } from "./added_partitions.ts";
@@ -66,6 +67,7 @@ export class MembershipState implements GroupsState {
   readonly groups = new Map<string, ConsumerGroup>();
   readonly kafkaGroups = new Map<string, KafkaGroup>();
   readonly requests = new RequestResults();
+  readonly refused = new RefusedRequests();
   /** Whether the import of groups from the managers has finished. */
   isImported = false;
   /** The latest epoch of the coordinator partition for which generations have been skipped. */
@@ -98,7 +100,9 @@ export class MembershipState implements GroupsState {
       }
       return this.requests.once(requestId, name, context, () => {
         const decoded = command.fields.decode(fields, name, levelOf(context));
-        return encodeSuccess(command.answer.encode(command.apply(this, decoded, context)));
+        const apply = () => command.apply(this, decoded, context);
+        const result = this.refused.watch(requestId, command.conclusive, apply);
+        return encodeSuccess(command.answer.encode(result));
       });
     } catch (thrown) {
       if (thrown instanceof TrilogError) return encodeRefusal(thrown);

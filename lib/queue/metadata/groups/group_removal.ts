@@ -32,6 +32,7 @@ export const deleteGroup = command({
   name: "groups.delete",
   audit: ({ group }) => `delete group ${group}`,
   fields: deleteGroupMethod.fields,
+  conclusive: deleteGroupMethod.conclusive,
   answer: deleteGroupMethod.answer,
   apply(state: GroupsState, { group: groupName }) {
     const { generation } = requireGroup(state, "delete", groupName);

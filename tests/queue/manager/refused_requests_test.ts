@@ -1,0 +1,81 @@
+/** These tests check that the delayed copy of a refused request has no effect. */
+
+import { assert, assertEquals } from "@std/assert";
+import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { MANAGERS_GROUP } from "../../../lib/server/stored_commands.ts";
+import { VirtualCluster } from "../../support/virtual_cluster.ts";
+
+const { deleteGroupMethod, deleteTopicMethod } = protocol;
+
+async function start(maxLevel?: number) {
+  const cluster = await VirtualCluster.start(1, {}, maxLevel);
+  const { client } = cluster.program;
+  const outcomeOf = (call) => cluster.settle(call.then(() => "done", ({ code }) => code));
+  const send = (method, request) => client.managers.request(method, request, 10_000);
+  const exists = (name: string) => cluster.deployment.metadata.topics.has(name);
+  return { cluster, client, outcomeOf, send, exists };
+}
+
+for (const level of [1, undefined]) {
+  const at = level === undefined ? "" : ` at level ${level}`;
+
+  Deno.test(`a refused deletion spares the topic that is created afterwards${at}`, async () => {
+    const { cluster, client, outcomeOf, send, exists } = await start(level);
+    const request = { requestId: "late", name: "t" };
+    assertEquals(await outcomeOf(send(deleteTopicMethod, request)), "no_such_topic");
+    await cluster.settle(cluster.createTopic("t"));
+    for (const { address } of cluster.deployment.currentManagers) {
+      const copy = client.askServer(address, deleteTopicMethod, request, 5_000);
+      assertEquals(await outcomeOf(copy), "no_such_topic");
+    }
+    cluster.deployment.leader(MANAGERS_GROUP).machine.keepDown("kill");
+    await cluster.run(3_000);
+    assertEquals(await outcomeOf(send(deleteTopicMethod, request)), "no_such_topic");
+    assert(exists("t"));
+    assertEquals(
+      await outcomeOf(send(deleteTopicMethod, { ...request, requestId: "new" })),
+      "done",
+    );
+  });
+
+  Deno.test(`a refused deletion spares the group that is created afterwards${at}`, async () => {
+    const { cluster, client, outcomeOf, send } = await start(level);
+    await cluster.settle(cluster.createTopic("t"));
+    await cluster.settle(client.producer().send("t", { value: "m" }));
+    const consumeAs = async (group: string) => {
+      const consumer = client.consumer(group, ["t"]);
+      for await (const _ of consumer) break;
+      await consumer.stop({ failed: false });
+    };
+    // The first group creates the coordinator partitions.
+    await cluster.settle(consumeAs("other"));
+    const request = { requestId: "late", group: "g" };
+    assertEquals(await outcomeOf(send(deleteGroupMethod, request)), "no_such_group");
+    await cluster.settle(consumeAs("g"));
+    assertEquals(await outcomeOf(send(deleteGroupMethod, request)), "no_such_group");
+    assertEquals(
+      await outcomeOf(send(deleteGroupMethod, { ...request, requestId: "new" })),
+      "done",
+    );
+  });
+}
+
+Deno.test("a refused creation does not bring a deleted topic back", async () => {
+  const { cluster, client, outcomeOf, exists } = await start();
+  await cluster.settle(cluster.createTopic("t"));
+  assertEquals(await outcomeOf(cluster.createTopic("t", 1, "late")), "topic_exists");
+  await cluster.settle(client.deleteTopic("t"));
+  assertEquals(await outcomeOf(cluster.createTopic("t", 1, "late")), "topic_exists");
+  assert(!exists("t"));
+});
+
+Deno.test("a refused copy does not disturb the commands that share its entry", async () => {
+  const { cluster, outcomeOf, exists } = await start();
+  await cluster.settle(cluster.createTopic("t"));
+  assertEquals(await outcomeOf(cluster.createTopic("t", 1, "late")), "topic_exists");
+  const calls = [["a", "a"], ["t", "late"], ["b", "b"]].map(([name, requestId]) =>
+    cluster.createTopic(name, 1, requestId).then(() => "done", ({ code }) => code)
+  );
+  assertEquals(await cluster.settle(Promise.all(calls)), ["done", "topic_exists", "done"]);
+  assert(exists("a") && exists("b"));
+});
