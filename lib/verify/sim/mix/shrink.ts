@@ -55,7 +55,14 @@ export async function shrinkPlan<Result extends Verdict>(
     }
   }
   for (const simplify of SIMPLIFICATIONS) await accepts(simplify(plan));
+  // A workload may use a topic that its settings do not name, and would stall without it.
+  if (failure.outcome !== "no_progress") await accepts(withoutUnnamedTopics(plan));
   return { plan, result, runs };
+}
+
+function withoutUnnamedTopics(plan: Plan): Plan {
+  const used = JSON.stringify([plan.workloads, plan.events]);
+  return { ...plan, topics: plan.topics.filter(({ name }) => used.includes(`"${name}"`)) };
 }
 
 function withoutWorkload(plan: Plan, name: string): Plan {
@@ -70,10 +77,6 @@ const SIMPLIFICATIONS: readonly ((plan: Plan) => Plan)[] = [
   (plan) => {
     const endsMs = plan.events.map(({ atMs, forMs }) => atMs + Math.min(9_000, Number(forMs ?? 0)));
     return { ...plan, loadMs: Math.min(plan.loadMs, Math.max(0, ...endsMs) + 500) };
-  },
-  (plan) => {
-    const used = JSON.stringify([plan.workloads, plan.events]);
-    return { ...plan, topics: plan.topics.filter(({ name }) => used.includes(`"${name}"`)) };
   },
   (plan) => ({
     ...plan,
