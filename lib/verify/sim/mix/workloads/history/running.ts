@@ -4,6 +4,7 @@ import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { PermanentError } from "../../../../../queue/client/mod.ts";
 import type { Queue } from "../../../../../queue/client/queues/queue.ts";
+import type { QueueSettings } from "../../../../../queue/client/queues/queue_types.ts";
 import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
@@ -105,22 +106,25 @@ export class RunningHistory implements RunningWorkload {
 
   /** A queue object remembers that it has created its queue, so a process keeps it. */
   queueOf(session: Session): Queue<Input, string> {
-    const { partitions, steps, inputs, keepDeadMs } = this.plan.settings;
+    const { partitions } = this.plan.settings;
     return this.queues.getOrInsertComputed(
       session,
-      () =>
-        session.client.queue<Input, string>(QUEUE, {
-          partitions,
-          steps,
-          history: { topic: HISTORY, logTopic: this.logs && LOGS, inputs },
-          keepResultsMs: KEEP_RESULTS_MS,
-          ...keepDeadMs !== null && { deadLetters: DEAD_LETTERS, keepDeadMs },
-          retries: 8,
-          backoffMs: 20,
-          longestBackoffMs: 200,
-          leaseMs: 4_000,
-        }),
+      () => session.client.queue<Input, string>(QUEUE, { partitions, ...this.declaredSettings() }),
     );
+  }
+
+  private declaredSettings(): QueueSettings {
+    const { steps, inputs, keepDeadMs } = this.plan.settings;
+    return {
+      steps,
+      history: { topic: HISTORY, logTopic: this.logs && LOGS, inputs },
+      keepResultsMs: KEEP_RESULTS_MS,
+      ...keepDeadMs !== null && { deadLetters: DEAD_LETTERS, keepDeadMs },
+      retries: 8,
+      backoffMs: 20,
+      longestBackoffMs: 200,
+      leaseMs: 4_000,
+    };
   }
 
   add(order: OrderPlan): Promise<Call<string>> {
@@ -200,8 +204,17 @@ export class RunningHistory implements RunningWorkload {
       if (code === "deadline_exceeded") continue;
       // A salvage that has outlasted the faults may have undone the settings again.
       await this.open();
+      if (code === "results_not_kept") await this.declareAgain();
       return false;
     }
+  }
+
+  /** A worker that has outlived its group creates it again with only some of its settings. */
+  private async declareAgain(): Promise<void> {
+    const { operator, history, judge } = this.world;
+    const excuse = history.lossSince(0, () => true)?.excuse ?? null;
+    judge.requireExcuse(excuse, "A queue keeps its settings", () => `${QUEUE} keeps no results`);
+    await operator.retried(() => this.queueOf(operator).configure(this.declaredSettings()));
   }
 
   private launch(session: Session) {
