@@ -4,19 +4,20 @@
  * See "Delayed copies of refused requests" in `../manager/DESIGN.md`.
  */
 
-import { TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { ConclusiveRefusals } from "../protocol/method.ts";
 
 export class RefusedRequests {
-  private readonly refusals = new Map<string, TrilogError>();
+  /** Each code has its own table, so that a fleet's creations evict no refused deletion. */
+  private readonly tables = new Map<ErrorCode, Map<string, TrilogError>>();
 
   get isEmpty(): boolean {
-    return this.refusals.size === 0;
+    return this.tables.size === 0;
   }
 
   refusalOf(requestId: string): TrilogError | undefined {
-    return this.refusals.get(requestId);
+    return this.tables.values().find((table) => table.has(requestId))?.get(requestId);
   }
 
   /** Calls `run`, and remembers its refusal if that is among the `conclusive` ones. */
@@ -24,7 +25,7 @@ export class RefusedRequests {
     try {
       const result = run();
       // Both copies were proposed before the refusal, so a retry must now learn of the effect.
-      this.refusals.delete(requestId);
+      for (const table of this.tables.values()) table.delete(requestId);
       return result;
     } catch (thrown) {
       const isConclusive = thrown instanceof TrilogError &&
@@ -35,8 +36,8 @@ export class RefusedRequests {
   }
 
   private remember(requestId: string, refusal: TrilogError): void {
-    this.refusals.set(requestId, refusal);
-    if (this.refusals.size <= limits.keptRequests) return;
-    this.refusals.delete(this.refusals.keys().next().value!);
+    const table = this.tables.getOrInsertComputed(refusal.code, () => new Map());
+    table.set(requestId, refusal);
+    if (table.size > limits.keptRequests) table.delete(table.keys().next().value!);
   }
 }

@@ -1,6 +1,9 @@
 /** These tests check that the delayed copy of a refused request has no effect. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { limits } from "../../../lib/base/limits.ts";
+import { RefusedRequests } from "../../../lib/queue/metadata/refused_requests.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { MANAGERS_GROUP } from "../../../lib/server/stored_commands.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
@@ -78,4 +81,20 @@ Deno.test("a refused copy does not disturb the commands that share its entry", a
   );
   assertEquals(await cluster.settle(Promise.all(calls)), ["done", "topic_exists", "done"]);
   assert(exists("a") && exists("b"));
+});
+
+Deno.test("refused creations evict only each other", () => {
+  const refused = new RefusedRequests();
+  const refuse = (requestId: string, code) =>
+    assertThrows(() =>
+      refused.watch(requestId, [code], () => {
+        throw new TrilogError(code, "Cannot change topic t");
+      })
+    );
+  refuse("deletion", "no_such_topic");
+  for (let at = 0; at <= limits.keptRequests; at += 1) refuse(`creation ${at}`, "topic_exists");
+  assertEquals(
+    ["deletion", "creation 0", "creation 1"].map((id) => refused.refusalOf(id)?.code),
+    ["no_such_topic", undefined, "topic_exists"],
+  );
 });
