@@ -60,6 +60,8 @@ interface LedgerContext {
 }
 
 export class MessageLedger {
+  /** The time from a jump of all clocks until most servers have stopped without noticing it. */
+  unnoticedJump: { readonly fromMs: number; readonly toMs: number } | null = null;
   /** The number of messages that the audit has read. */
   scanned = 0;
   private readonly messages = new Map<string, Message>();
@@ -160,7 +162,11 @@ export class MessageLedger {
   /** Returns whether a retention limit may have deleted a message that was sent at `sentAtMs`. */
   mayHaveExpired(topic: string, sentAtMs: number): boolean {
     const { clocks, nowMs } = this.world;
-    const ageMs = clocks.dateAt(nowMs) - clocks.dateAt(sentAtMs - 1) + AGE_TOLERANCE_MS;
+    const jump = this.unnoticedJump;
+    const datedMs = jump !== null && sentAtMs <= jump.toMs
+      ? Math.min(sentAtMs, jump.fromMs)
+      : sentAtMs;
+    const ageMs = clocks.dateAt(nowMs) - clocks.dateAt(datedMs - 1) + AGE_TOLERANCE_MS;
     return (this.cleanups.get(topic) ?? []).some(({ retentionBytes = 0, retentionMs = 0 }) =>
       retentionBytes > 0 || (retentionMs > 0 && ageMs > retentionMs)
     );

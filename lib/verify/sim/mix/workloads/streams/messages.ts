@@ -3,6 +3,7 @@
 import { COMPACTION_LEVEL, FIRST_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
+import { PROBE_INTERVAL_MS } from "../../../../../consensus/net/peers.ts";
 import type { Draft } from "../../draft.ts";
 import { firstLevelOf, type TopicPlan, type WorkloadPlan } from "../../plan.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../../workload.ts";
@@ -121,7 +122,7 @@ export const messages: Workload<Settings, Messages> = {
         workloads.every(({ name }) => name === "messages" || name === "consumers"),
       draw: (random) => ({ byMs: random.pick([0.3, 8, 96, 96]) * HOUR_MS }),
       describe: ({ byMs }) => `the clocks of all servers jump forward by ${formatDuration(byMs)}`,
-      run: ({ byMs }, { world }) => world.clocks.jump(byMs),
+      run: ({ byMs }, { world }) => jumpClocks(world, byMs),
     }),
     post_registered: action({
       role: "client",
@@ -134,3 +135,17 @@ export const messages: Workload<Settings, Messages> = {
     }),
   },
 };
+
+/** Servers that stop before their next ping cannot tell a jump from an outage at their start. */
+function jumpClocks(world: MixWorld, byMs: number): void {
+  const { clocks, deployment: { machines }, messages, nowMs: jumpMs } = world;
+  clocks.jump(byMs);
+  const running = machines.filter((machine) => machine.running);
+  let stopped = 0;
+  for (const { process } of running) {
+    process.onKill(() => {
+      if (world.nowMs - jumpMs > PROBE_INTERVAL_MS || (stopped += 1) * 2 <= running.length) return;
+      messages.unnoticedJump = { fromMs: jumpMs, toMs: world.nowMs };
+    });
+  }
+}
