@@ -195,14 +195,20 @@ Deno.test("no choice of request ids keeps the deletion of a group out of the aud
       outcomeOf(user.client.managers.request(method, fields, DEADLINE_MS));
     const remove = (group: string) =>
       request(protocol.deleteGroupMethod, { requestId: "same", group });
-    assertEquals(await remove("a"), "no_such_group");
+    // After `no_such_group`, the same id would be refused as a delayed copy, and delete nothing.
+    await user.join("a", "member", ["orders"]);
+    assertEquals(await remove("a"), "group_not_empty");
+    assertEquals(
+      await request(protocol.leaveGroupMethod, { group: "a", member: "member" }),
+      "done",
+    );
     for (const group of ["a", "b"]) {
       await cluster.administer(protocol.reserveGenerationMethod, { group, topic: "orders" });
       assertEquals([await remove(group), await remove(group)], ["done", "done"]);
     }
     const entries = (await auditOf(cluster)).filter(({ who }) => who === "user");
     assertEquals(entries.map(({ act, outcome }) => `${act}: ${outcome}`), [
-      "delete group a: no_such_group",
+      "delete group a: group_not_empty",
       "delete group a: done",
       "delete group b: done",
     ]);
