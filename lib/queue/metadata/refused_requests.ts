@@ -4,20 +4,21 @@
  * See "Delayed copies of refused requests" in `../manager/DESIGN.md`.
  */
 
+import { RecentMap } from "../../base/collections/lru.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { ConclusiveRefusals } from "../protocol/method.ts";
 
 export class RefusedRequests {
   /** Each code has its own table, so that a fleet's creations evict no refused deletion. */
-  private readonly tables = new Map<ErrorCode, Map<string, TrilogError>>();
+  private readonly tables = new Map<ErrorCode, RecentMap<string, TrilogError>>();
 
   get isEmpty(): boolean {
     return this.tables.size === 0;
   }
 
   refusalOf(requestId: string): TrilogError | undefined {
-    return this.tables.values().find((table) => table.has(requestId))?.get(requestId);
+    return this.tables.values().map((table) => table.get(requestId)).find(Boolean);
   }
 
   /** Calls `run`, and remembers its refusal if that is among the `conclusive` ones. */
@@ -36,8 +37,10 @@ export class RefusedRequests {
   }
 
   private remember(requestId: string, refusal: TrilogError): void {
-    const table = this.tables.getOrInsertComputed(refusal.code, () => new Map());
+    const table = this.tables.getOrInsertComputed(
+      refusal.code,
+      () => new RecentMap(limits.keptRequests),
+    );
     table.set(requestId, refusal);
-    if (table.size > limits.keptRequests) table.delete(table.keys().next().value!);
   }
 }

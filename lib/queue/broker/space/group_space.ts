@@ -118,7 +118,7 @@ export function shortenLogWhenFull({ store, checkpoints }: Replica, { local }: B
   let [rollBytes, rolledIndex] = [SHORT_LOG_BYTES, 0];
   checkpoints.keepsOnlyNewest = () => local.isFull;
   store.aroundAppend = (entries, append, isElection) => {
-    // An election must succeed even if the log has lost its reserve, and other writes their share.
+    // An election must succeed even if the log has no reserve and job outcomes have used their share.
     if (isElection) return local.disk.writeFor("cleanup", append);
     const isDue = local.isFull && entries.length > 0 &&
       store.activeSegmentBytes() >= Math.max(rollBytes, checkpoints.newestBytes / 2);

@@ -183,15 +183,16 @@ export class History {
     );
   }
 
-  /** Returns whether a request of a call may have arrived only after a sleep or a long pause. */
-  mayBeHeldThroughSleep(
-    { startMs, effectUntilMs }: Pick<Call, "startMs" | "effectUntilMs">,
-  ): boolean {
+  /** Returns the last time at which a delayed request of a call may have arrived. */
+  lastArrivalMs({ startMs, effectUntilMs }: Pick<Call, "startMs" | "effectUntilMs">): number {
     const holds = this.periodsBetween(["hold"], startMs, effectUntilMs);
-    const untilMs = Math.max(effectUntilMs, ...holds.map(({ toMs }) => toMs));
-    return this.periodsBetween(["sleep", "pause"], startMs, untilMs).some((
-      { kind, fromMs, toMs },
-    ) => kind === "sleep" || toMs - fromMs > limits.requestMemoryMs);
+    return Math.max(effectUntilMs, ...holds.map(({ toMs }) => toMs));
+  }
+
+  /** Returns whether a request of a call may have arrived only after a sleep or a long pause. */
+  mayBeHeldThroughSleep(call: Pick<Call, "startMs" | "effectUntilMs">): boolean {
+    return this.periodsBetween(["sleep", "pause"], call.startMs, this.lastArrivalMs(call))
+      .some(({ kind, fromMs, toMs }) => kind === "sleep" || toMs - fromMs > limits.requestMemoryMs);
   }
 
   /** Records that no request is held any longer, so that no earlier call can still take effect. */

@@ -140,13 +140,9 @@ export class MessageLedger {
   }
 
   /** Returns the last time at which a request may have stored a message. */
-  storedByMs({ isDuplicate, call: { startMs, effectUntilMs } }: Message): number {
+  storedByMs({ isDuplicate, call }: Message): number {
     // A partition recognises the delayed copy of a request only if it has stored its message.
-    const faults = isDuplicate ? this.world.history.faultsBetween(startMs, effectUntilMs) : [];
-    return Math.max(
-      effectUntilMs,
-      ...faults.filter(({ kind }) => kind === "hold").map(({ toMs }) => toMs),
-    );
+    return isDuplicate ? this.world.history.lastArrivalMs(call) : call.effectUntilMs;
   }
 
   private excuseForLateDuplicate(message: Message): ExcuseName | null {
