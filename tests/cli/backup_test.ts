@@ -8,6 +8,7 @@ import { TrilogError } from "../../lib/base/errors.ts";
 import { patchBaseOffset } from "../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../lib/queue/batch/batch_writer.ts";
 import type { Client } from "../../lib/queue/client/client.ts";
+import { refusalAfterLostAttempt } from "../../lib/queue/client/connection/unknown_outcomes.ts";
 import { listGroupsMethod, type Method } from "../../lib/queue/protocol/mod.ts";
 
 const progress = { add: () => {} };
@@ -82,6 +83,31 @@ Deno.test("a group that a Kafka client has put beyond the end is restored at the
   ];
   for (const part of parts) await restoring.applyPart(part);
   assertEquals(committed, [{ group: "g", generation: 1, member: "reset", offset: 5 }]);
+});
+
+Deno.test("a restore waits for a partition's feature level, also after a lost attempt", async () => {
+  const refusal = new TrilogError("malformed", "Cannot decode command: its kind is unknown");
+  const errors = [refusalAfterLostAttempt(refusal), refusal];
+  const requests: string[] = [];
+  const client = {
+    clock: { monotonicMs: () => 0, after: (_ms: number, run: () => void) => queueMicrotask(run) },
+    producer: () => ({}),
+    managers: { request: () => Promise.resolve({}) },
+    partitionRequest: (_topic: string, _at: number, { name }: NamedMethod) => {
+      requests.push(name);
+      return errors.length > 0 ? Promise.reject(errors.shift()) : Promise.resolve({ endOffset: 3 });
+    },
+  } as unknown as Client;
+  const restoring = new DirectRestore(client, progress);
+  const partitionRef = { topic: "t", partition: 0 };
+  const options = [{ name: "cleanup.policy", value: "compact" }];
+  const parts: Part[] = [
+    { kind: "topic", topic: "t", partitions: 1, retentionBytes: 0, retentionMs: 0, options },
+    { kind: "batch", ...partitionRef, bytes: batchAt(0) },
+    { kind: "partition", ...partitionRef, startOffset: 0, endOffset: 3 },
+  ];
+  for (const part of parts) await restoring.applyPart(part);
+  assertEquals(requests, ["broker.restore", "broker.restore", "broker.restore"]);
 });
 
 type NamedMethod = Pick<Method<unknown, unknown>, "name">;

@@ -15,6 +15,7 @@ import { recordsOf } from "../../queue/batch/batch_reader.ts";
 import type { Compression } from "../../queue/batch/compression.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import type { Client } from "../../queue/client/client.ts";
+import { underlyingRefusal } from "../../queue/client/connection/unknown_outcomes.ts";
 import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
 import type { Producer } from "../../queue/client/producer/producer.ts";
 import { setCommittedOffsets } from "../../queue/client/consumer/group_offsets.ts";
@@ -185,7 +186,8 @@ export class DirectRestore {
     const retry = new Retry(client.clock, client.clock.monotonicMs() + LEVEL_WAIT_MS);
     const result = await retry.run(
       () => client.partitionRequest(topic, partition, restoreMethod, { batch }, REQUEST_OPTIONS),
-      ({ code }) => code === "malformed" ? LEVEL_POLL_MS : null,
+      // A partition accepts the same batch twice, so a lost attempt does no harm.
+      (error) => underlyingRefusal(error).code === "malformed" ? LEVEL_POLL_MS : null,
     );
     if (result.kind !== "answered") throw result.error;
     this.nextOffsets.set(partitionLabel({ topic, partition }), result.response.endOffset);
