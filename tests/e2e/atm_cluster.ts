@@ -3,18 +3,12 @@
  * is a client that types commands at one ATM.
  */
 
-import { assert, assertEquals } from "@std/assert";
-import { eventually, type Harness, nowMs, startingWith } from "./harness.ts";
+import { assertEquals } from "@std/assert";
+import { eventually, type Harness, startingWith } from "./harness.ts";
 import { Links } from "../../lib/verify/chaos/links.ts";
 import { AppCluster, assertSuccess, type Terminal, type TerminalResponse } from "./app_cluster.ts";
 
 export type { TerminalResponse };
-
-/**
- * The time limit for a response. ATMs guarantee five seconds, which tests/apps/bank checks exactly
- * on virtual time. This limit adds five seconds for a busy machine.
- */
-const RESPONSE_TIMEOUT_MS = 10_000;
 
 /**
  * Flags for tests in which the leader must not change. A busy machine can stall a process for the
@@ -24,26 +18,14 @@ export const STABLE_LEADER_FLAGS = ["--election-timeout", "1s"];
 
 /** A client at one ATM. */
 export class Teller {
-  private last: Promise<unknown>;
+  private last: Promise<unknown> = Promise.resolve();
 
-  constructor(private readonly terminal: Terminal) {
-    // Wait for the terminal's process to start before any response is timed.
-    this.last = terminal.send("help");
-    this.last.catch(() => {});
-  }
+  constructor(private readonly terminal: Terminal) {}
 
-  /** Sends a line after all earlier lines. The response must arrive within the time limit. */
+  /** Sends a line after all earlier lines. */
   send(line: string): Promise<TerminalResponse> {
-    const response = this.last.then(() => this.sendNow(line));
+    const response = this.last.then(() => this.terminal.send(line));
     this.last = response.catch(() => {});
-    return response;
-  }
-
-  private async sendNow(line: string): Promise<TerminalResponse> {
-    const startMs = nowMs();
-    const response = await this.terminal.send(line);
-    const tookMs = nowMs() - startMs;
-    assert(tookMs <= RESPONSE_TIMEOUT_MS, `"${line}" was answered after ${Math.round(tookMs)} ms`);
     return response;
   }
 

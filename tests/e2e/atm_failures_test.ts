@@ -39,7 +39,7 @@ if (IS_FULL_SWEEP) {
   });
 }
 
-threeAtms.test("without a majority no money moves and every ATM reports that in time, and service resumes with a majority", async (cluster) => {
+threeAtms.test("without a majority no money moves and every ATM reports that, and service resumes with a majority", async (cluster) => {
   await cluster.at("a1").sendOk("deposit alice 10");
   await cluster.waitUntilCaughtUp();
   await cluster.kill("a1", "a2");

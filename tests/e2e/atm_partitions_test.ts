@@ -82,7 +82,7 @@ async function healAndAgree(
   await cluster.assertBalances({ alice: expected.toFixed(2), bob: "100.00" });
 }
 
-threeAtms.test("an isolated leader is replaced, answers unavailable in time, and becomes a follower after healing", async (cluster) => {
+threeAtms.test("an isolated leader is replaced, answers unavailable, and becomes a follower after healing", async (cluster) => {
   const old = await open(cluster);
   const rest = cluster.others(old);
   cluster.links.separate([old], rest);

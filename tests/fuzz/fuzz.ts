@@ -8,6 +8,7 @@ import { concatBytes } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
+import { processorMs } from "../support/processor_time.ts";
 
 /** A decoder of bytes or of MessagePack values. */
 export interface Target {
@@ -28,7 +29,7 @@ export interface Finding {
 
 /** The maximum number of inputs that are kept for each target. */
 const MAX_CORPUS_SIZE = 256;
-/** An input that takes longer than this to decode counts as a fault. */
+/** An input that takes more processor time than this to decode counts as a fault. */
 const SLOW_MS = 2_000;
 
 const ODD_VALUES: readonly Packable[] = [
@@ -73,9 +74,9 @@ export async function fuzz(
       const input = round < target.seeds.length
         ? target.seeds[round]
         : mutate(random, base, target);
-      const startedMs = performance.now();
+      const startedMs = processorMs();
       const outcome = await outcomeOf(target, input);
-      const slow = performance.now() - startedMs > SLOW_MS;
+      const slow = processorMs() - startedMs > SLOW_MS;
       if (outcome.fault !== null || slow) {
         const fault = outcome.fault ?? `it took longer than ${SLOW_MS} ms`;
         findings.push({ target: target.name, input: pack(input).toHex(), fault });

@@ -25,7 +25,8 @@ import type { SourceFile } from "../tidy/imports.ts";
 /** With the static checks, this keeps two cores busy for less than a minute. */
 const BUDGET_SECONDS = 25;
 const SOURCE = ["main.ts", "cmd", "lib", "tools", "deploy", "docs/course"];
-const LINT_RULES = /^(deno\.json|tests\/tidy\/(lint_plugin|late_await|discarded_errors)\.ts)$/;
+const LINT_RULES =
+  /^(deno\.json|tests\/tidy\/(lint_plugin|late_await|discarded_errors|wall_time)\.ts)$/;
 const OMITTED_SHOWN = 5;
 
 async function changedFiles(since: string | undefined): Promise<string[]> {

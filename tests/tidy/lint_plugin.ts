@@ -1,10 +1,12 @@
 /**
  * This `deno lint` plugin limits the length of functions, so that each fits on a screen, and applies
- * the rules of `late_await.ts` and `discarded_errors.ts`. Tests are exempt from all three.
+ * the rules of `late_await.ts` and `discarded_errors.ts`. Tests are exempt from all three, and only
+ * they are subject to `wall_time.ts`.
  */
 
 import { discardedError } from "./discarded_errors.ts";
 import { lateAwait } from "./late_await.ts";
+import { wallTime } from "./wall_time.ts";
 
 export const MAX_FUNCTION_LINES = 70;
 
@@ -29,6 +31,9 @@ const plugin: Deno.lint.Plugin = {
         MAY_DISCARD.some((folder) => context.filename.startsWith(folder))
           ? {}
           : discardedError.create(context),
+    },
+    "wall-time": {
+      create: (context) => context.filename.startsWith(TESTS) ? wallTime.create(context) : {},
     },
     "function-length": {
       create(context) {

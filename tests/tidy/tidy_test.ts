@@ -486,6 +486,24 @@ Deno.test("the rule can fail: no promise waits without a handler for another one
   assertEquals([...bad, ...good].filter(isReported), bad);
 });
 
+Deno.test("the rule can fail: no test limits a duration on the real clock", () => {
+  const isReported = (code: string) =>
+    Deno.lint.runPlugin(tidy, import.meta.filename!, code).length > 0;
+  const bad = [
+    "assert(performance.now() - startMs < limitMs);",
+    "assert(a && 100 >= Date.now() - startMs);",
+    "const tookMs = nowMs() - startMs; assertLessOrEqual(Math.round(tookMs), 100);",
+    "f(() => assert(this.longestMs < 100)); this.longestMs = Math.max(0, nowMs() - startMs);",
+  ];
+  const good = [
+    "assert(nowMs() - startMs >= 100);",
+    "assert(beats <= (nowMs() - startMs) / 100);",
+    "const tookMs = clock.monotonicMs() - startMs; assert(tookMs < 100);",
+    "const tookMs = processorMs() - startMs; assert(tookMs < 100);",
+  ];
+  assertEquals([...bad, ...good].filter(isReported), bad);
+});
+
 Deno.test("the rule can fail: no handler of a rejection discards its error", () => {
   const isReported = (code: string) => Deno.lint.runPlugin(tidy, "lib/x.ts", code).length > 0;
   const bad = [

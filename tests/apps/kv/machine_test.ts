@@ -1,6 +1,7 @@
 /** These tests check the commands, expiry and change log of the key-value state machine. */
 
 import { assert, assertEquals } from "@std/assert";
+import { processorMs } from "../../support/processor_time.ts";
 import { throwsWith } from "../../support/refusals.ts";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -99,12 +100,12 @@ Deno.test("attack: commands of a million values keep all nodes busy", () => {
   bytes[0] = 0xdd;
   new DataView(bytes.buffer).setUint32(1, bytes.length - 5);
   const timeOf = (run: () => void) => {
-    const startMs = performance.now();
+    const startMs = processorMs();
     run();
-    return performance.now() - startMs;
+    return processorMs() - startMs;
   };
   const refused = () => assertEquals(store.applyBytes(bytes), [0, "malformed"]);
-  // Take the fastest of five runs, because other processes may delay some.
+  // Take the fastest of five runs, because garbage collection may delay some.
   const times = Array.from({ length: 5 }, () => timeOf(refused));
   assert(10 * Math.min(...times) < timeOf(() => unpack(bytes)));
 });

@@ -4,19 +4,24 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
+import type { Clock } from "../../../lib/base/time/clock.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
-import { eventually, type Harness, nowMs, processes } from "../../e2e/harness.ts";
+import { ATTEMPT_TIMEOUT_MS } from "../../../lib/queue/client/connection/attempt_times.ts";
+import { eventually, type Harness, processes } from "../../e2e/harness.ts";
 import { QueueCluster } from "../../e2e/queue_cluster.ts";
 import { rejectsWith } from "../../support/refusals.ts";
+
+const MESSAGES_PER_STAGE = 10;
 
 /** Starts a cluster with a topic `t` that has a leader, and connects a client. */
 async function started(
   harness: Harness,
-  managers = 1,
+  { managers = 1, clock = systemClock } = {},
 ): Promise<{ cluster: QueueCluster; client: Client }> {
   const cluster = await QueueCluster.withTopic(harness, 1, { managers });
   await cluster.leader("t");
-  const client = await Client.connect({ bootstrap: cluster.bootstrap.split(",") });
+  const client = await Client.connect({ bootstrap: cluster.bootstrap.split(","), clock });
   harness.defer(() => client.close());
   return { cluster, client };
 }
@@ -32,37 +37,33 @@ async function messages(client: Client, topic: string, partition = 0): Promise<s
   return texts;
 }
 
-processes.test("a hung leader delays clients little longer than its replacement takes, and nothing is stored twice", async (harness) => {
-  const { cluster, client } = await started(harness);
+/**
+ * A client with this clock waits for ever where it would wait for an attempt to time out, so it
+ * leaves a hung leader only by finding the new one. `failover_slow_test.ts` checks how soon it does.
+ */
+const CLOCK_WITHOUT_TIMEOUTS: Clock = {
+  ...systemClock,
+  after: (delayMs, run) =>
+    delayMs > 0.8 * ATTEMPT_TIMEOUT_MS ? { cancel() {} } : systemClock.after(delayMs, run),
+};
+
+processes.test("a client leaves a hung leader without waiting for a timeout, and nothing is stored twice", async (harness) => {
+  const { cluster, client } = await started(harness, { clock: CLOCK_WITHOUT_TIMEOUTS });
   const producer = client.producer();
   let sent = 0;
-  let longestMs = 0;
   let going = true;
-  const feeding = (async () => {
-    while (going) {
-      const startMs = nowMs();
-      await producer.send("t", { value: utf8(`${sent++}`) });
-      longestMs = Math.max(longestMs, nowMs() - startMs);
-    }
-  })();
-  await eventually("messages to flow", () => sent > 50);
-  // Elections take 300 to 600 ms, and occasionally seconds on a busy machine. A client that waited
-  // for its attempt to time out would take 3 s each time.
-  await eventually("a hang that costs less than an attempt", async () => {
-    const leader = await eventually("the first replica to lead", async () => {
-      const { partitions: [{ leader, replicas }] } = await cluster.status();
-      return cluster.brokers.find(({ id }) => id === leader && id === replicas[0]);
-    });
-    longestMs = 0;
-    leader.process.signal("SIGSTOP");
+  const feed = async () => {
+    while (going) await producer.send("t", { value: utf8(`${sent++}`) });
+  };
+  const hang = async () => {
+    await eventually("messages to flow", () => sent > MESSAGES_PER_STAGE);
+    const { process } = await cluster.leader("t");
+    process.signal("SIGSTOP");
     const before = sent;
-    await eventually("messages to flow again", () => sent > before + 50);
-    leader.process.signal("SIGCONT");
-    assert(longestMs < 2_000, `the longest send took ${longestMs} ms`);
-    return true;
-  });
-  going = false;
-  await feeding;
+    await eventually("messages to flow again", () => sent > before + MESSAGES_PER_STAGE);
+    process.signal("SIGCONT");
+  };
+  await Promise.all([feed(), hang().finally(() => going = false)]);
   assertEquals(await messages(client, "t"), Array.from({ length: sent }, (_, at) => `${at}`));
   await producer.stop();
 });
@@ -99,7 +100,7 @@ processes.test("a running client discovers added partitions and recreated topics
 });
 
 processes.test("without a manager quorum messages still flow, and operations that need one name the missing managers", async (harness) => {
-  const { cluster } = await started(harness, 3);
+  const { cluster } = await started(harness, { managers: 3 });
   await cluster.managers[0].process.kill();
   assertEquals((await cluster.run(["produce", "t"], "one\n")).code, 0);
   await cluster.managers[1].process.kill();
