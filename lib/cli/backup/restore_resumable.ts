@@ -18,6 +18,7 @@ import { listed } from "../../base/text/listed.ts";
 import { counted } from "../../base/text/units.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
+import { underlyingRefusal } from "../../queue/client/connection/unknown_outcomes.ts";
 import { StoreRestore } from "../../queue/client/store/store_backup.ts";
 import { ensureWorkDeleted } from "../../queue/client/jobs/work_group_deletion.ts";
 import { resolveDead, settingsOfWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
@@ -147,7 +148,11 @@ export class ResumableRestore {
       }
       await pipeline.drain();
     } catch (thrown) {
-      throw isStarted ? withAdvice(toTrilogError(thrown)) : thrown;
+      const error = toTrilogError(thrown);
+      if (kind === "open" && summary.users.length > 0 && isLockedOut(error)) {
+        throw unconfirmedError(error);
+      }
+      throw isStarted ? withAdvice(error) : thrown;
     }
     if (kind === "open") return;
     const reason = "another command has finished or abandoned this restore, or deleted its topics";
@@ -383,7 +388,7 @@ export class ResumableRestore {
         );
       }));
     } catch (thrown) {
-      const { code } = toTrilogError(thrown);
+      const { code } = underlyingRefusal(toTrilogError(thrown));
       if (code !== "group_not_empty" && code !== "fenced") throw thrown;
       const reason =
         "the group has active members, which would not see the restored offsets. Stop them";
@@ -457,7 +462,8 @@ export async function closedTopicsWarning(client: Client): Promise<string | null
 
 async function unlessInUse(deletion: Promise<unknown>): Promise<void> {
   await deletion.catch((thrown) => {
-    if (!["group_not_empty", "no_such_group"].includes(toTrilogError(thrown).code)) throw thrown;
+    const { code } = underlyingRefusal(toTrilogError(thrown));
+    if (code !== "group_not_empty" && code !== "no_such_group") throw thrown;
   });
 }
 
@@ -479,6 +485,17 @@ function keyOf(step: Step): string {
     return step.request.group;
   }
   return step.kind === "positions" ? step.committedOffsets[0].group : step.kind;
+}
+
+/** Returns whether a lost attempt may have added the users that now keep the client out. */
+function isLockedOut(error: TrilogError): boolean {
+  return error.code === "outcome_unknown" && underlyingRefusal(error).code === "unauthorized";
+}
+
+function unconfirmedError(cause: TrilogError): TrilogError {
+  const reason = "the cluster now requires a login, so the restore has probably finished. " +
+    "To make sure, run the same command with --user and an administrator of the backup";
+  return new TrilogError(cause.code, `Cannot confirm the restore: ${reason}`, { cause });
 }
 
 function withAdvice({ code, message, retryable }: TrilogError): TrilogError {

@@ -8,6 +8,7 @@ import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
 import { Managers } from "../../queue/client/connection/managers.ts";
 import { publicAddressOf } from "../../queue/client/connection/public_addresses.ts";
+import { underlyingRefusal } from "../../queue/client/connection/unknown_outcomes.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import { probeServer } from "../../queue/client/connection/probe.ts";
 import {
@@ -135,7 +136,7 @@ export async function requestTopicCreation(
  * `unsupported_version`.
  */
 export function rethrowAsUnsupported(thrown: unknown): never {
-  const { code, subcode } = toTrilogError(thrown);
+  const { code, subcode } = underlyingRefusal(toTrilogError(thrown));
   const isUnknown = code === "unknown_method" || code === "invalid_argument";
   if (!isUnknown || subcode === "server_is_broker") throw thrown;
   const reason = "the leader supports only feature level 1: upgrade it to a newer trilog first";
