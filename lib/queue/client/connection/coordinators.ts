@@ -38,9 +38,11 @@ export function callCoordinatorOf<Request extends PartitionRequest, Result>(
   method: Method<Request, Result>,
   request: Omit<Request, keyof PartitionRequest>,
   deadlineMs: number,
+  onUnknownOutcome?: () => void,
 ): Promise<Result> {
   return access.partitionRequest(COORDINATOR_TOPIC, coordinatorPartitionOf(name), method, request, {
     deadlineMs,
+    onUnknownOutcome,
   });
 }
 

@@ -10,5 +10,6 @@ export interface GroupCalls {
   call<Request extends PartitionRequest & { readonly group: string }, Result>(
     method: Method<Request, Result>,
     fields: Omit<Request, keyof PartitionRequest | "group">,
+    onUnknownOutcome?: () => void,
   ): Promise<Result>;
 }

@@ -22,6 +22,7 @@ import {
 } from "../../protocol/mod.ts";
 import { eventOfGroup } from "../../protocol/groups/subscriptions.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
+import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 import type { GroupCalls } from "./group_calls.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { readDetails } from "./job_details.ts";
@@ -107,6 +108,7 @@ export class JobChange {
   private isCheckIncomplete = false;
   /** The number of jobs that were not cancelled because they run in an ordered group. */
   private refused = 0;
+  private hasLostAttempt = false;
   private skipsOriginals = false;
   private skippedOriginals = 0;
   private keepsIds = false;
@@ -235,7 +237,7 @@ export class JobChange {
       // A null state matches any state, so a job is cancelled even if it has just started or failed.
       const expected = job && expectationOf(job, action === "cancel" ? null : job.state);
       const { changed, refused } = await this.change(expected === null ? [] : [expected]);
-      if (refused > 0) throw runningInOrder(`cancel job ${formatJobAddress(position)}`);
+      if (refused > 0) throw this.refusal(`cancel job ${formatJobAddress(position)}`);
       if (action === "cancel" && (changed > 0 || options.freeFinishedId)) {
         await this.completeCancellation(position, id, idHolder);
       }
@@ -333,7 +335,7 @@ export class JobChange {
     // Jobs with missing errors come first, because retried jobs may fail and evict further errors.
     for (const withoutErrors of includeMissingErrors ? [true, false] : [false]) {
       for await (const jobs of selectedPages(access, query, selection, withoutErrors, mayProceed)) {
-        requireNoneRefused(query, await this.change(this.period?.among(jobs) ?? jobs));
+        this.requireNoneRefused(query, await this.change(this.period?.among(jobs) ?? jobs));
       }
     }
     return isComplete;
@@ -355,7 +357,7 @@ export class JobChange {
       const details = await readDetails(this.access.client, jobs);
       const outcomes = await Promise.allSettled(details.map(async ({ id }, at) => {
         const counts = await this.change([expectationOf(jobs[at], query.state)]);
-        requireNoneRefused(query, counts);
+        this.requireNoneRefused(query, counts);
         if (counts.changed > 0) await this.completeCancellation(jobs[at], id);
       }));
       for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
@@ -382,7 +384,18 @@ export class JobChange {
 
   private send(jobs: readonly ExpectedJobs[], skipsOriginals: boolean, skipsReported = false) {
     const { access, action } = this;
-    return access.call(changeJobsMethod, { action, jobs, skipsOriginals, skipsReported });
+    const request = { action, jobs, skipsOriginals, skipsReported };
+    return access.call(changeJobsMethod, request, () => this.hasLostAttempt = true);
+  }
+
+  private requireNoneRefused({ state }: Query, { refused }: { readonly refused: number }): void {
+    if (refused > 0 && state === "running") throw this.refusal("cancel running jobs");
+  }
+
+  /** A lost attempt may still arrive, and cancel a job that has stopped running by then. */
+  private refusal(action: string): TrilogError {
+    const error = runningInOrder(action);
+    return this.hasLostAttempt ? refusalAfterLostAttempt(error) : error;
   }
 
   /** Only a group with steps has children, so the others need no server that knows the option. */
@@ -534,10 +547,6 @@ function expectationOf(
 
 function isReference(jobs: JobReference | JobFilter): jobs is JobReference {
   return typeof jobs === "string" || (jobs as { id?: unknown }).id !== undefined;
-}
-
-function requireNoneRefused({ state }: Query, { refused }: { readonly refused: number }): void {
-  if (refused > 0 && state === "running") throw runningInOrder("cancel running jobs");
 }
 
 function skippedOriginalsWarning(count: number): string {

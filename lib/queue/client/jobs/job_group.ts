@@ -344,7 +344,7 @@ export class JobGroup {
       client: this.client,
       group: this.group,
       warn: (warning) => (this.client.warn ?? printWarning)(this.reword(warning)),
-      call: (method, fields) => this.call(method, fields),
+      call: (method, fields, onUnknownOutcome) => this.call(method, fields, onUnknownOutcome),
       positionsOf: (job) => this.positionsOf(job),
     };
   }
@@ -402,11 +402,19 @@ export class JobGroup {
   private async call<Request extends PartitionRequest & { readonly group: string }, Result>(
     method: Method<Request, Result>,
     fields: Omit<Request, keyof PartitionRequest | "group">,
+    onUnknownOutcome?: () => void,
   ): Promise<Result> {
     const { client, group } = this;
     const request = { ...fields, group } as unknown as Omit<Request, keyof PartitionRequest>;
     try {
-      return await callCoordinatorOf(client, group, method, request, REQUEST_TIMEOUT_MS);
+      return await callCoordinatorOf(
+        client,
+        group,
+        method,
+        request,
+        REQUEST_TIMEOUT_MS,
+        onUnknownOutcome,
+      );
     } catch (thrown) {
       throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
     }
