@@ -423,9 +423,10 @@ def test_a_wait_reads_once_more_if_its_long_poll_fails_after_the_deadline(monkey
 def test_an_outcome_that_always_gets_an_internal_error_holds_up_no_other(proxy, name, caplog):
     queue = trilog.Client(proxy.address).queue(name, retries=0)
     failure = 500, {"status": "failure", "code": "internal", "message": "Cannot: it broke"}
-    proxy.rules["POST done"] = lambda body, forward: failure if "bad" in str(body) else forward()
+    # The word is not hexadecimal, so no random id in the body can contain it.
+    proxy.rules["POST done"] = lambda body, forward: failure if "sour" in str(body) else forward()
     queue.handler(lambda job: job.data)
-    bad, good = queue.add_many(["bad", "good"])
+    bad, good = queue.add_many(["sour", "good"])
     proxy.work(queue)
     assert good.result(PATIENCE) == "good"
     with fails_with("job_failed"):
