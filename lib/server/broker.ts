@@ -5,7 +5,7 @@
 
 import { raftViewMethod, serveRaftView } from "../consensus/node/raft_view.ts";
 import { directoryOptionsOf } from "../consensus/multiraft/process.ts";
-import { replayBeforeOpen } from "../consensus/storage/identity.ts";
+import { replayBeforeOpen } from "../consensus/storage/directory/identity.ts";
 import { Broker } from "../queue/broker/broker.ts";
 import type { BrokerOptions } from "../queue/broker/options.ts";
 import { requireKnownState } from "../queue/broker/replicas/replica_start.ts";

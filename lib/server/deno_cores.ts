@@ -12,8 +12,8 @@ import { type Clock, sleep } from "../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../base/errors.ts";
 import type { Logger } from "../base/logging/logger.ts";
 import type { Random } from "../base/prng.ts";
-import { formatAddress, parseAddress } from "../consensus/net/address.ts";
-import { GROUPS_DIRECTORY, SET_ASIDE_DIRECTORY } from "../consensus/storage/layout.ts";
+import { formatAddress, parseAddress } from "../consensus/net/addresses/address.ts";
+import { GROUPS_DIRECTORY, SET_ASIDE_DIRECTORY } from "../consensus/storage/directory/layout.ts";
 import type { Managers } from "../queue/client/connection/managers.ts";
 import {
   type BrokerStatus,

@@ -4,7 +4,7 @@ import { toTrilogError } from "../base/errors.ts";
 import type { Logger } from "../base/logging/logger.ts";
 import { systemClock } from "../base/time/system_clock.ts";
 import type { Sockets } from "../consensus/net/socket.ts";
-import type { Certificate } from "../consensus/net/tls.ts";
+import type { Certificate } from "../consensus/net/tls/tls.ts";
 import type { HttpRequest, HttpResponse } from "../queue/http/message.ts";
 import { HttpServer, type HttpServerOptions } from "../queue/http/system_server.ts";
 import { hostOf } from "./cluster_api.ts";

@@ -3,11 +3,11 @@
 import { CLOSED_CLUSTERS_LEVEL } from "../base/levels.ts";
 import { labelledMetric, metric } from "../base/metric_catalog.ts";
 import type { MetricFamily } from "../base/metrics.ts";
-import { processMetricFamilies } from "../consensus/multiraft/process_metrics.ts";
-import type { DiskReport } from "../consensus/net/disk_report.ts";
+import { processMetricFamilies } from "../consensus/multiraft/health/process_metrics.ts";
+import type { DiskReport } from "../consensus/net/reports/disk_report.ts";
 import { Node, type NodeOptions } from "../consensus/node/node.ts";
 import { serveRaftView } from "../consensus/node/raft_view.ts";
-import type { Disk } from "../consensus/storage/disk.ts";
+import type { Disk } from "../consensus/storage/disks/disk.ts";
 import { type Access, CLUSTER } from "../queue/access/access.ts";
 import { copySigningKey } from "../queue/manager/stored_signing_key.ts";
 import { Client } from "../queue/client/client.ts";

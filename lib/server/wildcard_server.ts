@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../base/errors.ts";
-import { isWildcard } from "../consensus/net/address.ts";
+import { isWildcard } from "../consensus/net/addresses/address.ts";
 import type { Node } from "../consensus/node/node.ts";
 import { JOIN_METHOD } from "../consensus/node/protocol.ts";
 import { registerBrokerMethod } from "../queue/protocol/mod.ts";

@@ -8,7 +8,7 @@ import {
   MemoryBudget,
   SHARE_NAMES,
 } from "../../lib/base/load/memory_budget.ts";
-import { decodeDiskReport, encodeDiskReport } from "../../lib/consensus/net/disk_report.ts";
+import { decodeDiskReport, encodeDiskReport } from "../../lib/consensus/net/reports/disk_report.ts";
 import { partOfShare } from "../../lib/queue/coordinator/service/table_limits.ts";
 import { latestReports } from "../../lib/queue/coordinator/service/table_reports.ts";
 import { parseSize } from "../../lib/base/text/units.ts";

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
-import { openDataDirectory } from "../../lib/consensus/storage/identity.ts";
+import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
+import { openDataDirectory } from "../../lib/consensus/storage/directory/identity.ts";
 import { type CommandTable, runProgram } from "../../lib/terminal/program.ts";
 import { refuseOtherKind } from "../../lib/cli/server/deno_directory_kind.ts";
 import { portBlock } from "../e2e/ports.ts";

@@ -14,8 +14,8 @@ import {
   manifestForLostReplica,
   writeReplicaManifest,
 } from "../../lib/queue/broker/replicas/replica_manifest.ts";
-import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
-import { openDataDirectory } from "../../lib/consensus/storage/identity.ts";
+import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
+import { openDataDirectory } from "../../lib/consensus/storage/directory/identity.ts";
 import {
   commands as entries,
   directory,

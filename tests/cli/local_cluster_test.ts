@@ -2,7 +2,7 @@
 
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { withoutDuration } from "../../lib/cli/up/local_cluster.ts";
-import { missingQuorum } from "../../lib/consensus/multiraft/missing_quorum.ts";
+import { missingQuorum } from "../../lib/consensus/multiraft/health/missing_quorum.ts";
 import { NO_MEMBERS } from "../../lib/consensus/raft/membership.ts";
 
 /**

@@ -11,7 +11,7 @@ import {
 } from "../../lib/cli/credentials/secrets.ts";
 import { descriptorBudget } from "../../lib/cli/server/deno_server_setup.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { clientToken } from "../../lib/consensus/net/keys.ts";
+import { clientToken } from "../../lib/consensus/net/handshake/keys.ts";
 import { defineCommand } from "../../lib/terminal/command.ts";
 import { securityFlags } from "../../lib/terminal/common_flags.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";

@@ -9,7 +9,7 @@ import { silentLogger } from "../../lib/base/logging/logger.ts";
 import { pack, type Packable, unpack } from "../../lib/base/encoding/msgpack.ts";
 import type { MetricFamily } from "../../lib/base/metrics.ts";
 import { systemClock } from "../../lib/base/time/system_clock.ts";
-import { LoginAttempts } from "../../lib/consensus/net/login_attempts.ts";
+import { LoginAttempts } from "../../lib/consensus/net/handshake/login_attempts.ts";
 import type { Caller } from "../../lib/consensus/net/rpc_client.ts";
 import { Access } from "../../lib/queue/access/access.ts";
 import { Client } from "../../lib/queue/client/client.ts";

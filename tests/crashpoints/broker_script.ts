@@ -13,7 +13,7 @@ import { separate } from "../../lib/verify/sim/mix/cluster_plan.ts";
 import { drawPlan } from "../../lib/verify/sim/mix/generator.ts";
 import { MixSimulation } from "../../lib/verify/sim/mix/simulation.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
-import { PAGE_BYTES } from "../../lib/consensus/storage/journal_batch.ts";
+import { PAGE_BYTES } from "../../lib/consensus/storage/journal/journal_batch.ts";
 import { type Attempt, DiskErrors, type ErrorPlan } from "./disk_errors.ts";
 import { type Operation, SCANNER, type Script, type System } from "./sweep.ts";
 import { harmful } from "./world.ts";

@@ -6,7 +6,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { DiskState } from "../../lib/verify/sim/disk.ts";
-import { verifyDirectory } from "../../lib/consensus/storage/inspect.ts";
+import { verifyDirectory } from "../../lib/consensus/storage/recovery/inspect.ts";
 import { withContext } from "./sweep.ts";
 import { CrashWorld, harmful, NO_CRASH, VICTIM } from "./world.ts";
 

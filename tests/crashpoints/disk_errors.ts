@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../lib/base/errors.ts";
-import { FileInUseError, NoDescriptorError } from "../../lib/consensus/storage/disk.ts";
+import { FileInUseError, NoDescriptorError } from "../../lib/consensus/storage/disks/disk.ts";
 import type { Machine } from "../../lib/verify/sim/deployment/machine.ts";
 import type { CrashKind } from "../../lib/verify/sim/disk.ts";
 import type { DiskAttempt } from "../../lib/verify/sim/process_disk.ts";

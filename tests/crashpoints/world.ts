@@ -26,7 +26,7 @@ import { goodLinks, Links } from "../../lib/verify/sim/links.ts";
 import type { DiskOperation } from "../../lib/verify/sim/process_disk.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 import { SimStreams } from "../../lib/verify/sim/streams.ts";
-import { type Fault, verifyDirectory } from "../../lib/consensus/storage/inspect.ts";
+import { type Fault, verifyDirectory } from "../../lib/consensus/storage/recovery/inspect.ts";
 import { DiskErrors, type ErrorPlan } from "./disk_errors.ts";
 import type { Operation } from "./sweep.ts";
 

@@ -16,7 +16,7 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     name: "corrected-certificate-stays-reported",
-    file: "lib/consensus/net/tls.ts",
+    file: "lib/consensus/net/tls/tls.ts",
     find: "(await this.dialAndClearRejection(dialled, signal, address)).close();",
     put: "",
     breaks: "A healthy cluster is reported as being in trouble.",

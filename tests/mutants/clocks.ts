@@ -2,8 +2,8 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const TIME = "lib/consensus/multiraft/cluster_time.ts";
-const PEERS = "lib/consensus/multiraft/peer_clocks.ts";
+const TIME = "lib/consensus/multiraft/time/cluster_time.ts";
+const PEERS = "lib/consensus/multiraft/time/peer_clocks.ts";
 const TIME_TEST = "tests/consensus/multiraft/cluster_time_test.ts";
 const JUMPS_TEST = "tests/server/clock_jumps_test.ts";
 const CLOCKS_TEST = "tests/queue/job_ids/wrong_clocks_test.ts";

@@ -2,8 +2,8 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const LAYER = "lib/consensus/storage/new_replica_disk.ts";
-const RECORDS = "lib/consensus/storage/creation_records.ts";
+const LAYER = "lib/consensus/storage/journal/new_replica_disk.ts";
+const RECORDS = "lib/consensus/storage/journal/creation_records.ts";
 const killers = ["tests/consensus/storage/new_replica_disk_slow_test.ts"];
 
 export const creationRecordMutants: readonly Mutant[] = [

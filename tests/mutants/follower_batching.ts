@@ -64,7 +64,7 @@ export const followerBatchingMutants: readonly Mutant[] = [
   },
   {
     name: "longer-log-waits-for-a-tick",
-    file: "lib/consensus/multiraft/campaigns.ts",
+    file: "lib/consensus/multiraft/health/campaigns.ts",
     find: "firstLeader !== null || !isShorter(last, raft.last)",
     put: "firstLeader === null || !isShorter(last, raft.last)",
     breaks: "Failover takes up to a tick longer whenever one follower lags.",

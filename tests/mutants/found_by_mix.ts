@@ -124,7 +124,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   },
   {
     name: "drift-of-a-pause-outvotes-the-clock",
-    file: "lib/consensus/multiraft/disciplined_clock.ts",
+    file: "lib/consensus/multiraft/time/disciplined_clock.ts",
     find: "if (isDrift) this.correctionMs += driftMs;",
     put: "",
     breaks: "After a pause of hours, old readings of the peers make a tick seconds early.",
@@ -282,7 +282,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   },
   {
     name: "brief-lag-ages-results",
-    file: "lib/consensus/multiraft/time_steps.ts",
+    file: "lib/consensus/multiraft/time/time_steps.ts",
     find: "options.isMajority(this.laggingServers)",
     put: "false",
     breaks: "If most servers restart just after a sleep, what was written in between expires.",
@@ -395,7 +395,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   },
   {
     name: "lost-reserves-stop-coordinators",
-    file: "lib/consensus/storage/reserve.ts",
+    file: "lib/consensus/storage/disks/reserve.ts",
     find: "(this.disk.sharedSpare?.()?.sizeBytes ?? 0) > RESERVE_BYTES",
     put: "false",
     breaks: "After a power loss on a full disk, no outcome of a job can be stored.",

@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const SPARE = "lib/consensus/storage/spare_disk.ts";
+const SPARE = "lib/consensus/storage/disks/spare_disk.ts";
 const GROUP = "lib/queue/broker/space/group_space.ts";
 const RETENTION = "lib/queue/broker/retention/retention.ts";
 const spareKillers = ["tests/consensus/storage/spare_disk_test.ts"];

@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const FITNESS = "lib/consensus/multiraft/leader_fitness.ts";
+const FITNESS = "lib/consensus/multiraft/health/leader_fitness.ts";
 const linkKillers = ["tests/server/broken_link_slow_test.ts"];
 const diskKillers = ["tests/server/unfit_disk_slow_test.ts"];
 

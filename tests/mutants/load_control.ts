@@ -42,7 +42,7 @@ export const loadControlMutants: readonly Mutant[] = [
   },
   {
     name: "starved-groups-lose-their-leaders",
-    file: "lib/consensus/multiraft/starvation.ts",
+    file: "lib/consensus/multiraft/health/starvation.ts",
     find: "const STARVED_FACTOR = 4;",
     put: "const STARVED_FACTOR = 1;",
     breaks: "On a crowded machine, hundreds of busy partitions keep holding elections.",

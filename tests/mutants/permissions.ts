@@ -14,7 +14,7 @@ const STREAM = "tests/queue/http/stream_reconnect_test.ts";
 export const permissionMutants: readonly Mutant[] = [
   {
     name: "login-challenged-before-users-is-final",
-    file: "lib/consensus/net/accept_handshake.ts",
+    file: "lib/consensus/net/handshake/accept_handshake.ts",
     find: "this.isChallengeCurrent && ",
     put: "",
     breaks: "A server that receives the users during a valid login calls its password wrong.",

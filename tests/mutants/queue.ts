@@ -88,7 +88,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "no-checkpoint-by-age",
-    file: "lib/consensus/multiraft/checkpoints.ts",
+    file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
     find: "(this.maxIntervalMs > 0 &&",
     put: "(this.maxIntervalMs < 0 &&",
     breaks: "The last messages of an idle topic never expire.",

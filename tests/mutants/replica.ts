@@ -21,7 +21,7 @@ const DIVERGENCE = "tests/consensus/multiraft/divergence_test.ts";
 export const replicaMutants: readonly Mutant[] = [
   {
     name: "leader-forgets-left-out-member",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "    this.leftOut.tick(nowMs);\n",
     put: "",
     breaks: "A restarted member never catches up with a group that has quiesced without it.",
@@ -29,7 +29,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "leader-forgets-exited-member",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "this.leftOut.add(replica, [id], this.context.nowMs());",
     put: "{}",
     breaks: "A learner that restarts out of reach never finds its quiescent leader.",
@@ -37,7 +37,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "left-out-member-accepts-probe",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "member, PROBE)",
     put: "member, { term: leader.raft.term, lastIndex: leader.raft.lastIndex })",
     breaks: "The digests differ after each probe, so idle groups keep waking.",
@@ -53,7 +53,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "diverged-replica-goes-on",
-    file: "lib/consensus/multiraft/divergence.ts",
+    file: "lib/consensus/multiraft/repair/divergence.ts",
     find: '    if (verdict.kind === "wrong") {\n',
     put: '    if (verdict.kind === "wrong") {\n        return;\n',
     breaks: "A replica whose state differs from that of a quorum keeps running.",
@@ -61,7 +61,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "new-leader-answers-unconfirmed",
-    file: "lib/consensus/multiraft/divergence.ts",
+    file: "lib/consensus/multiraft/repair/divergence.ts",
     find: 'if (isFirstOfTerm && raft.role === "leader" && raft.term === term) {',
     put: "if (isFirstOfTerm && raft === null) {",
     breaks: "A replica that diverged as a follower serves clients when it is elected.",
@@ -69,7 +69,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "new-leader-shows-before-its-no-op",
-    file: "lib/consensus/multiraft/divergence.ts",
+    file: "lib/consensus/multiraft/repair/divergence.ts",
     find: "return this.replica.appliedIndex >= this.replica.raft.noopIndex && !this.isUnconfirmed;",
     put: "return !this.isUnconfirmed;",
     breaks: "A replica that diverged as a follower exposes its messages as soon as it is elected.",
@@ -77,7 +77,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "disputed-follower-rests",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: " && !replica.divergence.isDisputed",
     put: "",
     breaks: "If a response is lost, a diverged state is not detected until the next write.",
@@ -85,7 +85,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "log-begins-with-a-wrong-state",
-    file: "lib/consensus/multiraft/checkpoints.ts",
+    file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
     find: "const confirmedIndex = this.options.confirmedUpTo(index);",
     put: "const confirmedIndex = Infinity;",
     breaks: "Two replicas differ, and neither can send the third a state that is known to be " +
@@ -94,7 +94,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "two-states-of-equal-weight-end-both",
-    file: "lib/consensus/multiraft/divergence.ts",
+    file: "lib/consensus/multiraft/repair/divergence.ts",
     find: '  if (voterCount(strongestRival) === voterCount(local)) return { kind: "open" };\n',
     put: "",
     breaks: "Two replicas that differ while the third is down both stop, which stops the group.",
@@ -102,7 +102,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-counts-by-index-only",
-    file: "lib/consensus/multiraft/checkpoints.ts",
+    file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
     find: "this.store.termAt(last.index) === last.term);",
     put: "this.store.termAt(last.index) !== null);",
     breaks:
@@ -111,7 +111,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "checkpoint-beyond-the-log",
-    file: "lib/consensus/multiraft/checkpoints.ts",
+    file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
     find: "this.store.termAt(last.index) === last.term);",
     put: "(this.store.termAt(last.index) ?? last.term) === last.term);",
     breaks: "A checkpoint beyond the log's end is restored.",
@@ -119,7 +119,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "noted-base-is-not-needed",
-    file: "lib/consensus/multiraft/checkpoints.ts",
+    file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
     find: "    this.recordedBase = base.last;\n",
     put: "",
     breaks: "A corrupt checkpoint is removed although the log has just recorded it as its base.",
@@ -143,7 +143,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "trim-before-its-base-is-durable",
-    file: "lib/consensus/multiraft/checkpoints.ts",
+    file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
     find: "    await this.store.sync();\n    // The log may",
     put: "    // The log may",
     breaks: "The log is trimmed before the record of its new start is durable.",
@@ -151,7 +151,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "trim-while-a-follower-needs-the-log",
-    file: "lib/consensus/multiraft/checkpoints.ts",
+    file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
     find: "    if (this.outgoingTransferCount > 0) return;\n",
     put: "",
     breaks: "The log after a snapshot is trimmed while that snapshot is being sent to a follower.",
@@ -159,7 +159,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "rotted-checkpoint-is-fatal",
-    file: "lib/consensus/multiraft/checkpoints.ts",
+    file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
     find: "if (!isCorrupt(error) || this.isBase(meta)) throw error;",
     put: "throw error;",
     breaks: "Corruption in a checkpoint that is not needed prevents the replica from starting.",
@@ -167,7 +167,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "full-disk-while-adopting-is-fatal",
-    file: "lib/consensus/multiraft/snapshots.ts",
+    file: "lib/consensus/multiraft/snapshots/snapshots.ts",
     find: 'if (code !== "disk_full" && code !== "corrupt") return fatal(error);',
     put: "if (code !== null) return fatal(error);",
     breaks: "A disk that fills during a snapshot transfer ends the process.",
@@ -257,7 +257,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "beats-not-missed",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "if (\n" + "        peer.followedGroups.size > 0 &&\n" +
       "        nowMs - peer.lastHeartbeatMs > peer.electionTimeoutMs + extensionMs\n" + "      ) {",
     put: "if (peer.followedGroups.size < 0) {",
@@ -277,7 +277,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "replies-not-missed",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "if (!peer.isUnresponsive && peer.led.size > 0 && nowMs - peer.lastReplyMs > " +
       "replyTimeoutMs) {",
     put: "if (peer.led.size < 0) {",
@@ -286,7 +286,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "digest-ignored-by-the-receiver",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "    this.wakeOnDigestMismatch(peer.followedGroups, digest, nowMs);\n",
     put: "",
     breaks:
@@ -296,7 +296,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "digest-ignored-by-the-sender",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "    this.wakeOnDigestMismatch(peer.led, digest, nowMs);\n",
     put: "",
     breaks: "A leader stays quiescent although its follower's digest differs.",
@@ -304,7 +304,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "digests-ignored-by-both",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "  return (hash ^ (hash >>> 15)) >>> 0;",
     put: "  return hash & 0;",
     breaks: "Coalesced heartbeats carry no information about which groups are quiescent.",
@@ -312,7 +312,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "rest-without-the-same-log",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "      raft.lastIndex === lastIndex && ",
     put: "      ",
     breaks: "A follower becomes quiescent although its log differs from its leader's.",
@@ -328,7 +328,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "rest-on-answers-from-before-it-woke",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "Math.max(nowMs - this.timing.timeoutMs, awakeSinceMs)",
     put: "nowMs - this.timing.timeoutMs",
     breaks: "A group whose replica is missing on a follower quiesces repeatedly, and wakes other " +
@@ -345,7 +345,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "overdue-write-stays-quiescent",
-    file: "lib/consensus/multiraft/quiescent_writes.ts",
+    file: "lib/consensus/multiraft/idle/quiescent_writes.ts",
     find: "nowMs - unannounced.dueSinceMs >= GRACE_MS",
     put: "false",
     breaks: "Lost entries of a quiescent group are not sent again.",
@@ -353,7 +353,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "notice-not-in-digest",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "hashOf(group, term, noticeIndex)",
     put: "hashOf(group, term)",
     breaks: "A follower that has lost a commit notice never applies the last entries.",
@@ -361,7 +361,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "notice-promise-not-recorded",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
     find: "replica.rollbackCheck.recordSent(heartbeatOf(this.self, id, notice));",
     put: "",
     breaks: "A leader with an intact log concludes that its files were rolled back.",
@@ -369,7 +369,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "notice-checksum-ignored",
-    file: "lib/consensus/multiraft/quiescent_writes.ts",
+    file: "lib/consensus/multiraft/idle/quiescent_writes.ts",
     find: "replica.divergence.onChecksum(from, { index, checksum, wantsChecksums: false });",
     put: "",
     breaks: "A diverged state goes unnoticed while its group is quiescent.",
@@ -377,7 +377,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "fence-ignored",
-    file: "lib/consensus/multiraft/rejoin_fence.ts",
+    file: "lib/consensus/multiraft/repair/rejoin_fence.ts",
     find: 'return rejoinFence !== undefined && input.kind === "message" &&',
     put: "return rejoinFence === null &&",
     breaks: "A recreated replica votes for candidates whose logs lack its removal.",
@@ -385,7 +385,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "fence-lets-it-win",
-    file: "lib/consensus/multiraft/rejoin_fence.ts",
+    file: "lib/consensus/multiraft/repair/rejoin_fence.ts",
     find: "      return isBefore(localLast, rejoinFence);",
     put: "      return message.term < rejoinFence.term;",
     breaks: "A recreated replica wins an election before its log contains its removal.",
@@ -393,7 +393,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "files-put-back-not-recognised",
-    file: "lib/consensus/multiraft/acknowledged.ts",
+    file: "lib/consensus/multiraft/repair/acknowledged.ts",
     find: "return isHigher(claim, this.rejoinFence) && this.sentPromises.isExceededBy(claim) &&",
     put: "return claim === null &&",
     breaks: "A replica restored from an old copy of its files rejoins although it has lost " +
@@ -483,7 +483,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "clock-jump-followed-at-once",
-    file: "lib/consensus/multiraft/log_clock.ts",
+    file: "lib/consensus/multiraft/time/log_clock.ts",
     find: "if (Math.abs(wallMs - steadyMs) <= MAX_STEP_MS) {",
     put: "if (wallMs > 0) {",
     breaks: "A jump of the leader's clock expires keys and messages at once.",
@@ -491,7 +491,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "stamps-of-the-log-ignored",
-    file: "lib/consensus/multiraft/log_clock.ts",
+    file: "lib/consensus/multiraft/time/log_clock.ts",
     find: "const minTimestampMs = lastMs > this.timestampMs",
     put: "const minTimestampMs = lastMs > Infinity",
     breaks: "A leader's timestamps start earlier than those already in its log.",

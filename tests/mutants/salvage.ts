@@ -5,7 +5,7 @@ import type { Mutant } from "./mutant.ts";
 export const salvageMutants: readonly Mutant[] = [
   {
     name: "salvage-keeps-superseded-entries",
-    file: "lib/consensus/storage/damaged_log.ts",
+    file: "lib/consensus/storage/recovery/damaged_log.ts",
     find: "followsLoss && newest?.term !== term",
     put: "false",
     breaks: "A salvage serves an entry that a later leader had replaced.",

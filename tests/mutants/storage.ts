@@ -65,7 +65,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "rot-below-synced-position-cut",
-    file: "lib/consensus/storage/recovery_plan.ts",
+    file: "lib/consensus/storage/recovery/recovery_plan.ts",
     find: "if (offset < syncedBoundary()) {",
     put: "if (offset < (closed?.bytes ?? 0)) {",
     breaks: "Corrupt acknowledged entries are truncated like a torn tail.",
@@ -73,7 +73,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "synced-mark-ignored",
-    file: "lib/consensus/storage/recovery_plan.ts",
+    file: "lib/consensus/storage/recovery/recovery_plan.ts",
     find: "this.mark?.segment === number ? this.mark.bytes : 0",
     put: "0",
     breaks: "Corruption in the last page of an idle log is mistaken for an unsynced tail.",
@@ -81,7 +81,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "missing-newest-segment-accepted",
-    file: "lib/consensus/storage/recovery_plan.ts",
+    file: "lib/consensus/storage/recovery/recovery_plan.ts",
     find: "this.check(() => checkNewest(this.logDir.directory, header.number, this.mark, " +
       "this.names));",
     put: "",
@@ -90,7 +90,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "missing-entries-accepted",
-    file: "lib/consensus/storage/recovery_plan.ts",
+    file: "lib/consensus/storage/recovery/recovery_plan.ts",
     find: "if (plan !== null) this.checkBase(plan);",
     put: "",
     breaks: "A log whose oldest segments are missing is opened as if it were intact.",
@@ -98,7 +98,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "unsynced-tail-counts-as-it-is",
-    file: "lib/consensus/storage/recovery_plan.ts",
+    file: "lib/consensus/storage/recovery/recovery_plan.ts",
     find: "if (tail.some(({ kind }) => kind !== RecordKind.marker)) {",
     put: "if (tail.length < 0) {",
     breaks: "Entries after the synced position are trusted although they may not be on disk.",
@@ -140,7 +140,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-not-synced",
-    file: "lib/consensus/storage/snapshot_format.ts",
+    file: "lib/consensus/storage/snapshots/snapshot_format.ts",
     find: "    this.guard(() => this.file.syncNow());\n",
     put: "",
     breaks: "A snapshot gets its name before it is durable.",
@@ -148,7 +148,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-name-not-synced",
-    file: "lib/consensus/storage/snapshot_files.ts",
+    file: "lib/consensus/storage/snapshots/snapshot_files.ts",
     find: "      disk.syncDirectory(directory);\n",
     put: "",
     breaks: "The log is trimmed to a snapshot whose rename a power loss can undo.",
@@ -156,7 +156,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-not-read-back",
-    file: "lib/consensus/storage/snapshot_format.ts",
+    file: "lib/consensus/storage/snapshots/snapshot_format.ts",
     find:
       "this.readBack ??= new SnapshotFileReader(this.file, this.path, this.seed, this.meta.last);\n",
     put: 'this.state = "checked";\n      if (this.size >= 0) return true;\n',
@@ -192,7 +192,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "start-not-counted",
-    file: "lib/consensus/storage/identity.ts",
+    file: "lib/consensus/storage/directory/identity.ts",
     find: "const startCounter = identity.startCounter + 1;",
     put: "const { startCounter } = identity;",
     breaks: "A directory that was rolled back to an older state is not detected.",
@@ -200,7 +200,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "missing-group-not-missed",
-    file: "lib/consensus/storage/groups.ts",
+    file: "lib/consensus/storage/directory/groups.ts",
     find: 'if (found === undefined) return lost("the directory is missing");',
     put: "if (found === undefined) return null;",
     breaks: "A group whose directory is missing is not reported as lost.",
@@ -208,7 +208,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "foreign-group-accepted",
-    file: "lib/consensus/storage/groups.ts",
+    file: "lib/consensus/storage/directory/groups.ts",
     find: "const foreign = identity.replica !== undefined && identity.replica !== replicaId;",
     put: "const foreign = identity.replica === null;",
     breaks: "A group directory that was copied from another node is accepted.",
@@ -216,7 +216,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "mended-entries-of-another-term",
-    file: "lib/consensus/multiraft/repair.ts",
+    file: "lib/consensus/multiraft/repair/repair.ts",
     find: "index > damage.last || term !== this.store.termAt(index)",
     put: "index > damage.last",
     breaks: "Corrupt entries are replaced by entries of another term.",
@@ -224,7 +224,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "names-not-synced-at-opening",
-    file: "lib/consensus/storage/recovery.ts",
+    file: "lib/consensus/storage/recovery/recovery.ts",
     find: "    if (plan.hasUnsyncedNames) disk.syncDirectory(directory);\n",
     put: "",
     breaks: "Entries are acknowledged in a segment whose directory entry is not durable.",
@@ -240,7 +240,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "fencing-not-finished",
-    file: "lib/consensus/storage/identity.ts",
+    file: "lib/consensus/storage/directory/identity.ts",
     find: "  finishSetAside(disk);\n",
     put: "",
     breaks: "After a crash in the middle of setting a directory aside, the server can no longer " +
@@ -249,7 +249,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "repair-without-an-index-file",
-    file: "lib/consensus/storage/segment_repair.ts",
+    file: "lib/consensus/storage/recovery/segment_repair.ts",
     find: "const step = copy.next();",
     put: "writeIndex(new Uint8Array(0));\nconst step = copy.next();",
     breaks: "After a crash during the repair of a segment its log does not open any more.",
@@ -266,7 +266,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "needed-voter-gives-up",
-    file: "lib/consensus/multiraft/repair.ts",
+    file: "lib/consensus/multiraft/repair/repair.ts",
     find: "(id) => responders.has(id)",
     put: "(id) => id !== this.context.self",
     breaks: "Corruption that is found during the replacement of a disk costs the majority.",
@@ -275,7 +275,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "damaged-voters-give-up-together",
-    file: "lib/consensus/multiraft/repair.ts",
+    file: "lib/consensus/multiraft/repair/repair.ts",
     find: "this.pendingFailure !== null && this.context.self < peer",
     put: "false",
     breaks: "Two damaged voters are quarantined at once, which costs the majority.",

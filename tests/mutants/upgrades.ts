@@ -5,7 +5,7 @@ import type { Mutant } from "./mutant.ts";
 export const upgradeMutants: readonly Mutant[] = [
   {
     name: "first-release-client-admitted-before-users",
-    file: "lib/consensus/net/accept_handshake.ts",
+    file: "lib/consensus/net/handshake/accept_handshake.ts",
     find: "if (!hasToken && anonymous && !users.ready) throw usersNotLoaded();",
     put: "",
     breaks: "A server that does not know its users yet admits a client of the first release.",

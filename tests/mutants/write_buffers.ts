@@ -8,7 +8,7 @@ const GROWTH = "tests/consensus/storage/journal_growth_test.ts";
 export const writeBufferMutants: readonly Mutant[] = [
   {
     name: "write-buffer-skipped-by-a-direct-sync",
-    file: "lib/consensus/storage/write_buffers.ts",
+    file: "lib/consensus/storage/journal/write_buffers.ts",
     find: "    this.flushBuffer();\n    this.file.syncNow();",
     put: "    this.file.syncNow();",
     breaks: "A segment is closed and released from the journal without its buffered entries.",
@@ -16,7 +16,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   },
   {
     name: "write-buffer-without-reserved-space",
-    file: "lib/consensus/storage/write_buffers.ts",
+    file: "lib/consensus/storage/journal/write_buffers.ts",
     find: "if (!lacksSpace(thrown) || this.slots === 0) throw thrown;",
     put: "if (!lacksSpace(thrown) || this.slots >= 0) throw thrown;",
     breaks: "Acknowledged entries cannot reach their segment on a full disk.",
@@ -24,7 +24,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   },
   {
     name: "write-buffer-fills-after-losing-its-slot",
-    file: "lib/consensus/storage/write_buffers.ts",
+    file: "lib/consensus/storage/journal/write_buffers.ts",
     find: " || !pool.isCovered) this.flushBuffer();",
     put: ") this.flushBuffer();",
     breaks: "Entries are accepted although no disk space is reserved for them.",
@@ -32,7 +32,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   },
   {
     name: "write-buffers-unlimited",
-    file: "lib/consensus/storage/write_buffers.ts",
+    file: "lib/consensus/storage/journal/write_buffers.ts",
     find: "this.slots >= this.maxBuffers || ",
     put: "",
     breaks: "Thousands of partitions take a write buffer each.",
@@ -40,7 +40,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   },
   {
     name: "write-buffer-space-kept-during-replay",
-    file: "lib/consensus/storage/journal_replay.ts",
+    file: "lib/consensus/storage/journal/journal_replay.ts",
     find: "  disk.remove(JOURNAL_RESERVE_FILE);\n",
     put: "",
     breaks: "A server that was killed on a full disk cannot replay its journal.",
@@ -48,7 +48,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   },
   {
     name: "write-buffer-fails-a-sync-on-a-full-disk",
-    file: "lib/consensus/storage/journaled_disk.ts",
+    file: "lib/consensus/storage/journal/journaled_disk.ts",
     find: "    while (!tryWrite(() => this.flushBuffer())) await this.disk.waitForSpace();\n",
     put: "",
     breaks: "A full disk ends the process.",
@@ -56,7 +56,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   },
   {
     name: "write-buffer-invisible-to-a-reopened-log",
-    file: "lib/consensus/storage/journaled_disk.ts",
+    file: "lib/consensus/storage/journal/journaled_disk.ts",
     find: "    for (const earlier of this.openFiles.under(path)) earlier.flushBuffer();\n",
     put: "",
     breaks: "A log that is closed and opened on a full disk loses acknowledged entries.",
@@ -88,7 +88,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   },
   {
     name: "journal-switches-to-a-growing-file",
-    file: "lib/consensus/storage/journal_ring.ts",
+    file: "lib/consensus/storage/journal/journal_ring.ts",
     find: "this.isGrowing || !this.isIdleFileFree",
     put: "!this.isIdleFileFree",
     breaks: "A batch counts as durable although the concurrent sync of its file has failed.",
@@ -96,7 +96,7 @@ export const writeBufferMutants: readonly Mutant[] = [
   },
   {
     name: "journal-ignores-a-failure-while-it-grows",
-    file: "lib/consensus/storage/journal_ring.ts",
+    file: "lib/consensus/storage/journal/journal_ring.ts",
     find: "if (!isDiskFull(thrown)) this.users.onFailed(thrown);",
     put: "void thrown;",
     breaks: "The journal goes on with a file whose sync has failed.",

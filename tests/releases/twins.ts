@@ -7,7 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import { pack } from "../../lib/base/encoding/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
-import { restoreState } from "../../lib/consensus/multiraft/state_stream.ts";
+import { restoreState } from "../../lib/consensus/multiraft/snapshots/state_stream.ts";
 import { drawPlan } from "../../lib/verify/sim/mix/generator.ts";
 import { PRESETS } from "../../lib/verify/sim/mix/presets.ts";
 import { simulate } from "../../lib/verify/sim/simulate.ts";

@@ -8,9 +8,9 @@ import { join } from "@std/path";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
-import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
+import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { Magic, readLevel, versionOfLevel } from "../../lib/consensus/storage/file_format.ts";
-import { IDENTITY_FILE } from "../../lib/consensus/storage/layout.ts";
+import { IDENTITY_FILE } from "../../lib/consensus/storage/directory/layout.ts";
 import { kafkaOf, withAdmin } from "../clients/kafka/kafkajs_client.ts";
 import {
   eventually,

@@ -6,9 +6,9 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { newCounters } from "../../lib/consensus/net/counters.ts";
-import { clientPolicy } from "../../lib/consensus/net/handshake.ts";
-import { MappedRpcClient } from "../../lib/consensus/net/mapped_client.ts";
+import { newCounters } from "../../lib/consensus/net/reports/counters.ts";
+import { clientPolicy } from "../../lib/consensus/net/handshake/handshake.ts";
+import { MappedRpcClient } from "../../lib/consensus/net/addresses/mapped_client.ts";
 import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { nodeStatusCodec, STATUS_METHOD } from "../../lib/consensus/node/protocol.ts";
 import { raftGroupName } from "../../lib/queue/broker/replicas/replica_manifest.ts";

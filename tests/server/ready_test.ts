@@ -2,10 +2,10 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { SyncTimes } from "../../lib/consensus/storage/timed_disk.ts";
+import { SyncTimes } from "../../lib/consensus/storage/disks/timed_disk.ts";
 import { randomIdentity } from "../../lib/base/system_random.ts";
 import { tcpSockets } from "../../lib/consensus/net/tcp.ts";
-import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
+import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { ClusterHttp } from "../../lib/server/cluster_http.ts";
 import { startServer } from "../../lib/server/server.ts";
 import { eventually, serverOptions } from "../support/real_time.ts";

@@ -5,7 +5,7 @@ import { kvApp } from "../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../lib/apps/kv/machine.ts";
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { JUMP_FOLLOWED_AFTER_MS } from "../../lib/consensus/multiraft/cluster_time.ts";
+import { JUMP_FOLLOWED_AFTER_MS } from "../../lib/consensus/multiraft/time/cluster_time.ts";
 import { SessionMachine } from "../../lib/consensus/node/sessions.ts";
 import type { Machine } from "../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";

@@ -9,7 +9,7 @@ import {
 } from "@std/assert";
 import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { openDataDirectory } from "../../lib/consensus/storage/identity.ts";
+import { openDataDirectory } from "../../lib/consensus/storage/directory/identity.ts";
 import { startBroker } from "../../lib/server/broker.ts";
 import { opening, openLog, storeSnapshot } from "../consensus/storage/fixtures.ts";
 import { JournalDisk } from "../consensus/storage/journal_disk.ts";

@@ -52,7 +52,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   "consensus/embedded": ["base", "consensus/raft"],
   "queue/batch": ["base"],
   "queue/protocol": ["base"],
-  "queue/access": ["base", "queue/protocol", "consensus/net/credentials.ts", RPC],
+  "queue/access": ["base", "queue/protocol", "consensus/net/handshake/credentials.ts", RPC],
   "queue/partition": [
     "base",
     "queue/batch",

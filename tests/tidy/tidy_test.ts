@@ -45,7 +45,7 @@ const PURE_IMPORTS = [
   "lib/base/",
   "lib/queue/batch/",
   "lib/consensus/multiraft/state_machine.ts",
-  "lib/consensus/multiraft/state_stream.ts",
+  "lib/consensus/multiraft/snapshots/state_stream.ts",
   "lib/apps/replicated_app/application.ts",
   "lib/apps/replicated_app/command.ts",
   "lib/apps/replicated_app/machine.ts",
@@ -93,7 +93,7 @@ const BANS: readonly Ban[] = [
     pattern: /\bDeno\.|["']node:(fs|net|tls|os|process|child_process|timers|http)[\/"']/,
     scope: LIBRARY,
     allowed:
-      /\/(deno|system)_\w+\.ts$|^lib\/consensus\/net\/(tcp|tls)\w*\.ts$|^lib\/terminal\/children\.ts$/,
+      /\/(deno|system)_\w+\.ts$|^lib\/consensus\/net\/(tcp|tls\/tls)\w*\.ts$|^lib\/terminal\/children\.ts$/,
   },
   {
     what: "console (take a Logger or a Terminal)",
@@ -305,7 +305,7 @@ const RULES: readonly {
     },
     good: {
       "lib/base/time/system_clock.ts": "Date.now(); setTimeout(run, 5);",
-      "lib/consensus/storage/deno_disk.ts": "Deno.openSync(path);",
+      "lib/consensus/storage/disks/deno_disk.ts": "Deno.openSync(path);",
       "lib/consensus/raft/a.ts": `const t = new Date(timeMs); // not Date.now()`,
       "lib/consensus/raft/b.ts": `const t = "Deno.exit";`,
       "cmd/a.ts": "Deno.exit(1);",

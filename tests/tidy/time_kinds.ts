@@ -30,7 +30,7 @@ const PUBLIC_TIMES = {
 };
 /** These modules compute one kind of time from the others. */
 const CONVERTERS =
-  /\/multiraft\/(cluster_time|disciplined_clock|log_clock|peer_clocks|time_steps)\.ts$/;
+  /\/multiraft\/time\/(cluster_time|disciplined_clock|log_clock|peer_clocks|time_steps)\.ts$/;
 const CALENDAR_KINDS = ["date", "wall", "cluster", "settled"];
 
 const { SyntaxKind: Syntax } = ts;

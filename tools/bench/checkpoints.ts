@@ -1,7 +1,7 @@
 /** This module counts the large checkpoints that servers write, and the elections meanwhile. */
 
 import { walkSync } from "@std/fs";
-import { parseSnapshotName } from "../../lib/consensus/storage/layout.ts";
+import { parseSnapshotName } from "../../lib/consensus/storage/directory/layout.ts";
 import type { Client } from "../../lib/queue/client/mod.ts";
 import { clusterStatusMethod, isStorePartition } from "../../lib/queue/protocol/mod.ts";
 import { sleep } from "../../tests/e2e/harness.ts";

@@ -5,7 +5,7 @@
 
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import type { StateReader } from "../../consensus/multiraft/state_stream.ts";
+import type { StateReader } from "../../consensus/multiraft/snapshots/state_stream.ts";
 import { AppMachine } from "../replicated_app/machine.ts";
 import { Bank, type PackedAccount, type Totals } from "./bank.ts";
 import { bankApp } from "./application.ts";

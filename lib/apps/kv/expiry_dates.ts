@@ -2,7 +2,7 @@
 
 import { TIME_STEPS_LEVEL } from "../../base/levels.ts";
 import type { DateMs, LogMs } from "../../base/time/time_kinds.ts";
-import { MAX_STEP_MS } from "../../consensus/multiraft/log_clock.ts";
+import { MAX_STEP_MS } from "../../consensus/multiraft/time/log_clock.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 
 type StoreReplica = Pick<Replica, "level" | "logTimeMs" | "time">;

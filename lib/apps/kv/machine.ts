@@ -12,7 +12,7 @@ import { levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
-import type { StateReader } from "../../consensus/multiraft/state_stream.ts";
+import type { StateReader } from "../../consensus/multiraft/snapshots/state_stream.ts";
 import { AppMachine } from "../replicated_app/machine.ts";
 import { digestFrom, digestOf } from "../replicated_app/request_memory.ts";
 import { kvApp } from "./application.ts";

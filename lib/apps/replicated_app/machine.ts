@@ -15,7 +15,7 @@ import { isValidName } from "../../base/limits.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
-import { StateReader, streamOf } from "../../consensus/multiraft/state_stream.ts";
+import { StateReader, streamOf } from "../../consensus/multiraft/snapshots/state_stream.ts";
 import type { AnyApplication } from "./application.ts";
 import { digestOf, type PackedRequest, RequestMemory } from "./request_memory.ts";
 

@@ -1,6 +1,6 @@
 /**
  * This module defines how dates, which clients choose, are compared with the time of a cluster.
- * `consensus/multiraft/cluster_time.ts` implements it.
+ * `consensus/multiraft/time/cluster_time.ts` implements it.
  */
 
 import type { DateMs, LogMs } from "./time_kinds.ts";

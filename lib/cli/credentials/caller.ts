@@ -2,11 +2,14 @@
 
 import { systemClock } from "../../base/time/system_clock.ts";
 import { systemRandom } from "../../base/system_random.ts";
-import { newCounters } from "../../consensus/net/counters.ts";
-import { clientPolicy } from "../../consensus/net/handshake.ts";
-import { type MappedClientOptions, MappedRpcClient } from "../../consensus/net/mapped_client.ts";
+import { newCounters } from "../../consensus/net/reports/counters.ts";
+import { clientPolicy } from "../../consensus/net/handshake/handshake.ts";
+import {
+  type MappedClientOptions,
+  MappedRpcClient,
+} from "../../consensus/net/addresses/mapped_client.ts";
 import type { RpcClient } from "../../consensus/net/rpc_client.ts";
-import type { Credential } from "../../consensus/net/keys.ts";
+import type { Credential } from "../../consensus/net/handshake/keys.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { clientCredential, type SecretFlags } from "./secrets.ts";
 import { clientSockets, type TlsFlags } from "./tls_files.ts";

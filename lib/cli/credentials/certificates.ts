@@ -3,7 +3,7 @@
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
-import { type Certificate, TlsSockets } from "../../consensus/net/tls.ts";
+import { type Certificate, TlsSockets } from "../../consensus/net/tls/tls.ts";
 import { rejectionOf } from "../../base/tls_rejection.ts";
 
 /** The times at which clients stop accepting a server's certificate. */

@@ -4,7 +4,7 @@ import { join } from "@std/path";
 import { fileSystem } from "../../base/platform/deno_file_system.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { writeSecretFile } from "../../base/platform/deno_private_files.ts";
-import type { StoredKey } from "../../consensus/net/keys.ts";
+import type { StoredKey } from "../../consensus/net/handshake/keys.ts";
 import { exists, readTextFile, unlessMissing } from "../../terminal/deno_text_file.ts";
 import { attempt } from "../../terminal/system_errors.ts";
 

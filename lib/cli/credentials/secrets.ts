@@ -17,7 +17,7 @@ import {
   isClientToken,
   tokenCredential,
   userCredential,
-} from "../../consensus/net/keys.ts";
+} from "../../consensus/net/handshake/keys.ts";
 import type { securityFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { attempt } from "../../terminal/system_errors.ts";

@@ -3,10 +3,10 @@
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import { parseAddress } from "../../consensus/net/address.ts";
+import { parseAddress } from "../../consensus/net/addresses/address.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
-import { type Certificate, checkCertificate, TlsSockets } from "../../consensus/net/tls.ts";
-import { MixedSockets } from "../../consensus/net/tls_mixed.ts";
+import { type Certificate, checkCertificate, TlsSockets } from "../../consensus/net/tls/tls.ts";
+import { MixedSockets } from "../../consensus/net/tls/tls_mixed.ts";
 import { dateProblemOf, type Expiry, expiryOf, namesHost, trustProblemOf } from "./certificates.ts";
 import { refuseReadable } from "./secrets.ts";
 import { authoritiesOf, readPem, type TlsFlags } from "./tls_files.ts";

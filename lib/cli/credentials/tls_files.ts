@@ -6,7 +6,7 @@
 import process from "node:process";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { tcpSockets } from "../../consensus/net/tcp.ts";
-import { TlsSockets } from "../../consensus/net/tls.ts";
+import { TlsSockets } from "../../consensus/net/tls/tls.ts";
 import { type PemKind, pemText } from "./pem.ts";
 import { readBytes } from "../../terminal/deno_text_file.ts";
 

@@ -12,19 +12,19 @@ import {
   readReplicaManifest,
 } from "../../queue/broker/replicas/replica_manifest.ts";
 import { readUsers } from "../../queue/broker/links/user_cache.ts";
-import type { Disk } from "../../consensus/storage/disk.ts";
-import { DenoDisk, lockHolder } from "../../consensus/storage/deno_disk.ts";
-import type { Checks, Fault, GroupCheck } from "../../consensus/storage/inspect.ts";
-import { withJournal } from "../../consensus/storage/journal_view.ts";
+import type { Disk } from "../../consensus/storage/disks/disk.ts";
+import { DenoDisk, lockHolder } from "../../consensus/storage/disks/deno_disk.ts";
+import type { Checks, Fault, GroupCheck } from "../../consensus/storage/recovery/inspect.ts";
+import { withJournal } from "../../consensus/storage/journal/journal_view.ts";
 import {
   GROUPS_DIRECTORY,
   HOSTING_FILE,
   IDENTITY_FILE,
   joinPath,
   LOCK_FILE,
-} from "../../consensus/storage/layout.ts";
-import { corrupt, CorruptFileError } from "../../consensus/storage/corrupt_file.ts";
-import { readIdentity } from "../../consensus/storage/identity.ts";
+} from "../../consensus/storage/directory/layout.ts";
+import { corrupt, CorruptFileError } from "../../consensus/storage/recovery/corrupt_file.ts";
+import { readIdentity } from "../../consensus/storage/directory/identity.ts";
 
 /**
  * Opens a data directory as a server would see it at its next start. That includes the recent

@@ -5,8 +5,8 @@
 
 import { equalBytes } from "../../base/encoding/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../../consensus/raft/types.ts";
-import type { Disk } from "../../consensus/storage/disk.ts";
-import type { GroupInspection } from "../../consensus/storage/inspect.ts";
+import type { Disk } from "../../consensus/storage/disks/disk.ts";
+import type { GroupInspection } from "../../consensus/storage/recovery/inspect.ts";
 import { describeEntry } from "../../server/stored_commands.ts";
 import { replay } from "./replay.ts";
 import { areOffsetsExact, partsOf, type StatePart } from "./state.ts";

@@ -17,14 +17,14 @@ import { right, tableLines } from "../../terminal/table.ts";
 import { printLines } from "../../terminal/terminal.ts";
 import { roundedSize } from "../../base/text/units.ts";
 import { EntryKind, type Membership } from "../../consensus/raft/types.ts";
-import type { Disk } from "../../consensus/storage/disk.ts";
+import type { Disk } from "../../consensus/storage/disks/disk.ts";
 import {
   type DirectoryInspection,
   type GroupInspection,
   inspectDirectory,
   recordsOf,
-} from "../../consensus/storage/inspect.ts";
-import { inspectJournal } from "../../consensus/storage/journal_view.ts";
+} from "../../consensus/storage/recovery/inspect.ts";
+import { inspectJournal } from "../../consensus/storage/journal/journal_view.ts";
 import { countOf, RecordKind, type StoredRecord } from "../../consensus/storage/record.ts";
 import { hardStateIn } from "../../consensus/storage/segment.ts";
 import { checks, existingDataDirectory, faultLine } from "./deno_data_directory.ts";

@@ -1,7 +1,7 @@
 /** This module provides the HTTP routes with which a node of `trilog kv` serves its store. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { isWildcard, parseAddress } from "../../consensus/net/address.ts";
+import { isWildcard, parseAddress } from "../../consensus/net/addresses/address.ts";
 import type { Node } from "../../consensus/node/node.ts";
 import { storePageRoutes } from "../../monitor/dashboard/store_page.ts";
 import { Access } from "../../queue/access/access.ts";

@@ -1,7 +1,7 @@
 /** This module implements `trilog broker`, which runs a broker until it is stopped. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { parseAddress } from "../../consensus/net/address.ts";
+import { parseAddress } from "../../consensus/net/addresses/address.ts";
 import { prepareBroker, startBroker } from "../../server/broker.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
 import { parentExited } from "../../terminal/children.ts";

@@ -6,9 +6,9 @@
 
 import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
-import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
-import { readIdentity } from "../../consensus/storage/identity.ts";
-import { GROUPS_DIRECTORY, IDENTITY_FILE } from "../../consensus/storage/layout.ts";
+import { DenoDisk } from "../../consensus/storage/disks/deno_disk.ts";
+import { readIdentity } from "../../consensus/storage/directory/identity.ts";
+import { GROUPS_DIRECTORY, IDENTITY_FILE } from "../../consensus/storage/directory/layout.ts";
 
 /**
  * The name patterns of the subdirectories in which `trilog server` and `trilog up` keep the data of

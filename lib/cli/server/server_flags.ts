@@ -8,7 +8,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { formatSize } from "../../base/text/units.ts";
 import { randomIdentity } from "../../base/system_random.ts";
-import { isWildcard, parseAddress } from "../../consensus/net/address.ts";
+import { isWildcard, parseAddress } from "../../consensus/net/addresses/address.ts";
 import type { BrokerOptions } from "../../queue/broker/options.ts";
 import type { HttpSettings } from "../../server/cluster_http.ts";
 import type { ManagerSettings } from "../../server/manager.ts";

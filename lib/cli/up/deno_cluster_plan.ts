@@ -3,7 +3,7 @@
  */
 
 import { join } from "@std/path";
-import { createDataDirectories } from "../../consensus/storage/deno_disk.ts";
+import { createDataDirectories } from "../../consensus/storage/disks/deno_disk.ts";
 import type { ChildSpec } from "../../terminal/children.ts";
 import { nodeFlags } from "../../terminal/common_flags.ts";
 import { forwardedFlags } from "../../terminal/flags.ts";

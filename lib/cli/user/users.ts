@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from "../../base/system_random.ts";
-import { SALT_BYTES, verifiersOf } from "../../consensus/net/scram.ts";
+import { SALT_BYTES, verifiersOf } from "../../consensus/net/handshake/scram.ts";
 import {
   addUserMethod,
   auditMethod,

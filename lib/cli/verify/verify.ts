@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { type Fault, verifyDirectory } from "../../consensus/storage/inspect.ts";
+import { type Fault, verifyDirectory } from "../../consensus/storage/recovery/inspect.ts";
 import type { Invocation, OutputContext } from "../../terminal/command.ts";
 import { type QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";

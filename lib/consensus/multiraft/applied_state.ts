@@ -8,7 +8,7 @@ import { levelOf } from "../../base/levels.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { decodeMembership } from "../raft/membership.ts";
 import { type Entry, EntryKind, type Index, type SnapshotMeta, type Term } from "../raft/types.ts";
-import { isFirstReleaseTerm } from "../storage/first_terms.ts";
+import { isFirstReleaseTerm } from "../storage/directory/first_terms.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 export class AppliedState {

@@ -5,7 +5,7 @@
  * server that is both manager and broker runs two of them in one program.
  */
 
-import type { StoredKey } from "../net/keys.ts";
+import type { StoredKey } from "../net/handshake/keys.ts";
 import { AppendQueue } from "../../base/load/append_queue.ts";
 import { type Clock, sleep, type Timer, withWallTime } from "../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -13,34 +13,38 @@ import { EventLoopDelay } from "../../base/load/event_loop_delay.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
-import { type NetCounters, newCounters } from "../net/counters.ts";
-import { noUsers, type UserDirectory } from "../net/credentials.ts";
-import { type DiskReport, NO_DISK_REPORT } from "../net/disk_report.ts";
-import { checkPeerRecord, type HandshakePolicy, type RemoteIdentity } from "../net/handshake.ts";
+import { type NetCounters, newCounters } from "../net/reports/counters.ts";
+import { noUsers, type UserDirectory } from "../net/handshake/credentials.ts";
+import { type DiskReport, NO_DISK_REPORT } from "../net/reports/disk_report.ts";
+import {
+  checkPeerRecord,
+  type HandshakePolicy,
+  type RemoteIdentity,
+} from "../net/handshake/handshake.ts";
 import type { Isolation } from "../net/isolation.ts";
-import { type ClusterKeys, clusterKeys } from "../net/keys.ts";
-import { LoginAttempts } from "../net/login_attempts.ts";
+import { type ClusterKeys, clusterKeys } from "../net/handshake/keys.ts";
+import { LoginAttempts } from "../net/handshake/login_attempts.ts";
 import { Mux, type PortIdentity } from "../net/mux.ts";
-import { bypassingOwnAddresses } from "../net/own_addresses.ts";
+import { bypassingOwnAddresses } from "../net/addresses/own_addresses.ts";
 import { TcpPeers } from "../net/peers.ts";
 import { RpcServer } from "../net/rpc.ts";
 import { RpcClient } from "../net/rpc_client.ts";
 import type { Sockets } from "../net/socket.ts";
 import { tcpSockets } from "../net/tcp.ts";
 import type { ReplicaId } from "../raft/types.ts";
-import type { Disk } from "../storage/disk.ts";
+import type { Disk } from "../storage/disks/disk.ts";
 import {
   type DataDirectory,
   type DataDirectoryOptions,
   openDataDirectory,
-} from "../storage/identity.ts";
-import { readClockJump, writeClockJump } from "../storage/clock_jump.ts";
-import { readTimeSteps, writeTimeSteps } from "../storage/time_step_file.ts";
-import type { RequireKnownState } from "../storage/known_versions.ts";
-import type { SyncTimes } from "../storage/timed_disk.ts";
-import { type FitnessHooks, LeaderFitness } from "./leader_fitness.ts";
-import { type LeadershipTransfer, transferLeaderships } from "./leadership_transfer.ts";
-import { ClusterTime } from "./cluster_time.ts";
+} from "../storage/directory/identity.ts";
+import { readClockJump, writeClockJump } from "../storage/directory/clock_jump.ts";
+import { readTimeSteps, writeTimeSteps } from "../storage/directory/time_step_file.ts";
+import type { RequireKnownState } from "../storage/directory/known_versions.ts";
+import type { SyncTimes } from "../storage/disks/timed_disk.ts";
+import { type FitnessHooks, LeaderFitness } from "./health/leader_fitness.ts";
+import { type LeadershipTransfer, transferLeaderships } from "./health/leadership_transfer.ts";
+import { ClusterTime } from "./time/cluster_time.ts";
 import { Host, type HostOptions } from "./host.ts";
 
 type EnvironmentKeys = "clock" | "random" | "logger" | "heartbeatMs" | "electionTimeoutMs";

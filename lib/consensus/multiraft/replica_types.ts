@@ -4,7 +4,7 @@ import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Index, Input, LogId, RaftOptions, Ready } from "../raft/types.ts";
 import type { LogStore } from "../storage/store.ts";
-import type { Compaction } from "./checkpoints.ts";
+import type { Compaction } from "./snapshots/checkpoints.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 /** A command that is committed and applied on this replica. */

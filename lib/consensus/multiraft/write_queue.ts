@@ -14,7 +14,7 @@
 import { assert } from "../../base/assert.ts";
 import type { TrilogError } from "../../base/errors.ts";
 import type { Entry, HardState, Index, Message, Ready, SnapshotMeta, Term } from "../raft/types.ts";
-import { unlessFull } from "../storage/disk.ts";
+import { unlessFull } from "../storage/disks/disk.ts";
 import type { LogStore } from "../storage/store.ts";
 
 /** The writes that one sync makes durable, and the messages that wait for it. */

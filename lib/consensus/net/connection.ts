@@ -23,7 +23,7 @@ import { isError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { UNTHROTTLED_BYTES } from "../../base/load/request_throttle.ts";
-import type { NetCounters } from "./counters.ts";
+import type { NetCounters } from "./reports/counters.ts";
 import { FrameDecoder, FrameEncoder } from "./frame.ts";
 import { isTls, protocolOf } from "./other_protocols.ts";
 import type { Socket } from "./socket.ts";

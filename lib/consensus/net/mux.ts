@@ -16,21 +16,21 @@ import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { RateLimitedLog } from "../../base/logging/rate_limited_log.ts";
 import { requestThrottle } from "../../base/load/request_throttle.ts";
 import type { ReplicaId } from "../raft/types.ts";
-import { AcceptHandshake } from "./accept_handshake.ts";
+import { AcceptHandshake } from "./handshake/accept_handshake.ts";
 import { asFrame, asText, Channel, checkFrame, closeFrame, malformedFrame } from "./channels.ts";
-import { type Arrival, type ClientOrigin, originOf } from "./client_origin.ts";
+import { type Arrival, type ClientOrigin, originOf } from "./addresses/client_origin.ts";
 import { type Client, Clients, closeError } from "./clients.ts";
 import { Connection, type FrameSink } from "./connection.ts";
-import type { NetCounters } from "./counters.ts";
-import { AuthenticatedLogin } from "./credentials.ts";
+import type { NetCounters } from "./reports/counters.ts";
+import { AuthenticatedLogin } from "./handshake/credentials.ts";
 import {
   type HandshakePolicy,
   notAdmitted,
   type RemoteIdentity,
   type ReportedAddresses,
-} from "./handshake.ts";
-import { type Admission, clientTokenOf } from "./keys.ts";
-import { networkAt } from "./login_attempts.ts";
+} from "./handshake/handshake.ts";
+import { type Admission, clientTokenOf } from "./handshake/keys.ts";
+import { networkAt } from "./handshake/login_attempts.ts";
 import {
   ForeignConnection,
   type ForeignContext,

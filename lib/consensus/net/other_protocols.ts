@@ -14,11 +14,11 @@ import type { Clock, Timer } from "../../base/time/clock.ts";
 import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { ClientOrigin } from "./client_origin.ts";
+import type { ClientOrigin } from "./addresses/client_origin.ts";
 import type { Client, Clients } from "./clients.ts";
-import type { Principal, UserDirectory } from "./credentials.ts";
+import type { Principal, UserDirectory } from "./handshake/credentials.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
-import { type LoginAttempts, networkAt } from "./login_attempts.ts";
+import { type LoginAttempts, networkAt } from "./handshake/login_attempts.ts";
 import { type Socket, wrappedSocket } from "./socket.ts";
 
 /** The number of bytes that identify a connection's protocol. */

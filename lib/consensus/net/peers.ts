@@ -19,15 +19,19 @@ import { every } from "../../base/async/periodic.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { Channel, malformedFrame, type PeerFrame } from "./channels.ts";
 import { closeError } from "./clients.ts";
-import { type ClockExchange, readingFromWire, readingToWire } from "./clock_readings.ts";
+import { type ClockExchange, readingFromWire, readingToWire } from "./reports/clock_readings.ts";
 import { type Connection, connectionClosedError } from "./connection.ts";
 import {
   decodeDiskReport,
   type DiskReport,
   encodeDiskReport,
   NO_DISK_REPORT,
-} from "./disk_report.ts";
-import { decodeFitnessReport, encodeFitnessReport, type FitnessReport } from "./fitness_report.ts";
+} from "./reports/disk_report.ts";
+import {
+  decodeFitnessReport,
+  encodeFitnessReport,
+  type FitnessReport,
+} from "./reports/fitness_report.ts";
 import { Link, type LinkOptions, type RefusalSource } from "./link.ts";
 import type { PeerHandler, PeerTransport } from "./transport.ts";
 

@@ -13,8 +13,8 @@ import type { Packable } from "../../base/encoding/msgpack.ts";
 import { asCount, asText, Channel, checkFrame, malformedFrame } from "./channels.ts";
 import { closeError } from "./clients.ts";
 import type { Connection } from "./connection.ts";
-import type { AuthenticatedLogin, Principal } from "./credentials.ts";
-import type { RemoteIdentity } from "./handshake.ts";
+import type { AuthenticatedLogin, Principal } from "./handshake/credentials.ts";
+import type { RemoteIdentity } from "./handshake/handshake.ts";
 import type { ErrorSubcode } from "../../base/error_subcodes.ts";
 
 /** The context that a handler receives with the parameters of a call. */

@@ -19,7 +19,7 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { asCount, Channel, checkFrame, malformedFrame } from "./channels.ts";
 import type { Connection } from "./connection.ts";
-import { readWireError, type RemoteIdentity } from "./handshake.ts";
+import { readWireError, type RemoteIdentity } from "./handshake/handshake.ts";
 import { Link, type LinkOptions } from "./link.ts";
 
 export interface CallOptions {

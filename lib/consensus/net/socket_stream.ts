@@ -2,7 +2,7 @@
 
 import { Duplex } from "node:stream";
 import { concatBytes } from "../../base/encoding/bytes.ts";
-import { parseAddress } from "./address.ts";
+import { parseAddress } from "./addresses/address.ts";
 import type { Socket } from "./socket.ts";
 
 const CHUNK_BYTES = 16 * 1024;

@@ -5,7 +5,7 @@
 
 import { isError, TrilogError } from "../../base/errors.ts";
 import { connect } from "../../base/platform/deno_connect.ts";
-import { formatAddress, parseAddress } from "./address.ts";
+import { formatAddress, parseAddress } from "./addresses/address.ts";
 import type { Listener, Socket, Sockets } from "./socket.ts";
 
 /** The operating system's TCP sockets. */

@@ -5,7 +5,7 @@
 
 import { connect, isIP, type Socket as NodeSocket } from "node:net";
 import { checkServerIdentity, connect as connectTls, type PeerCertificate } from "node:tls";
-import { type Address, formatAddress } from "./address.ts";
+import { type Address, formatAddress } from "./addresses/address.ts";
 import type { Socket } from "./socket.ts";
 
 interface ConnectNodeOptions {

@@ -35,7 +35,7 @@ import type { Packable } from "../../base/encoding/msgpack.ts";
 import { decodeMembership, encodeMembership, NO_MEMBERS, withLevel } from "../raft/membership.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";
-import type { RemoteIdentity } from "../net/handshake.ts";
+import type { RemoteIdentity } from "../net/handshake/handshake.ts";
 import type { NodeContext } from "./context.ts";
 import { type Growth, identitiesOf, votersAmong } from "./member_plan.ts";
 import {

@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
-import { parseAddress } from "../net/address.ts";
+import { parseAddress } from "../net/addresses/address.ts";
 import type { Attempts } from "./attempts.ts";
 import type { Backend } from "./backends.ts";
 import { isAlreadyRemoved } from "./member_plan.ts";

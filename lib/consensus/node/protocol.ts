@@ -14,7 +14,7 @@ import {
 import { name, record, text, token, whole, word } from "../../base/encoding/codec.ts";
 import { errorFromWire, errorToWire, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { readWireError } from "../net/handshake.ts";
+import { readWireError } from "../net/handshake/handshake.ts";
 import type { Outcome } from "./turn_batches.ts";
 
 export const COMMANDS_METHOD = "group.commands";

@@ -13,9 +13,9 @@ import {
   token,
   whole,
 } from "../../base/encoding/codec.ts";
-import { followerLag } from "../multiraft/follower_lag.ts";
+import { followerLag } from "../multiraft/health/follower_lag.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
-import type { Principal } from "../net/credentials.ts";
+import type { Principal } from "../net/handshake/credentials.ts";
 import type { Replica } from "../multiraft/replica.ts";
 
 const node = record({ id: token, name: text, address: text });

@@ -15,7 +15,12 @@ import { mix, mixOf, mixValue } from "../../base/encoding/mix.ts";
 import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { Invitations } from "./invitations.ts";
 import type { ApplyContext, BackdatedEntries, StateMachine } from "../multiraft/state_machine.ts";
-import { frozenState, restoreState, StateReader, streamOf } from "../multiraft/state_stream.ts";
+import {
+  frozenState,
+  restoreState,
+  StateReader,
+  streamOf,
+} from "../multiraft/snapshots/state_stream.ts";
 
 /** The first element of a command in the log. Never reuse a number. */
 const CommandKind = {

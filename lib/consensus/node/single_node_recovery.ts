@@ -22,10 +22,10 @@
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { NO_MEMBERS } from "../raft/membership.ts";
 import type { Membership } from "../raft/types.ts";
-import type { Disk } from "../storage/disk.ts";
-import { listGroups } from "../storage/groups.ts";
-import { DataDirectory, type Identity, readIdentity } from "../storage/identity.ts";
-import { inspectDirectory, type LogInspection } from "../storage/inspect.ts";
+import type { Disk } from "../storage/disks/disk.ts";
+import { listGroups } from "../storage/directory/groups.ts";
+import { DataDirectory, type Identity, readIdentity } from "../storage/directory/identity.ts";
+import { inspectDirectory, type LogInspection } from "../storage/recovery/inspect.ts";
 import {
   groupDirectory,
   GROUPS_DIRECTORY,
@@ -36,8 +36,8 @@ import {
   makeDurableDirectory,
   nextSetAsideDirectory,
   TEMPORARY_SUFFIX,
-} from "../storage/layout.ts";
-import { copyLog, firstMembership } from "../storage/log_copy.ts";
+} from "../storage/directory/layout.ts";
+import { copyLog, firstMembership } from "../storage/recovery/log_copy.ts";
 import { openSegmentLog } from "../storage/segment_log.ts";
 import type { GroupIdentity } from "../storage/store.ts";
 

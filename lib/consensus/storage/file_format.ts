@@ -18,9 +18,9 @@ import { crc32 } from "node:zlib";
 import { textOf, utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
-import { type Disk, type DiskFile, type ReadableFile, withFile } from "./disk.ts";
-import { joinPath, TEMPORARY_SUFFIX } from "./layout.ts";
-import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
+import { type Disk, type DiskFile, type ReadableFile, withFile } from "./disks/disk.ts";
+import { joinPath, TEMPORARY_SUFFIX } from "./directory/layout.ts";
+import { corrupt, readOrCorrupt } from "./recovery/corrupt_file.ts";
 
 /**
  * The format version that this build writes. Older files can still be read, and information that

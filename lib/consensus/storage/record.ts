@@ -27,9 +27,9 @@ import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
 import { acquireBuffer, acquireBytes, releaseBuffer } from "../../base/encoding/buffer_pool.ts";
 import { utf8, viewOf } from "../../base/encoding/bytes.ts";
-import { readOrCorrupt } from "./corrupt_file.ts";
-import type { ReadableFile } from "./disk.ts";
-import { RecordSearch } from "./record_search.ts";
+import { readOrCorrupt } from "./recovery/corrupt_file.ts";
+import type { ReadableFile } from "./disks/disk.ts";
+import { RecordSearch } from "./recovery/record_search.ts";
 import type { GroupIdentity } from "./store.ts";
 
 export const RECORD_HEADER_BYTES = 40;

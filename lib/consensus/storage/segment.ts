@@ -23,7 +23,7 @@ import { isUnsupportedVersion } from "../../base/levels.ts";
 import { pack, unpack } from "../../base/encoding/msgpack.ts";
 import { membershipFromWire, membershipToWire } from "../raft/membership.ts";
 import type { HardState, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
-import { type DiskFile, type ReadableFile, unlessFull } from "./disk.ts";
+import { type DiskFile, type ReadableFile, unlessFull } from "./disks/disk.ts";
 import {
   checkStart,
   Magic,
@@ -32,8 +32,8 @@ import {
   writeAndRename,
   writeInSteps,
 } from "./file_format.ts";
-import { type SegmentId, segmentPath } from "./layout.ts";
-import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
+import { type SegmentId, segmentPath } from "./directory/layout.ts";
+import { corrupt, readOrCorrupt } from "./recovery/corrupt_file.ts";
 import {
   checksumSeed,
   claimedPayloadBytes,

@@ -34,10 +34,10 @@ import {
   type Term,
   type TermRun,
 } from "../raft/types.ts";
-import { isDiskFull, tryWrite, withFile } from "./disk.ts";
+import { isDiskFull, tryWrite, withFile } from "./disks/disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
-import { indexName, joinPath } from "./layout.ts";
-import { corrupt } from "./corrupt_file.ts";
+import { indexName, joinPath } from "./directory/layout.ts";
+import { corrupt } from "./recovery/corrupt_file.ts";
 import { checksumSeed, countOf, type StoredRecord } from "./record.ts";
 import { membership, type NewSegment } from "./segment.ts";
 import type { GroupIdentity, LogDirectory } from "./store.ts";

@@ -26,12 +26,12 @@ import { TrilogError } from "../../base/errors.ts";
 import { type Logger, silentLogger } from "../../base/logging/logger.ts";
 import { NO_MEMBERS } from "../raft/membership.ts";
 import type { Entry, HardState, Index, Membership, SnapshotMeta, Term } from "../raft/types.ts";
-import { type Disk, isDiskFull, tryWrite, unlessInUse } from "./disk.ts";
+import { type Disk, isDiskFull, tryWrite, unlessInUse } from "./disks/disk.ts";
 import { GroupCommit } from "./group_commit.ts";
-import { indexName, joinPath, segmentPath } from "./layout.ts";
+import { indexName, joinPath, segmentPath } from "./directory/layout.ts";
 import { RECORD_HEADER_BYTES, RecordKind, RecordWriter } from "./record.ts";
-import { type RecoveredLog, recoverLog } from "./recovery.ts";
-import { Reserve } from "./reserve.ts";
+import { type RecoveredLog, recoverLog } from "./recovery/recovery.ts";
+import { Reserve } from "./disks/reserve.ts";
 import { addBase, addHardState, createSegment, type Segment, type SegmentFile } from "./segment.ts";
 import {
   encodeIndexFile,
@@ -40,11 +40,11 @@ import {
   membershipOf,
   writeIndexFile,
 } from "./segment_index.ts";
-import { SegmentRepair } from "./segment_repair.ts";
+import { SegmentRepair } from "./recovery/segment_repair.ts";
 import { SegmentFiles } from "./segment_reader.ts";
 import { SegmentSize } from "./segment_size.ts";
-import { SnapshotFiles } from "./snapshot_files.ts";
-import { SyncMarkFile } from "./sync_mark.ts";
+import { SnapshotFiles } from "./snapshots/snapshot_files.ts";
+import { SyncMarkFile } from "./recovery/sync_mark.ts";
 import type {
   Damage,
   GroupIdentity,

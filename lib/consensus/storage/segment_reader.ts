@@ -2,7 +2,7 @@
 
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../raft/types.ts";
-import { corrupt, CorruptFileError } from "./corrupt_file.ts";
+import { corrupt, CorruptFileError } from "./recovery/corrupt_file.ts";
 import { countOf, RecordKind, RecordReader, type StoredRecord } from "./record.ts";
 import { openSegment, type Segment, type SegmentFile } from "./segment.ts";
 import type { LogIndex, Run } from "./segment_index.ts";

@@ -5,7 +5,7 @@
  */
 
 import { limits } from "../../base/limits.ts";
-import type { Disk } from "./disk.ts";
+import type { Disk } from "./disks/disk.ts";
 
 /**
  * The minimum number of segments into which the size limit or the available disk space is divided.

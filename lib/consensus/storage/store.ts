@@ -14,7 +14,7 @@ import type {
   SnapshotMeta,
   Term,
 } from "../raft/types.ts";
-import type { Disk } from "./disk.ts";
+import type { Disk } from "./disks/disk.ts";
 
 /**
  * A corrupt part of a segment, described by the entries that it held and that are still in the log.

@@ -17,7 +17,7 @@ import {
   type Principal,
   type UserDirectory,
   type UserVerifiers,
-} from "../../consensus/net/credentials.ts";
+} from "../../consensus/net/handshake/credentials.ts";
 import {
   type Grant,
   isKeyGrant,

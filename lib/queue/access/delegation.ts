@@ -14,7 +14,7 @@ import {
   passwordFingerprint,
   type Principal,
   type UserDirectory,
-} from "../../consensus/net/credentials.ts";
+} from "../../consensus/net/handshake/credentials.ts";
 import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
 import { serve } from "../protocol/calls.ts";
 import { type Requester, requesterFields } from "../protocol/coordinators.ts";

@@ -5,7 +5,7 @@
  */
 
 import { createHmac } from "node:crypto";
-import type { UserVerifiers } from "../../consensus/net/credentials.ts";
+import type { UserVerifiers } from "../../consensus/net/handshake/credentials.ts";
 
 /**
  * The access key whose secret key is the client token. No user can have this name, and it needs no

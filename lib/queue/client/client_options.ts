@@ -2,7 +2,7 @@
 
 import type { Random } from "../../base/prng.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import type { Credential } from "../../consensus/net/keys.ts";
+import type { Credential } from "../../consensus/net/handshake/keys.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import type { OpenTelemetryApi } from "./tracing/open_telemetry.ts";

@@ -6,7 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import { visible } from "../../base/text/visible.ts";
-import { parseAddress } from "../../consensus/net/address.ts";
+import { parseAddress } from "../../consensus/net/addresses/address.ts";
 
 /** System timers take a 31-bit delay. A longer timer would fire immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1;

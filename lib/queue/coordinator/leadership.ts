@@ -7,7 +7,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import type { ClusterTime } from "../../consensus/multiraft/cluster_time.ts";
+import type { ClusterTime } from "../../consensus/multiraft/time/cluster_time.ts";
 import { type CoordinatorCommand, encodeCommand } from "./commands.ts";
 import type { GroupMachine } from "./machine.ts";
 import type { Marks } from "../../base/marks.ts";

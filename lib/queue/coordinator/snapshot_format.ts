@@ -8,7 +8,7 @@ import { concatBytes } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import { StateReader, streamOf } from "../../consensus/multiraft/state_stream.ts";
+import { StateReader, streamOf } from "../../consensus/multiraft/snapshots/state_stream.ts";
 import { CoordinatorOutbox } from "./work_groups/outbox/outbox.ts";
 import { ResultTable } from "./work_groups/results/result_table.ts";
 import { RecordTable } from "./work_groups/steps/record_table.ts";

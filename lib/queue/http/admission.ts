@@ -7,12 +7,12 @@
 import { createHash } from "node:crypto";
 import { charactersOf, equalBytes, textOf } from "../../base/encoding/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
-import type { LoginAttempts } from "../../consensus/net/login_attempts.ts";
-import { isPassword } from "../../consensus/net/scram.ts";
+import type { LoginAttempts } from "../../consensus/net/handshake/login_attempts.ts";
+import { isPassword } from "../../consensus/net/handshake/scram.ts";
 import type { Access, Permission, Principal } from "../access/access.ts";
 import { requestError } from "./message.ts";
 import type { Parameters } from "./parameters.ts";
-import { awaitsFirstUsers } from "../../consensus/net/credentials.ts";
+import { awaitsFirstUsers } from "../../consensus/net/handshake/credentials.ts";
 
 export interface AdmissionOptions {
   /** The token that `Bearer` must carry, or "" if clients need no token. */

@@ -7,7 +7,7 @@
 import { equalBytes, utf8 } from "../../base/encoding/bytes.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { limits } from "../../base/limits.ts";
-import { hmac } from "../../consensus/net/keys.ts";
+import { hmac } from "../../consensus/net/handshake/keys.ts";
 import type { Principal } from "../access/access.ts";
 import type { Admission } from "./admission.ts";
 

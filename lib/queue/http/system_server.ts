@@ -19,9 +19,9 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { ByteReservations, type Release } from "../../base/load/byte_reservations.ts";
 import { limits } from "../../base/limits.ts";
 import { requestThrottle, UNTHROTTLED_BYTES } from "../../base/load/request_throttle.ts";
-import { formatAddress } from "../../consensus/net/address.ts";
-import type { Certificate } from "../../consensus/net/tls.ts";
-import { limitHandshakes } from "../../consensus/net/tls_handshakes.ts";
+import { formatAddress } from "../../consensus/net/addresses/address.ts";
+import type { Certificate } from "../../consensus/net/tls/tls.ts";
+import { limitHandshakes } from "../../consensus/net/tls/tls_handshakes.ts";
 import { type Closable, Connections } from "./connections.ts";
 import {
   type BodyRules,

@@ -7,7 +7,7 @@ import { releaseBuffer } from "../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { ClientOrigin } from "../../consensus/net/client_origin.ts";
+import type { ClientOrigin } from "../../consensus/net/addresses/client_origin.ts";
 import { CLUSTER } from "../access/access.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { AnyApi } from "./wire/api.ts";

@@ -9,16 +9,19 @@ import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import { separateLine, type WaitForTurn } from "../../base/load/request_throttle.ts";
 import { withTimeout } from "../../base/async/retry.ts";
-import { parseAddress } from "../../consensus/net/address.ts";
-import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_origin.ts";
-import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
-import { hmac } from "../../consensus/net/keys.ts";
+import { parseAddress } from "../../consensus/net/addresses/address.ts";
+import {
+  announcedAddress,
+  type ClientOrigin,
+} from "../../consensus/net/addresses/client_origin.ts";
+import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/handshake/credentials.ts";
+import { hmac } from "../../consensus/net/handshake/keys.ts";
 import {
   MAX_LENGTH_BYTE,
   type OtherConnection,
   type OtherProtocol,
 } from "../../consensus/net/other_protocols.ts";
-import { SALT_BYTES, verifiersOf } from "../../consensus/net/scram.ts";
+import { SALT_BYTES, verifiersOf } from "../../consensus/net/handshake/scram.ts";
 import { principalName } from "../access/access.ts";
 import { delegated, requesterOf } from "../access/delegation.ts";
 import { logUnrecorded } from "../access/unrecorded_audit.ts";

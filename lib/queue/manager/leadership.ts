@@ -12,7 +12,7 @@ import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { Histogram } from "../../base/metrics.ts";
 import { pack, type Packable } from "../../base/encoding/msgpack.ts";
-import type { ClusterTime } from "../../consensus/multiraft/cluster_time.ts";
+import type { ClusterTime } from "../../consensus/multiraft/time/cluster_time.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { MemberService } from "../../consensus/node/member_service.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";

@@ -9,7 +9,7 @@ import type { Logger } from "../../base/logging/logger.ts";
 import { logFailure } from "../../base/logging/failure_log.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { every } from "../../base/async/periodic.ts";
-import { clusterKeys, type StoredKey } from "../../consensus/net/keys.ts";
+import { clusterKeys, type StoredKey } from "../../consensus/net/handshake/keys.ts";
 
 const CHECK_INTERVAL_MS = 500;
 

@@ -14,9 +14,9 @@ import {
   levelTooLowError,
   STORE_LEVEL,
 } from "../../base/levels.ts";
-import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
+import { MIN_ITERATIONS, type UserVerifiers } from "../../consensus/net/handshake/credentials.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import { MAX_ITERATIONS } from "../../consensus/net/scram.ts";
+import { MAX_ITERATIONS } from "../../consensus/net/handshake/scram.ts";
 import { type Access, CLUSTER, principalName } from "../access/access.ts";
 import { secretKeyOf } from "../access/secret_keys.ts";
 import { type SigningKeySource, storeSigningKey } from "./stored_signing_key.ts";

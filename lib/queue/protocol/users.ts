@@ -70,7 +70,7 @@ export function isKeyGrant({ topics }: Pick<Grant, "topics">): boolean {
   return topics.startsWith(KEY_GRANT_PREFIX);
 }
 
-/** A password verifier. See `Verifier` in `lib/consensus/net/credentials.ts`. */
+/** A password verifier. See `Verifier` in `lib/consensus/net/handshake/credentials.ts`. */
 const verifier = t.record({
   salt: t.binary,
   iterations: t.whole,

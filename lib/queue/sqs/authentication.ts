@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../base/time/clock.ts";
 import { RecentMap } from "../../base/collections/lru.ts";
-import { awaitsFirstUsers, type UserVerifiers } from "../../consensus/net/credentials.ts";
+import { awaitsFirstUsers, type UserVerifiers } from "../../consensus/net/handshake/credentials.ts";
 import type { Access, Principal } from "../access/access.ts";
 import { secretKeyOf, TOKEN_ACCESS_KEY } from "../access/secret_keys.ts";
 import { usersNotLoadedError } from "../http/admission.ts";

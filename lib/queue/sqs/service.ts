@@ -8,7 +8,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { withTimeout } from "../../base/async/retry.ts";
-import { AuthenticatedLogin } from "../../consensus/net/credentials.ts";
+import { AuthenticatedLogin } from "../../consensus/net/handshake/credentials.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import type { Client } from "../client/client.ts";
 import type { TopicDirectory } from "../client/connection/topic_directory.ts";

@@ -11,7 +11,7 @@ import { privateFiles } from "../../base/platform/deno_private_files.ts";
 import { Retry } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { Child } from "../../terminal/children.ts";
-import { verifyDirectory } from "../../consensus/storage/inspect.ts";
+import { verifyDirectory } from "../../consensus/storage/recovery/inspect.ts";
 import {
   checks,
   existingDataDirectory,

@@ -12,7 +12,7 @@ import {
   type DiskFile,
   type DiskLock,
   FileInUseError,
-} from "../../consensus/storage/disk.ts";
+} from "../../consensus/storage/disks/disk.ts";
 import { Counts } from "./counts.ts";
 import { FileContent, type Misdirection } from "./disk_file.ts";
 import { copyDurable, Directory, DirectoryTree, type Node, partsOf } from "./disk_names.ts";

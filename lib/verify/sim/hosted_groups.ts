@@ -8,11 +8,14 @@
 import { TrilogError } from "../../base/errors.ts";
 import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
 import type { LogId, Membership, ReplicaId } from "../../consensus/raft/types.ts";
-import { compareGroups } from "../../consensus/storage/groups.ts";
-import { type DataDirectory, openDataDirectory } from "../../consensus/storage/identity.ts";
-import { groupDirectory, groupNumbers } from "../../consensus/storage/layout.ts";
-import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
-import { PooledDisk } from "../../consensus/storage/pooled_disk.ts";
+import { compareGroups } from "../../consensus/storage/directory/groups.ts";
+import {
+  type DataDirectory,
+  openDataDirectory,
+} from "../../consensus/storage/directory/identity.ts";
+import { groupDirectory, groupNumbers } from "../../consensus/storage/directory/layout.ts";
+import { JournaledDisk } from "../../consensus/storage/journal/journaled_disk.ts";
+import { PooledDisk } from "../../consensus/storage/disks/pooled_disk.ts";
 import { openSegmentLog } from "../../consensus/storage/segment_log.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import type { WorldOptions } from "./options.ts";

@@ -5,16 +5,16 @@
  */
 
 import { equalBytes } from "../../base/encoding/bytes.ts";
-import * as journal from "../../consensus/storage/journal_batch.ts";
+import * as journal from "../../consensus/storage/journal/journal_batch.ts";
 import {
   groupDirectory,
   joinPath,
   journalFile,
   segmentName,
-} from "../../consensus/storage/layout.ts";
-import { listSegments } from "../../consensus/storage/segment_chain.ts";
+} from "../../consensus/storage/directory/layout.ts";
+import { listSegments } from "../../consensus/storage/recovery/segment_chain.ts";
 import type { SimDisk } from "./disk.ts";
-import type { Start } from "../../consensus/storage/start_count.ts";
+import type { Start } from "../../consensus/storage/directory/start_count.ts";
 
 /**
  * Call this before a write to `path`. If the write would overwrite data that is durable only in the

@@ -10,7 +10,7 @@ import { silentLogger } from "../../base/logging/logger.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { HardState, LogId, Membership, ReplicaId } from "../../consensus/raft/types.ts";
-import { PromiseTracker } from "../../consensus/multiraft/acknowledged.ts";
+import { PromiseTracker } from "../../consensus/multiraft/repair/acknowledged.ts";
 import { Host } from "../../consensus/multiraft/host.ts";
 import { raftOptions } from "../../consensus/multiraft/raft_options.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";

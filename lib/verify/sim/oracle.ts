@@ -11,7 +11,7 @@
 import { AssertionError } from "../../base/assert.ts";
 import { copyTemporary, equalBytes } from "../../base/encoding/bytes.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
-import { MAX_STEP_MS, SLEW } from "../../consensus/multiraft/log_clock.ts";
+import { MAX_STEP_MS, SLEW } from "../../consensus/multiraft/time/log_clock.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import type { SimClock } from "./clock.ts";
 import { ClusterInvariants } from "../../consensus/raft/cluster_invariants.ts";

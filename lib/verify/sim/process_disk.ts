@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { Disk, DiskFile } from "../../consensus/storage/disk.ts";
+import type { Disk, DiskFile } from "../../consensus/storage/disks/disk.ts";
 import type { SimProcess } from "./process.ts";
 
 export const DISK_OPERATIONS = [

@@ -15,7 +15,7 @@ import {
   regularOptionsOf,
   type SimOptions,
 } from "./options.ts";
-import { PAGE_BYTES } from "../../consensus/storage/journal_batch.ts";
+import { PAGE_BYTES } from "../../consensus/storage/journal/journal_batch.ts";
 
 /** The first dense seed. */
 export const DENSE_FROM = 1_000_000;

@@ -3,8 +3,8 @@
  * several data directories.
  */
 
-import type { Disk } from "../../consensus/storage/disk.ts";
-import { joinPath } from "../../consensus/storage/layout.ts";
+import type { Disk } from "../../consensus/storage/disks/disk.ts";
+import { joinPath } from "../../consensus/storage/directory/layout.ts";
 
 /** Returns the disk that is rooted at `root`. An empty `root` selects the whole disk. */
 export function subDisk(disk: Disk, root: string): Disk {

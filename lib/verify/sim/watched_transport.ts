@@ -6,7 +6,7 @@
 import type { PeerTransport } from "../../consensus/net/transport.ts";
 import { messageFromWire } from "../../consensus/raft/message.ts";
 import { FrameKind, splitFrame } from "../../consensus/multiraft/frames.ts";
-import { promiseIn } from "../../consensus/multiraft/acknowledged.ts";
+import { promiseIn } from "../../consensus/multiraft/repair/acknowledged.ts";
 import type { GroupOracle } from "./oracle.ts";
 
 /**

@@ -9,7 +9,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { bankApp, type BankResponse, type Command } from "../../../lib/apps/bank/application.ts";
 import { Bank as BankState } from "../../../lib/apps/bank/bank.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
-import { streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
+import { streamOf } from "../../../lib/consensus/multiraft/snapshots/state_stream.ts";
 
 Deno.test("a frozen view is not affected by movements made while it is read", () => {
   const bank = new Bank();

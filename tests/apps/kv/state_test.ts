@@ -12,7 +12,7 @@ import {
   SessionMachine,
   sessionResponses,
 } from "../../../lib/consensus/node/sessions.ts";
-import { streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
+import { streamOf } from "../../../lib/consensus/multiraft/snapshots/state_stream.ts";
 import { crc32c } from "../../../lib/base/encoding/crc32c.ts";
 import { codeOf, restored, setCommand, START_MS, Store } from "./store.ts";
 

@@ -11,8 +11,8 @@ import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { request } from "../../../lib/verify/sim/deployment/http.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
-import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
 
 async function closedWorld(seed: number): Promise<World> {
   const world = await World.start(seed, { ...ONE_SERVER, hasOtherClients: true });

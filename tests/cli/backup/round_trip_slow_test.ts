@@ -6,8 +6,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";

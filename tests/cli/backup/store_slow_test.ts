@@ -11,8 +11,8 @@ import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/queue/protocol/
 import { rejectsWith } from "../../support/refusals.ts";
 import { backupFile, keyEntry, keysParts, topicPart } from "./files.ts";
 import { PASSWORD, World } from "./world.ts";
-import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 
 const SMALL = { managers: 1 };
 const CLOSED = "closed until `trilog cluster restore` has finished";

@@ -1,8 +1,8 @@
 /** These tests check when the roll of a segment that has grown old waits for its turn. */
 
 import { assertEquals } from "@std/assert";
-import { AgeRolls } from "../../../lib/consensus/multiraft/age_rolls.ts";
-import { MaintenancePacer } from "../../../lib/consensus/multiraft/maintenance_pacer.ts";
+import { AgeRolls } from "../../../lib/consensus/multiraft/snapshots/age_rolls.ts";
+import { MaintenancePacer } from "../../../lib/consensus/multiraft/snapshots/maintenance_pacer.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 
 Deno.test("when the budget is spent, only a roll that cannot wait happens at once", async () => {

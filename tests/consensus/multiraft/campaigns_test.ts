@@ -4,7 +4,10 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { type Campaigner, CampaignLimiter } from "../../../lib/consensus/multiraft/campaigns.ts";
+import {
+  type Campaigner,
+  CampaignLimiter,
+} from "../../../lib/consensus/multiraft/health/campaigns.ts";
 import type { VoteRequest } from "../../../lib/consensus/raft/types.ts";
 
 const TIMEOUT_MS = 300;

@@ -8,7 +8,7 @@ import { levelOf } from "../../../lib/base/levels.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Membership } from "../../../lib/consensus/raft/types.ts";
-import type { Compaction } from "../../../lib/consensus/multiraft/checkpoints.ts";
+import type { Compaction } from "../../../lib/consensus/multiraft/snapshots/checkpoints.ts";
 import { Host } from "../../../lib/consensus/multiraft/host.ts";
 import { raftOptions } from "../../../lib/consensus/multiraft/raft_options.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";

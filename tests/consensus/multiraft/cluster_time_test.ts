@@ -5,8 +5,8 @@ import {
   ClusterTime,
   JUMP_FOLLOWED_AFTER_MS,
   type JumpStore,
-} from "../../../lib/consensus/multiraft/cluster_time.ts";
-import { JUMP_ACCEPTED_AFTER_MS } from "../../../lib/consensus/multiraft/log_clock.ts";
+} from "../../../lib/consensus/multiraft/time/cluster_time.ts";
+import { JUMP_ACCEPTED_AFTER_MS } from "../../../lib/consensus/multiraft/time/log_clock.ts";
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2027, 0, 1);

@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import type { Random } from "../../../lib/base/prng.ts";
-import { HeartbeatCoalescer } from "../../../lib/consensus/multiraft/heartbeat_coalescing.ts";
+import { HeartbeatCoalescer } from "../../../lib/consensus/multiraft/idle/heartbeat_coalescing.ts";
 import {
   coalescedHeartbeatCodec,
   FrameKind,

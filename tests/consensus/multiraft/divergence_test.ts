@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { verdictOn } from "../../../lib/consensus/multiraft/divergence.ts";
+import { verdictOn } from "../../../lib/consensus/multiraft/repair/divergence.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { type Node, type TestCluster, withLeader } from "./cluster.ts";
 import { before } from "../storage/hooks.ts";

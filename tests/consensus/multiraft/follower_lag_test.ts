@@ -1,7 +1,7 @@
 /** These tests check the lag that a leader reports for a follower that it cannot reach. */
 
 import { assert, assertEquals } from "@std/assert";
-import { processMetricFamilies } from "../../../lib/consensus/multiraft/process_metrics.ts";
+import { processMetricFamilies } from "../../../lib/consensus/multiraft/health/process_metrics.ts";
 import { raftViewMethod } from "../../../lib/consensus/node/raft_view.ts";
 import { replicaLagsOf } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";

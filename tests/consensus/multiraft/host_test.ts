@@ -8,7 +8,7 @@ import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { messageToWire } from "../../../lib/consensus/raft/message.ts";
 import { FrameKind, quiesceCodec } from "../../../lib/consensus/multiraft/frames.ts";
-import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
+import { transferLeaderships } from "../../../lib/consensus/multiraft/health/leadership_transfer.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { TestCluster, withLeader } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";

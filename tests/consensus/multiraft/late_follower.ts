@@ -4,7 +4,7 @@
  */
 
 import { assert } from "@std/assert";
-import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";
+import type { DiskFile } from "../../../lib/consensus/storage/disks/disk.ts";
 import { onOpened } from "../storage/hooks.ts";
 import { type Node, type TestCluster, withLeader } from "./cluster.ts";
 

@@ -15,7 +15,7 @@ import {
   withLevel,
 } from "../../../lib/consensus/raft/membership.ts";
 import { AppliedState } from "../../../lib/consensus/multiraft/applied_state.ts";
-import { UPGRADE_TERM_OFFSET } from "../../../lib/consensus/storage/first_terms.ts";
+import { UPGRADE_TERM_OFFSET } from "../../../lib/consensus/storage/directory/first_terms.ts";
 import { Register } from "./cluster.ts";
 import { throwsWith } from "../../support/refusals.ts";
 import { before } from "../storage/hooks.ts";

@@ -6,7 +6,7 @@ import {
   LogClock,
   MAX_STEP_MS,
   SteadyTime,
-} from "../../../lib/consensus/multiraft/log_clock.ts";
+} from "../../../lib/consensus/multiraft/time/log_clock.ts";
 import { type Node, type TestCluster, withLeader } from "./cluster.ts";
 
 const day = 24 * 3_600_000;

@@ -1,7 +1,10 @@
 /** These tests check the rate at which the logs of active groups are marked. */
 
 import { assertEquals } from "@std/assert";
-import { LogMarks, MAX_REQUEST_DELAY_MS } from "../../../lib/consensus/multiraft/log_marks.ts";
+import {
+  LogMarks,
+  MAX_REQUEST_DELAY_MS,
+} from "../../../lib/consensus/multiraft/repair/log_marks.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 
 Deno.test("active logs are marked one after another, at most a hundred per second", () => {

@@ -6,7 +6,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { QUIESCENT_WRITES_LEVEL } from "../../../lib/base/levels.ts";
 import { FrameKind } from "../../../lib/consensus/multiraft/frames.ts";
-import { MAX_UNANNOUNCED_ENTRIES } from "../../../lib/consensus/multiraft/quiescent_writes.ts";
+import { MAX_UNANNOUNCED_ENTRIES } from "../../../lib/consensus/multiraft/idle/quiescent_writes.ts";
 import { raiseGroupLevel } from "../../../lib/consensus/multiraft/raise_level.ts";
 import { perfectLink } from "../../../lib/verify/sim/network.ts";
 import { before } from "../storage/hooks.ts";

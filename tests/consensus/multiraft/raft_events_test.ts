@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import type { Raft } from "../../../lib/consensus/raft/raft.ts";
 import type { Input, Ready } from "../../../lib/consensus/raft/types.ts";
-import { RaftEvents } from "../../../lib/consensus/multiraft/raft_events.ts";
+import { RaftEvents } from "../../../lib/consensus/multiraft/health/raft_events.ts";
 
 function newEvents() {
   const time = { nowMs: 0 };

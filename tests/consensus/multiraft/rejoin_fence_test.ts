@@ -2,7 +2,10 @@
 
 import { assertEquals } from "@std/assert";
 import type { Input, LogId, Message } from "../../../lib/consensus/raft/types.ts";
-import { isBelowFence, isFencedInput } from "../../../lib/consensus/multiraft/rejoin_fence.ts";
+import {
+  isBelowFence,
+  isFencedInput,
+} from "../../../lib/consensus/multiraft/repair/rejoin_fence.ts";
 
 const FENCE: LogId = { index: 40, term: 5 };
 const NONE: LogId = { index: 0, term: 0 };

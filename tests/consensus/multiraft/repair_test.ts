@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Compaction } from "../../../lib/consensus/multiraft/checkpoints.ts";
+import type { Compaction } from "../../../lib/consensus/multiraft/snapshots/checkpoints.ts";
 import { type Node, TestCluster, withLeader } from "./cluster.ts";
 import { throwsWith } from "../../support/refusals.ts";
 import { before, refuseOpens, Shortage } from "../storage/hooks.ts";

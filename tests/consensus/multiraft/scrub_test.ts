@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import type { ReplicaContext } from "../../../lib/consensus/multiraft/replica_context.ts";
-import { DEFAULT_SCRUB_OPTIONS, Scrubber } from "../../../lib/consensus/multiraft/scrub.ts";
+import { DEFAULT_SCRUB_OPTIONS, Scrubber } from "../../../lib/consensus/multiraft/repair/scrub.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 

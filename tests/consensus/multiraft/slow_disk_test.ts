@@ -1,8 +1,8 @@
 /** These tests check how a disk is judged by its share of time in slow syncs. */
 
 import { assertEquals } from "@std/assert";
-import { SlowDisk } from "../../../lib/consensus/multiraft/slow_disk.ts";
-import { SyncTimes } from "../../../lib/consensus/storage/timed_disk.ts";
+import { SlowDisk } from "../../../lib/consensus/multiraft/health/slow_disk.ts";
+import { SyncTimes } from "../../../lib/consensus/storage/disks/timed_disk.ts";
 
 function newDisk() {
   const times = new SyncTimes();

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
-import { SnapshotTask } from "../../../lib/consensus/multiraft/snapshot_task.ts";
+import { SnapshotTask } from "../../../lib/consensus/multiraft/snapshots/snapshot_task.ts";
 import { commands, initialMembership, openLog } from "../storage/fixtures.ts";
 import { JournalDisk } from "../storage/journal_disk.ts";
 

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { parseSnapshotName } from "../../../lib/consensus/storage/layout.ts";
+import { parseSnapshotName } from "../../../lib/consensus/storage/directory/layout.ts";
 import { type Node, Register, withLeader } from "./cluster.ts";
 import {
   BIG,

@@ -1,7 +1,7 @@
 /** These tests check how late ticks extend timeouts. */
 
 import { assert, assertEquals } from "@std/assert";
-import { StarvationMonitor } from "../../../lib/consensus/multiraft/starvation.ts";
+import { StarvationMonitor } from "../../../lib/consensus/multiraft/health/starvation.ts";
 
 Deno.test("ticks that are on time or slightly late extend no timeout", () => {
   const lateness = new StarvationMonitor(10, 600, 0);

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { batched } from "../../../lib/base/collections/batched.ts";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { pack, type Packable } from "../../../lib/base/encoding/msgpack.ts";
-import { StateReader, streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
+import { StateReader, streamOf } from "../../../lib/consensus/multiraft/snapshots/state_stream.ts";
 import { throwsWith } from "../../support/refusals.ts";
 
 const VALUES: Packable[] = [1, "two", [3, [4]], new Uint8Array(300).fill(5), null, "rest"];

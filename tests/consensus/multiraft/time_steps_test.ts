@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { BACKDATED_STATE_LEVEL } from "../../../lib/base/levels.ts";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";
 import { clusterOf, unlimited } from "../../queue/metadata/fixture.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { announcedAddress, originOf } from "../../../lib/consensus/net/client_origin.ts";
+import { announcedAddress, originOf } from "../../../lib/consensus/net/addresses/client_origin.ts";
 import { gatewaysIn } from "../../../lib/cli/server/deno_gateways.ts";
 
 const MAPPED = { address: "s1:9001", publicAddress: "example.test:19001" };

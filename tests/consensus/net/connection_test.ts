@@ -17,7 +17,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import type { Clock } from "../../../lib/base/time/clock.ts";
 import { Connection } from "../../../lib/consensus/net/connection.ts";
-import { newCounters } from "../../../lib/consensus/net/counters.ts";
+import { newCounters } from "../../../lib/consensus/net/reports/counters.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { decodeFrames, encodeFrames } from "./helpers.ts";
 import { throwsWith } from "../../support/refusals.ts";

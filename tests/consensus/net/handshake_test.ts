@@ -6,16 +6,19 @@ import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
-import { AcceptHandshake } from "../../../lib/consensus/net/accept_handshake.ts";
-import { formatAddress, parseAddress } from "../../../lib/consensus/net/address.ts";
-import type { UserDirectory } from "../../../lib/consensus/net/credentials.ts";
-import { DialHandshake, type HandshakeResult } from "../../../lib/consensus/net/dial_handshake.ts";
+import { AcceptHandshake } from "../../../lib/consensus/net/handshake/accept_handshake.ts";
+import { formatAddress, parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
+import type { UserDirectory } from "../../../lib/consensus/net/handshake/credentials.ts";
+import {
+  DialHandshake,
+  type HandshakeResult,
+} from "../../../lib/consensus/net/handshake/dial_handshake.ts";
 import {
   checkPeerRecord,
   clientPolicy,
   type HandshakePolicy,
   type RemoteIdentity,
-} from "../../../lib/consensus/net/handshake.ts";
+} from "../../../lib/consensus/net/handshake/handshake.ts";
 import {
   type Admission,
   clientToken,
@@ -23,8 +26,8 @@ import {
   type Credential,
   tokenCredential,
   userCredential,
-} from "../../../lib/consensus/net/keys.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+} from "../../../lib/consensus/net/handshake/keys.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { throwsWith } from "../../support/refusals.ts";
 import { admissionFor } from "./helpers.ts";
 

@@ -10,19 +10,23 @@ import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.
 import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import type { Clock, Timer } from "../../../lib/base/time/clock.ts";
-import { newCounters } from "../../../lib/consensus/net/counters.ts";
+import { newCounters } from "../../../lib/consensus/net/reports/counters.ts";
 import { FrameDecoder, FrameEncoder } from "../../../lib/consensus/net/frame.ts";
-import { AcceptHandshake } from "../../../lib/consensus/net/accept_handshake.ts";
-import { noUsers, type UserDirectory } from "../../../lib/consensus/net/credentials.ts";
-import { DialHandshake } from "../../../lib/consensus/net/dial_handshake.ts";
+import { AcceptHandshake } from "../../../lib/consensus/net/handshake/accept_handshake.ts";
+import { noUsers, type UserDirectory } from "../../../lib/consensus/net/handshake/credentials.ts";
+import { DialHandshake } from "../../../lib/consensus/net/handshake/dial_handshake.ts";
 import {
   clientPolicy,
   type HandshakePolicy,
   type LocalIdentity,
   type RemoteIdentity,
-} from "../../../lib/consensus/net/handshake.ts";
-import { type Admission, clusterKeys, type Credential } from "../../../lib/consensus/net/keys.ts";
-import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
+} from "../../../lib/consensus/net/handshake/handshake.ts";
+import {
+  type Admission,
+  clusterKeys,
+  type Credential,
+} from "../../../lib/consensus/net/handshake/keys.ts";
+import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attempts.ts";
 import { Mux } from "../../../lib/consensus/net/mux.ts";
 import { TcpPeers } from "../../../lib/consensus/net/peers.ts";
 import { RpcServer } from "../../../lib/consensus/net/rpc.ts";
@@ -31,7 +35,7 @@ import type { Sockets } from "../../../lib/consensus/net/socket.ts";
 import type { PeerHandler } from "../../../lib/consensus/net/transport.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 
 export const LOOPBACK = "127.0.0.1:0";
 

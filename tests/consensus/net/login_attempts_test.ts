@@ -6,7 +6,7 @@ import {
   LoginAttempts,
   networkOf,
   withDelayedRefusal,
-} from "../../../lib/consensus/net/login_attempts.ts";
+} from "../../../lib/consensus/net/handshake/login_attempts.ts";
 import { EagerClock } from "../../base/eager_clock.ts";
 
 class Guesses {

@@ -7,7 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { checkPeerRecord } from "../../../lib/consensus/net/handshake.ts";
+import { checkPeerRecord } from "../../../lib/consensus/net/handshake/handshake.ts";
 import { PROBE_INTERVAL_MS } from "../../../lib/consensus/net/peers.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";

@@ -10,8 +10,8 @@ import {
   type Credential,
   tokenCredential,
   userCredential,
-} from "../../../lib/consensus/net/keys.ts";
-import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
+} from "../../../lib/consensus/net/handshake/keys.ts";
+import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { eventually } from "../../e2e/waiting.ts";
 import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import {

@@ -10,7 +10,7 @@ import {
   PasswordKeys,
   serverSignature,
   verifiersOf,
-} from "../../../lib/consensus/net/scram.ts";
+} from "../../../lib/consensus/net/handshake/scram.ts";
 
 Deno.test("proofs and signatures are those of the example in RFC 7677", () => {
   const salt = Uint8Array.fromBase64("W22ZaJ0SNY7soEsUEjb6gQ==");

@@ -9,7 +9,7 @@ import { errorToWire, TrilogError } from "../../../lib/base/errors.ts";
 import { pack } from "../../../lib/base/encoding/msgpack.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { hexOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { clientToken, tokenCredential } from "../../../lib/consensus/net/keys.ts";
+import { clientToken, tokenCredential } from "../../../lib/consensus/net/handshake/keys.ts";
 import { PROPOSE_METHOD } from "../../../lib/consensus/node/group_service.ts";
 import { encodeFrames, newClient, RawSocket } from "../net/helpers.ts";
 import { Nodes } from "./nodes.ts";

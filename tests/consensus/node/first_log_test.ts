@@ -1,9 +1,12 @@
 /** These tests check what a node does with a log that it finds when it enters a cluster. */
 
 import { assert, assertEquals } from "@std/assert";
-import { listGroups } from "../../../lib/consensus/storage/groups.ts";
-import { openDataDirectory, readIdentity } from "../../../lib/consensus/storage/identity.ts";
-import { groupDirectory } from "../../../lib/consensus/storage/layout.ts";
+import { listGroups } from "../../../lib/consensus/storage/directory/groups.ts";
+import {
+  openDataDirectory,
+  readIdentity,
+} from "../../../lib/consensus/storage/directory/identity.ts";
+import { groupDirectory } from "../../../lib/consensus/storage/directory/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import { Nodes } from "./nodes.ts";
 

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
-import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
+import { transferLeaderships } from "../../../lib/consensus/multiraft/health/leadership_transfer.ts";
 import type { Invitations } from "../../../lib/consensus/node/invitations.ts";
 import {
   type Growth,

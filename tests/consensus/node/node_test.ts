@@ -11,9 +11,9 @@ import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
 import type { Bootstrap } from "../../../lib/consensus/node/bootstrap.ts";
 import { memberLines } from "../../../lib/consensus/node/member_commands.ts";
-import { readIdentity } from "../../../lib/consensus/storage/identity.ts";
-import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
-import { GROUPS_DIRECTORY } from "../../../lib/consensus/storage/layout.ts";
+import { readIdentity } from "../../../lib/consensus/storage/directory/identity.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
+import { GROUPS_DIRECTORY } from "../../../lib/consensus/storage/directory/layout.ts";
 import { freePort } from "../../e2e/ports.ts";
 import { Nodes } from "./nodes.ts";
 

@@ -4,7 +4,7 @@ import { join } from "@std/path";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import type { NodeInfo } from "../../../lib/consensus/raft/types.ts";
 import { Node, type NodeOptions } from "../../../lib/consensus/node/node.ts";
-import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
 import { freePort, isFree } from "../../e2e/ports.ts";
 import { eventually, serverOptions, TIMEOUT_MS } from "../../support/real_time.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";

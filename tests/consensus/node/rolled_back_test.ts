@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { AppendResponse, HeartbeatResponse } from "../../../lib/consensus/raft/types.ts";
-import { PromiseTracker } from "../../../lib/consensus/multiraft/acknowledged.ts";
+import { PromiseTracker } from "../../../lib/consensus/multiraft/repair/acknowledged.ts";
 import { type Node, TestCluster } from "../multiraft/cluster.ts";
 import { appendResponse, granted } from "../raft/requests.ts";
 import { rejectsWith } from "../../support/refusals.ts";

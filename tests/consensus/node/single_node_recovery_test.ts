@@ -11,15 +11,18 @@ import {
   readStoredNode,
   recoverSingleNode,
 } from "../../../lib/consensus/node/single_node_recovery.ts";
-import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
-import { openDataDirectory, readIdentity } from "../../../lib/consensus/storage/identity.ts";
-import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import {
+  openDataDirectory,
+  readIdentity,
+} from "../../../lib/consensus/storage/directory/identity.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
 import {
   groupDirectory,
   groupNumbers,
   GROUPS_DIRECTORY,
   IDENTITY_FILE,
-} from "../../../lib/consensus/storage/layout.ts";
+} from "../../../lib/consensus/storage/directory/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";

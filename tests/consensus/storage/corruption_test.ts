@@ -6,10 +6,13 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
-import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
-import { inspectDirectory, verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
+import { openDataDirectory } from "../../../lib/consensus/storage/directory/identity.ts";
+import {
+  inspectDirectory,
+  verifyDirectory,
+} from "../../../lib/consensus/storage/recovery/inspect.ts";
 import { FORMAT_VERSION, preamble } from "../../../lib/consensus/storage/file_format.ts";
-import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
+import { CorruptFileError } from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
 import {
   allEntries,
   command,

@@ -3,8 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
-import { DamagedLog } from "../../../lib/consensus/storage/damaged_log.ts";
-import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
+import { DamagedLog } from "../../../lib/consensus/storage/recovery/damaged_log.ts";
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { DeferredSyncs } from "../../../lib/consensus/storage/deferred_syncs.ts";
+import { DeferredSyncs } from "../../../lib/consensus/storage/disks/deferred_syncs.ts";
 import { replaceFile } from "../../../lib/consensus/storage/file_format.ts";
 import { JournalDisk } from "./journal_disk.ts";
 

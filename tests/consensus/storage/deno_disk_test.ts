@@ -6,7 +6,11 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { fromFileUrl, join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { DenoDisk, lockHolder, writeFully } from "../../../lib/consensus/storage/deno_disk.ts";
+import {
+  DenoDisk,
+  lockHolder,
+  writeFully,
+} from "../../../lib/consensus/storage/disks/deno_disk.ts";
 import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { allEntries, commands, directory, openLog, storeSnapshot, trim } from "./fixtures.ts";
@@ -111,7 +115,7 @@ Deno.test("a lock excludes others in the same process until it is released", () 
 Deno.test("a lock excludes another process, until that is killed", async () => {
   const root = temporaryDirectory();
   const disk = new DenoDisk(root);
-  const module = import.meta.resolve("../../../lib/consensus/storage/deno_disk.ts");
+  const module = import.meta.resolve("../../../lib/consensus/storage/disks/deno_disk.ts");
   const code = `import { DenoDisk } from ${JSON.stringify(module)};
       new DenoDisk(Deno.args[0]).lock("lock");
       await Deno.stdout.write(new Uint8Array([76]));

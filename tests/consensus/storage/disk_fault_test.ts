@@ -11,7 +11,7 @@ import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { GroupCommit } from "../../../lib/consensus/storage/group_commit.ts";
-import { filler, RESERVE_BYTES } from "../../../lib/consensus/storage/reserve.ts";
+import { filler, RESERVE_BYTES } from "../../../lib/consensus/storage/disks/reserve.ts";
 import {
   allEntries,
   command,

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
-import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
+import { CorruptFileError } from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
 import {
   emptiedRecord,
   RecordKind,
@@ -13,7 +13,7 @@ import {
 } from "../../../lib/consensus/storage/record.ts";
 import { runToCompletion } from "../../../lib/consensus/storage/file_format.ts";
 import { openSegment, recordsIn, rewriteSegment } from "../../../lib/consensus/storage/segment.ts";
-import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
+import { listSegments } from "../../../lib/consensus/storage/recovery/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import {
   allEntries,

@@ -4,9 +4,12 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { FileSystem } from "../../../lib/base/platform/deno_file_system.ts";
-import { DenoDisk, lockHolder } from "../../../lib/consensus/storage/deno_disk.ts";
-import { FileInUseError } from "../../../lib/consensus/storage/disk.ts";
-import { openDataDirectory, replayBeforeOpen } from "../../../lib/consensus/storage/identity.ts";
+import { DenoDisk, lockHolder } from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import { FileInUseError } from "../../../lib/consensus/storage/disks/disk.ts";
+import {
+  openDataDirectory,
+  replayBeforeOpen,
+} from "../../../lib/consensus/storage/directory/identity.ts";
 import { throwsWith } from "../../support/refusals.ts";
 import { stubMethods, temporaryDirectory } from "../../support/surroundings.ts";
 import { WindowsFiles } from "../../support/windows_files.ts";

@@ -7,7 +7,7 @@ import {
   type Membership,
   type SnapshotMeta,
 } from "../../../lib/consensus/raft/types.ts";
-import type { Disk } from "../../../lib/consensus/storage/disk.ts";
+import type { Disk } from "../../../lib/consensus/storage/disks/disk.ts";
 import {
   openSegmentLog,
   type SegmentLogOptions,

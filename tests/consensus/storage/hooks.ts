@@ -5,7 +5,7 @@ import {
   type DiskFile,
   FileInUseError,
   NoDescriptorError,
-} from "../../../lib/consensus/storage/disk.ts";
+} from "../../../lib/consensus/storage/disks/disk.ts";
 
 type Method = (...args: never[]) => unknown;
 

@@ -16,9 +16,9 @@ import {
   openDataDirectory,
   readIdentity,
   setAside,
-} from "../../../lib/consensus/storage/identity.ts";
-import { compareGroups } from "../../../lib/consensus/storage/groups.ts";
-import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
+} from "../../../lib/consensus/storage/directory/identity.ts";
+import { compareGroups } from "../../../lib/consensus/storage/directory/groups.ts";
+import { CorruptFileError } from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
 import { throwsWith } from "../../support/refusals.ts";
 import { commands, initialMembership, opening, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";

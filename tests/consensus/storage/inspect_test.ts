@@ -1,17 +1,17 @@
 /** These tests check the inspection of a data directory and the discovery of its groups. */
 
 import { assert, assertEquals } from "@std/assert";
-import type { Disk } from "../../../lib/consensus/storage/disk.ts";
-import { listGroups } from "../../../lib/consensus/storage/groups.ts";
-import { groupDirectory } from "../../../lib/consensus/storage/layout.ts";
-import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
+import type { Disk } from "../../../lib/consensus/storage/disks/disk.ts";
+import { listGroups } from "../../../lib/consensus/storage/directory/groups.ts";
+import { groupDirectory } from "../../../lib/consensus/storage/directory/layout.ts";
+import { openDataDirectory } from "../../../lib/consensus/storage/directory/identity.ts";
 import {
   type GroupCheck,
   inspectDirectory,
   recordsOf,
   verifyDirectory,
-} from "../../../lib/consensus/storage/inspect.ts";
-import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
+} from "../../../lib/consensus/storage/recovery/inspect.ts";
+import { CorruptFileError } from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
 import { RecordKind } from "../../../lib/consensus/storage/record.ts";
 import {
   change,

@@ -6,10 +6,13 @@
 
 import { assert } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { openDataDirectory, replayBeforeOpen } from "../../../lib/consensus/storage/identity.ts";
-import type { Disk } from "../../../lib/consensus/storage/disk.ts";
-import { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
-import { unlessCorrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
+import {
+  openDataDirectory,
+  replayBeforeOpen,
+} from "../../../lib/consensus/storage/directory/identity.ts";
+import type { Disk } from "../../../lib/consensus/storage/disks/disk.ts";
+import { JournaledDisk } from "../../../lib/consensus/storage/journal/journaled_disk.ts";
+import { unlessCorrupt } from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { EagerClock } from "../../base/eager_clock.ts";
 import { command, commands, opening, openLog } from "./fixtures.ts";

@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
-import type { Disk, DiskFile, DiskLock } from "../../../lib/consensus/storage/disk.ts";
+import type { Disk, DiskFile, DiskLock } from "../../../lib/consensus/storage/disks/disk.ts";
 
 /** The content of a disk, by path. */
 export type Image = ReadonlyMap<string, Uint8Array>;

@@ -1,10 +1,10 @@
 /** This helper opens logs that share a journal, and appends to them. */
 
 import type { Clock } from "../../../lib/base/time/clock.ts";
-import type { Disk } from "../../../lib/consensus/storage/disk.ts";
-import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
-import { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
-import { groupDirectory } from "../../../lib/consensus/storage/layout.ts";
+import type { Disk } from "../../../lib/consensus/storage/disks/disk.ts";
+import { openDataDirectory } from "../../../lib/consensus/storage/directory/identity.ts";
+import { JournaledDisk } from "../../../lib/consensus/storage/journal/journaled_disk.ts";
+import { groupDirectory } from "../../../lib/consensus/storage/directory/layout.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { EagerClock } from "../../base/eager_clock.ts";
 import { command, opening, openLog } from "./fixtures.ts";

@@ -3,15 +3,18 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
+import { NoDescriptorError } from "../../../lib/consensus/storage/disks/disk.ts";
 import { FORMAT_VERSION, preamble } from "../../../lib/consensus/storage/file_format.ts";
-import type { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
-import { inspectJournal, withJournal } from "../../../lib/consensus/storage/journal_view.ts";
-import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
-import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
+import type { JournaledDisk } from "../../../lib/consensus/storage/journal/journaled_disk.ts";
+import {
+  inspectJournal,
+  withJournal,
+} from "../../../lib/consensus/storage/journal/journal_view.ts";
+import { CorruptFileError } from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
+import { listSegments } from "../../../lib/consensus/storage/recovery/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { replayBeforeOpen } from "../../../lib/consensus/storage/identity.ts";
-import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
+import { replayBeforeOpen } from "../../../lib/consensus/storage/directory/identity.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
 import { allEntries, command, commands, opening, openLog } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
 import { appendTo, MIB, openAt, start } from "./journaled.ts";

@@ -6,7 +6,7 @@ import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { assertEquals } from "@std/assert";
 import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { Magic, preamble, versionOfLevel } from "../../../lib/consensus/storage/file_format.ts";
-import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
+import { openDataDirectory } from "../../../lib/consensus/storage/directory/identity.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";

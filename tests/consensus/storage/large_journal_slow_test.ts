@@ -1,16 +1,16 @@
 /** This test reads a journal with more batches than a function call can have arguments. */
 
 import { assertEquals } from "@std/assert";
-import type { Disk, DiskFile } from "../../../lib/consensus/storage/disk.ts";
+import type { Disk, DiskFile } from "../../../lib/consensus/storage/disks/disk.ts";
 import { Magic, preamble } from "../../../lib/consensus/storage/file_format.ts";
-import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
+import { openDataDirectory } from "../../../lib/consensus/storage/directory/identity.ts";
 import {
   BatchWriter,
   journalSeed,
   PAGE_BYTES,
-} from "../../../lib/consensus/storage/journal_batch.ts";
-import { withJournal } from "../../../lib/consensus/storage/journal_view.ts";
-import { journalFile } from "../../../lib/consensus/storage/layout.ts";
+} from "../../../lib/consensus/storage/journal/journal_batch.ts";
+import { withJournal } from "../../../lib/consensus/storage/journal/journal_view.ts";
+import { journalFile } from "../../../lib/consensus/storage/directory/layout.ts";
 import { directory, opening, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 

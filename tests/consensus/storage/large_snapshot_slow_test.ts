@@ -1,7 +1,7 @@
 /** This test checks snapshots beyond 2 GiB, whose sizes and positions do not fit into 31 bits. */
 
 import { assert, assertEquals } from "@std/assert";
-import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { directory, initialMembership, openLog } from "./fixtures.ts";
 

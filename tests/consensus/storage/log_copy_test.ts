@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
-import { copyLog } from "../../../lib/consensus/storage/log_copy.ts";
+import { copyLog } from "../../../lib/consensus/storage/recovery/log_copy.ts";
 import {
   allEntries,
   change,

@@ -7,26 +7,26 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { firstSegmentPath } from "../../../lib/consensus/storage/creation_records.ts";
-import type { Disk } from "../../../lib/consensus/storage/disk.ts";
-import { DiskLayer, FileLayer } from "../../../lib/consensus/storage/disk_layer.ts";
+import { firstSegmentPath } from "../../../lib/consensus/storage/journal/creation_records.ts";
+import type { Disk } from "../../../lib/consensus/storage/disks/disk.ts";
+import { DiskLayer, FileLayer } from "../../../lib/consensus/storage/disks/disk_layer.ts";
 import {
   encodeChecked,
   Magic,
   readChecked,
   replaceFile,
 } from "../../../lib/consensus/storage/file_format.ts";
-import { compareGroups } from "../../../lib/consensus/storage/groups.ts";
+import { compareGroups } from "../../../lib/consensus/storage/directory/groups.ts";
 import {
   openDataDirectory,
   readIdentity,
   replayBeforeOpen,
-} from "../../../lib/consensus/storage/identity.ts";
-import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
-import { withJournal } from "../../../lib/consensus/storage/journal_view.ts";
-import { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
-import { creationMarker, groupDirectory } from "../../../lib/consensus/storage/layout.ts";
-import { NewReplicaDisk } from "../../../lib/consensus/storage/new_replica_disk.ts";
+} from "../../../lib/consensus/storage/directory/identity.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
+import { withJournal } from "../../../lib/consensus/storage/journal/journal_view.ts";
+import { JournaledDisk } from "../../../lib/consensus/storage/journal/journaled_disk.ts";
+import { creationMarker, groupDirectory } from "../../../lib/consensus/storage/directory/layout.ts";
+import { NewReplicaDisk } from "../../../lib/consensus/storage/journal/new_replica_disk.ts";
 import { type CrashKind, SimDisk } from "../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { type OperationHook, processDisk } from "../../../lib/verify/sim/process_disk.ts";

@@ -7,9 +7,9 @@ import {
   type Disk,
   type DiskFile,
   NoDescriptorError,
-} from "../../../lib/consensus/storage/disk.ts";
-import { readOrCorrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
-import { PooledDisk } from "../../../lib/consensus/storage/pooled_disk.ts";
+} from "../../../lib/consensus/storage/disks/disk.ts";
+import { readOrCorrupt } from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
+import { PooledDisk } from "../../../lib/consensus/storage/disks/pooled_disk.ts";
 import { allEntries, command, commands, openLog, storeSnapshot } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 import { before } from "./hooks.ts";

@@ -10,7 +10,10 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { quickDisk, SimDisk } from "../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
-import { inspectDirectory, verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
+import {
+  inspectDirectory,
+  verifyDirectory,
+} from "../../../lib/consensus/storage/recovery/inspect.ts";
 import { allEntries, change, commands, membershipOf, openLog } from "./fixtures.ts";
 import { comparable, isValidAfterCrash, Recorder, stateOf } from "./recorder.ts";
 

@@ -11,7 +11,7 @@ import {
   RecordKind,
   RecordReader,
 } from "../../../lib/consensus/storage/record.ts";
-import { RecordSearch } from "../../../lib/consensus/storage/record_search.ts";
+import { RecordSearch } from "../../../lib/consensus/storage/recovery/record_search.ts";
 import { command, directory, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 import { throwsWith } from "../../support/refusals.ts";

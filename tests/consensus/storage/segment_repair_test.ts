@@ -5,11 +5,14 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
 import type { Entry } from "../../../lib/consensus/raft/types.ts";
-import { segmentName } from "../../../lib/consensus/storage/layout.ts";
+import { segmentName } from "../../../lib/consensus/storage/directory/layout.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { CorruptFileError, unlessCorrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
+import {
+  CorruptFileError,
+  unlessCorrupt,
+} from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
 import {
   allEntries,
   command,

@@ -7,14 +7,17 @@ import {
   FileInUseError,
   NoDescriptorError,
   tryWrite,
-} from "../../../lib/consensus/storage/disk.ts";
-import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
-import { PAGE_BYTES } from "../../../lib/consensus/storage/journal_batch.ts";
-import { withJournal } from "../../../lib/consensus/storage/journal_view.ts";
-import { JOURNAL_RESERVE_FILE } from "../../../lib/consensus/storage/layout.ts";
+} from "../../../lib/consensus/storage/disks/disk.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
+import { PAGE_BYTES } from "../../../lib/consensus/storage/journal/journal_batch.ts";
+import { withJournal } from "../../../lib/consensus/storage/journal/journal_view.ts";
+import { JOURNAL_RESERVE_FILE } from "../../../lib/consensus/storage/directory/layout.ts";
 import { RECORD_HEADER_BYTES } from "../../../lib/consensus/storage/record.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { BufferedFile, WriteBufferPool } from "../../../lib/consensus/storage/write_buffers.ts";
+import {
+  BufferedFile,
+  WriteBufferPool,
+} from "../../../lib/consensus/storage/journal/write_buffers.ts";
 import { throwsWith } from "../../support/refusals.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { Register, TestCluster, TIMING } from "../multiraft/cluster.ts";

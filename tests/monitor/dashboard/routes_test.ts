@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
-import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
+import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attempts.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import { Admission } from "../../../lib/queue/http/admission.ts";

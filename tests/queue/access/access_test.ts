@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Principal } from "../../../lib/consensus/net/credentials.ts";
+import type { Principal } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { Access, CLUSTER } from "../../../lib/queue/access/access.ts";
 import type { Grant, Permission } from "../../../lib/queue/protocol/users.ts";
 import { verifiersOf } from "../metadata/fixture.ts";

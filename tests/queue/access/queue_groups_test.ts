@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { clientToken, clusterKeys } from "../../../lib/consensus/net/keys.ts";
+import { clientToken, clusterKeys } from "../../../lib/consensus/net/handshake/keys.ts";
 import { secretKeyOf } from "../../../lib/queue/access/secret_keys.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { deleteWorkMethod, restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";

@@ -3,8 +3,8 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
-import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { addsOnlyCopies } from "../../../lib/queue/access/rerun_permission.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";

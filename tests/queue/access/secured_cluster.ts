@@ -5,9 +5,9 @@
 
 import { assert, assertEquals, fail } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
-import { clientToken } from "../../../lib/consensus/net/keys.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
+import { clientToken } from "../../../lib/consensus/net/handshake/keys.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import type { Broker } from "../../../lib/queue/broker/broker.ts";
 import type { PartitionRequest } from "../../../lib/queue/client/connection/access.ts";
 import { Client } from "../../../lib/queue/client/client.ts";

@@ -7,11 +7,11 @@
 import { assertEquals, fail } from "@std/assert";
 import { join } from "@std/path";
 import { randomIdentity } from "../../../lib/base/system_random.ts";
-import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
-import { userCredential } from "../../../lib/consensus/net/keys.ts";
+import { clientPolicy } from "../../../lib/consensus/net/handshake/handshake.ts";
+import { userCredential } from "../../../lib/consensus/net/handshake/keys.ts";
 import type { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
-import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { Broker } from "../../../lib/queue/broker/broker.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";

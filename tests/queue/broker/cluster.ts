@@ -41,9 +41,9 @@ import {
 import { unknownConsumersMethod } from "../../../lib/queue/protocol/registrations/manager_methods.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { encodeGroupForImport } from "../../../lib/queue/metadata/compat/frozen_groups.ts";
-import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
-import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
-import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";
+import { clientPolicy } from "../../../lib/consensus/net/handshake/handshake.ts";
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import type { DiskFile } from "../../../lib/consensus/storage/disks/disk.ts";
 import { callMethod, serve } from "../../../lib/queue/protocol/calls.ts";
 import { LOOPBACK, newClient, TestNode } from "../../consensus/net/helpers.ts";
 import { type Attempt, eventually, TIMEOUT_MS } from "../../e2e/waiting.ts";

@@ -1,7 +1,7 @@
 /** These tests check when rounds of log compaction run, and which messages they keep. */
 
 import { assert, assertEquals } from "@std/assert";
-import { corrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
+import { corrupt } from "../../../lib/consensus/storage/recovery/corrupt_file.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { EMPTY_BYTES, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { emptyBatch } from "../../../lib/queue/batch/batch_header.ts";

@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { SPARE_FILE } from "../../../lib/consensus/storage/layout.ts";
+import { SPARE_FILE } from "../../../lib/consensus/storage/directory/layout.ts";
 import { reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";

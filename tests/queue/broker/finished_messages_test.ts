@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { FinishedMessages } from "../../../lib/queue/broker/retention/finished_messages.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/queue/coordinator/commands.ts";

@@ -21,12 +21,12 @@ import {
   type DataDirectory,
   openDataDirectory,
   readIdentity,
-} from "../../../lib/consensus/storage/identity.ts";
-import { isFirstReleaseTerm } from "../../../lib/consensus/storage/first_terms.ts";
-import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
-import { HOSTING_FILE, IDENTITY_FILE } from "../../../lib/consensus/storage/layout.ts";
-import { copyLog } from "../../../lib/consensus/storage/log_copy.ts";
-import { NewReplicaDisk } from "../../../lib/consensus/storage/new_replica_disk.ts";
+} from "../../../lib/consensus/storage/directory/identity.ts";
+import { isFirstReleaseTerm } from "../../../lib/consensus/storage/directory/first_terms.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
+import { HOSTING_FILE, IDENTITY_FILE } from "../../../lib/consensus/storage/directory/layout.ts";
+import { copyLog } from "../../../lib/consensus/storage/recovery/log_copy.ts";
+import { NewReplicaDisk } from "../../../lib/consensus/storage/journal/new_replica_disk.ts";
 import { command } from "../../consensus/storage/fixtures.ts";
 import { type CrashMode, type Image, JournalDisk } from "../../consensus/storage/journal_disk.ts";
 import { CLUSTER } from "./cluster.ts";

@@ -13,7 +13,7 @@ import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { Applier } from "../partition/support.ts";
 import { FetchService } from "../../../lib/queue/broker/fetch/fetching.ts";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 
 export const MESSAGE_BYTES = 256 * 1024;
 

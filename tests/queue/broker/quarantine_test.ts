@@ -9,9 +9,9 @@ import {
   readReplicaManifest,
   writeReplicaManifest,
 } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
-import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
-import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
-import { HOSTING_FILE } from "../../../lib/consensus/storage/layout.ts";
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import { openDataDirectory } from "../../../lib/consensus/storage/directory/identity.ts";
+import { HOSTING_FILE } from "../../../lib/consensus/storage/directory/layout.ts";
 import { NAMES, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 import { waitForVoters } from "./waits.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { dropTrimmed, Retention } from "../../../lib/queue/broker/retention/retention.ts";

@@ -3,7 +3,7 @@
  * successive leaders write to.
  */
 
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import type { Clock } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";

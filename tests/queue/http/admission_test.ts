@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import { addUserMethod, type Grant } from "../../../lib/queue/protocol/users.ts";
 import { Api, type RequestDetails } from "./api_fixture.ts";

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
-import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
+import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attempts.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { Client } from "../../../lib/queue/client/client.ts";

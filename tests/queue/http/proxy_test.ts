@@ -2,8 +2,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
-import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attempts.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import { Admission } from "../../../lib/queue/http/admission.ts";
 import { sessionKeyOf, Sessions } from "../../../lib/queue/http/sessions.ts";

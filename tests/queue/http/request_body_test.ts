@@ -3,8 +3,8 @@
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { parseAddress } from "../../../lib/consensus/net/address.ts";
-import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
+import { parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
+import { clientPolicy } from "../../../lib/consensus/net/handshake/handshake.ts";
 import { success } from "../../../lib/queue/http/message.ts";
 import { HttpServer } from "../../../lib/queue/http/system_server.ts";
 import { HttpAdapter } from "../../../lib/queue/http/system_stream.ts";

@@ -5,7 +5,7 @@ import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { type Clock, sleep } from "../../../lib/base/time/clock.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
-import { parseAddress } from "../../../lib/consensus/net/address.ts";
+import { parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { HttpServer } from "../../../lib/queue/http/system_server.ts";
 import { HttpAdapter } from "../../../lib/queue/http/system_stream.ts";

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { BATCH_MAGIC, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { clientToken } from "../../../lib/consensus/net/keys.ts";
+import { clientToken } from "../../../lib/consensus/net/handshake/keys.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { apis, type KafkaRequestInput } from "../../../lib/queue/kafka/messages/mod.ts";
 import { largeBatch, lineOf } from "../batch/large_batch.ts";

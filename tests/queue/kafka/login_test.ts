@@ -3,8 +3,8 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Principal, UserVerifiers } from "../../../lib/consensus/net/credentials.ts";
-import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import type { Principal, UserVerifiers } from "../../../lib/consensus/net/handshake/credentials.ts";
+import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { kafkaError } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { loginHandlers } from "../../../lib/queue/kafka/gateway.ts";

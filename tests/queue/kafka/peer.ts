@@ -9,7 +9,7 @@ import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { randomIdentity } from "../../../lib/base/system_random.ts";
-import { noUsers, type UserDirectory } from "../../../lib/consensus/net/credentials.ts";
+import { noUsers, type UserDirectory } from "../../../lib/consensus/net/handshake/credentials.ts";
 import type { Dispatcher, KafkaPeer } from "../../../lib/queue/kafka/dispatcher.ts";
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/wire/frames.ts";
 import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";

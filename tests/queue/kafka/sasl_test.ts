@@ -7,7 +7,11 @@ import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { PasswordKeys, type ScramHash, verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import {
+  PasswordKeys,
+  type ScramHash,
+  verifiersOf,
+} from "../../../lib/consensus/net/handshake/scram.ts";
 import { kafkaError, KafkaRefusal } from "../../../lib/queue/kafka/wire/error_codes.ts";
 import { Login } from "../../../lib/queue/kafka/security/login.ts";
 import { mechanisms, type SaslOptions } from "../../../lib/queue/kafka/security/sasl.ts";

@@ -6,7 +6,7 @@
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import type { Call } from "../../../lib/consensus/net/rpc.ts";
 import { callOnBehalfOf } from "../../../lib/queue/access/delegation.ts";
 import type { CoordinatorAccess } from "../../../lib/queue/client/connection/coordinators.ts";

@@ -4,7 +4,7 @@
  */
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
@@ -18,7 +18,7 @@ import {
   type Method,
   registerBrokerMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import type { Principal } from "../../../lib/consensus/net/credentials.ts";
+import type { Principal } from "../../../lib/consensus/net/handshake/credentials.ts";
 import type { ManagerNode } from "../../../lib/queue/manager/leadership.ts";
 import { Manager } from "../../../lib/queue/manager/manager.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";

@@ -32,7 +32,7 @@ import {
   unregisterMethod,
 } from "../../../lib/queue/protocol/registrations/manager_methods.ts";
 import { changeManagersMethod } from "../../../lib/queue/manager/change_managers.ts";
-import type { Principal } from "../../../lib/consensus/net/credentials.ts";
+import type { Principal } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Access, principalName } from "../../../lib/queue/access/access.ts";

@@ -9,7 +9,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { cronWarning } from "../../../lib/queue/protocol/jobs/cron_warnings.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { encodeCommand } from "../../../lib/queue/coordinator/commands.ts";

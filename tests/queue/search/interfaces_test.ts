@@ -2,8 +2,8 @@
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { command as job } from "../../../cmd/job.ts";
-import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { conditionsOf } from "../../../lib/monitor/dashboard/page/search/search_pages.js";
 import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
 import { parseCommand, resolveCommand } from "../../../lib/terminal/parse.ts";

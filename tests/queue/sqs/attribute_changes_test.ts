@@ -1,7 +1,7 @@
 /** These tests check when a changed attribute applies to other servers and to waiting polls. */
 
 import { assertEquals } from "@std/assert";
-import { transferLeaderships } from "../../../lib/consensus/multiraft/leadership_transfer.ts";
+import { transferLeaderships } from "../../../lib/consensus/multiraft/health/leadership_transfer.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../lib/queue/protocol/mod.ts";
 import { ServerQueues } from "../../../lib/queue/sqs/actions/server_queues.ts";

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { clusterKeys } from "../../../lib/consensus/net/keys.ts";
+import { clusterKeys } from "../../../lib/consensus/net/handshake/keys.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import { secretKeyOf, TOKEN_ACCESS_KEY } from "../../../lib/queue/access/secret_keys.ts";
 import { auditMethod, userKeyMethod, type UserRecord } from "../../../lib/queue/protocol/mod.ts";

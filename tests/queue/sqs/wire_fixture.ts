@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../../lib/base/time/clock.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
-import { clusterKeys } from "../../../lib/consensus/net/keys.ts";
+import { clusterKeys } from "../../../lib/consensus/net/handshake/keys.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { Client } from "../../../lib/queue/client/client.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";

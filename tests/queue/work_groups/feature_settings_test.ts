@@ -4,8 +4,8 @@ import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from 
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { featureOptionsOf } from "../../../lib/cli/group/feature_flags.ts";
 import { settingsLines } from "../../../lib/cli/group/work_view.ts";
-import { MIN_ITERATIONS } from "../../../lib/consensus/net/credentials.ts";
-import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { settingsRequestOf } from "../../../lib/queue/client/jobs/job_group_options.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";

@@ -28,7 +28,7 @@ import { exactClock, SimClock } from "../../../lib/verify/sim/clock.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
-import { ClusterTime } from "../../../lib/consensus/multiraft/cluster_time.ts";
+import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 
 /** A worker's first request, for all available jobs. */
 export const TAKE = { sequence: 1, maxJobs: 1_000, maxWaitMs: 1_000 };

@@ -30,14 +30,14 @@ export const RULES = {
   lease: { source: "thesis 6.4.1", file: `${RAFT}lease.ts` },
   members: { source: "paper 6", file: `${RAFT}membership.ts` },
   removal: { source: "thesis 4.2.3", file: `${RAFT}removal.ts` },
-  snapshot: { source: "paper 7", file: "lib/consensus/multiraft/snapshots.ts" },
+  snapshot: { source: "paper 7", file: "lib/consensus/multiraft/snapshots/snapshots.ts" },
   sessions: { source: "paper 8, thesis 6.3", file: "lib/consensus/node/sessions.ts" },
   quiescence: {
     source: "not in the paper",
-    file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
+    file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
   },
   network: { source: "paper 5", file: "lib/verify/sim/network.ts" },
-  recovery: { source: "paper figure 2", file: "lib/consensus/storage/recovery.ts" },
+  recovery: { source: "paper figure 2", file: "lib/consensus/storage/recovery/recovery.ts" },
 } as const;
 
 export function why(rule: keyof typeof RULES, text: string): Explanation {

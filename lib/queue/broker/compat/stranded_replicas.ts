@@ -5,7 +5,7 @@
  * still in the range of terms that belongs to the first release (see `first_terms.ts`).
  */
 
-import { UPGRADE_TERM_OFFSET } from "../../../consensus/storage/first_terms.ts";
+import { UPGRADE_TERM_OFFSET } from "../../../consensus/storage/directory/first_terms.ts";
 import { type HostedReplica, ServedPartition } from "../served_partition.ts";
 
 interface ReplicaActions {

@@ -9,7 +9,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import type { EventLoopDelay } from "../../../base/load/event_loop_delay.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
 import { every } from "../../../base/async/periodic.ts";
-import { BrokenLinks } from "../../../consensus/multiraft/broken_links.ts";
+import { BrokenLinks } from "../../../consensus/multiraft/health/broken_links.ts";
 import type { Caller } from "../../../consensus/net/rpc_client.ts";
 import { callMethod } from "../../protocol/calls.ts";
 import { checkLinksMethod, type ManagerMetadata } from "../../protocol/mod.ts";

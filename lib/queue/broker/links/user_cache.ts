@@ -11,7 +11,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
 import { unpack } from "../../../base/encoding/msgpack.ts";
 import { packStandard } from "../../../base/encoding/standard_msgpack.ts";
-import type { Disk } from "../../../consensus/storage/disk.ts";
+import type { Disk } from "../../../consensus/storage/disks/disk.ts";
 import {
   encodeChecked,
   Magic,

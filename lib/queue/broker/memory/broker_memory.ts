@@ -15,7 +15,7 @@ import {
 import { MetricCollector } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import { TurnBudget } from "../../../base/load/turn_budget.ts";
-import { type MemoryReport, WHOLE_PROCESS } from "../../../consensus/net/disk_report.ts";
+import { type MemoryReport, WHOLE_PROCESS } from "../../../consensus/net/reports/disk_report.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";
 import {
   DetailsPool,

@@ -10,7 +10,7 @@ import {
   type ShareName,
   type TableReport,
 } from "../../../base/load/memory_budget.ts";
-import { WHOLE_PROCESS } from "../../../consensus/net/disk_report.ts";
+import { WHOLE_PROCESS } from "../../../consensus/net/reports/disk_report.ts";
 import type { ReplicaId } from "../../../consensus/raft/types.ts";
 import type { ReplicaMemory } from "../../replica/replica_memory.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";

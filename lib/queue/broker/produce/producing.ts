@@ -13,7 +13,7 @@ import {
   NO_PRODUCER,
   producerOf,
 } from "../../batch/batch_header.ts";
-import type { Principal } from "../../../consensus/net/credentials.ts";
+import type { Principal } from "../../../consensus/net/handshake/credentials.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { recordsAsStored, validateBatch, validateStored } from "../../batch/batch_reader.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";

@@ -4,7 +4,7 @@
  */
 
 import { concatBytes, shortUtf8 } from "../../../base/encoding/bytes.ts";
-import type { Principal } from "../../../consensus/net/credentials.ts";
+import type { Principal } from "../../../consensus/net/handshake/credentials.ts";
 import { addsOnlyCopies } from "../../access/rerun_permission.ts";
 import {
   BATCH_HEADER_BYTES,

@@ -7,7 +7,7 @@
 import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { roundedSize } from "../../../base/text/units.ts";
-import type { Disk } from "../../../consensus/storage/disk.ts";
+import type { Disk } from "../../../consensus/storage/disks/disk.ts";
 
 export class CopyRoom {
   /** The size of the logs that are being copied or are waiting for that. */

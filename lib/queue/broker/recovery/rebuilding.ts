@@ -10,7 +10,7 @@
  * "release" the replica, which means to remove it from the membership. Once that change is
  * committed, the group no longer depends on the old replica. The index and term of that change
  * become the "rejoin fence", the point in the log after which the broker may participate again (see
- * `lib/consensus/multiraft/rejoin_fence.ts`). The broker rejoins with an empty log, and is a
+ * `lib/consensus/multiraft/repair/rejoin_fence.ts`). The broker rejoins with an empty log, and is a
  * learner until it has caught up.
  *
  * A crash at any point is safe. The new directory is complete before it replaces the old one in the
@@ -25,7 +25,7 @@ import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { callMethod, type Calls } from "../../protocol/calls.ts";
 import type { AssignedReplica } from "../../protocol/mod.ts";
 import { method, partitionFields } from "../../protocol/method.ts";
-import type { RemoteIdentity } from "../../../consensus/net/handshake.ts";
+import type { RemoteIdentity } from "../../../consensus/net/handshake/handshake.ts";
 import type { LogId, NodeInfo, RaftStatus, ReplicaId } from "../../../consensus/raft/types.ts";
 import { stableMembershipOf } from "../links/leader_view.ts";
 import type { HostedReplica } from "../served_partition.ts";

@@ -16,10 +16,10 @@ import {
   type SnapshotMeta,
 } from "../../../consensus/raft/types.ts";
 import { AppliedState } from "../../../consensus/multiraft/applied_state.ts";
-import { restoreState } from "../../../consensus/multiraft/state_stream.ts";
-import { DamagedLog, type IndexRange } from "../../../consensus/storage/damaged_log.ts";
-import type { LogSource, SnapshotSource } from "../../../consensus/storage/log_copy.ts";
-import { openSnapshotFile } from "../../../consensus/storage/snapshot_format.ts";
+import { restoreState } from "../../../consensus/multiraft/snapshots/state_stream.ts";
+import { DamagedLog, type IndexRange } from "../../../consensus/storage/recovery/damaged_log.ts";
+import type { LogSource, SnapshotSource } from "../../../consensus/storage/recovery/log_copy.ts";
+import { openSnapshotFile } from "../../../consensus/storage/snapshots/snapshot_format.ts";
 import type { LogDirectory } from "../../../consensus/storage/store.ts";
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import { levelOf } from "../../../base/levels.ts";

@@ -20,13 +20,13 @@ import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { LogFields } from "../../../base/logging/logger.ts";
 import type { LogId, Membership } from "../../../consensus/raft/types.ts";
-import { sizeOfLog } from "../../../consensus/storage/damaged_log.ts";
-import { causeOfRefusal, isDiskFull } from "../../../consensus/storage/disk.ts";
+import { sizeOfLog } from "../../../consensus/storage/recovery/damaged_log.ts";
+import { causeOfRefusal, isDiskFull } from "../../../consensus/storage/disks/disk.ts";
 import {
   compareGroups,
   type GroupDirectory,
   type LostGroup,
-} from "../../../consensus/storage/groups.ts";
+} from "../../../consensus/storage/directory/groups.ts";
 import {
   groupDirectory,
   groupNumbers,
@@ -35,12 +35,12 @@ import {
   makeDurableDirectory,
   syncDirectoryChain,
   TEMPORARY_SUFFIX,
-} from "../../../consensus/storage/layout.ts";
-import { firstMembership, type LogSource } from "../../../consensus/storage/log_copy.ts";
+} from "../../../consensus/storage/directory/layout.ts";
+import { firstMembership, type LogSource } from "../../../consensus/storage/recovery/log_copy.ts";
 import {
   MIN_REPLICAS_PER_RECORD,
   type NewReplicaDisk,
-} from "../../../consensus/storage/new_replica_disk.ts";
+} from "../../../consensus/storage/journal/new_replica_disk.ts";
 import type { LogDirectory, LogStore } from "../../../consensus/storage/store.ts";
 import { NO_MEMBERS } from "../../../consensus/raft/membership.ts";
 import {

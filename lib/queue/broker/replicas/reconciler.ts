@@ -13,7 +13,7 @@ import { sleep, TIME_SLICE_MS } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
 import type { PeriodicTask } from "../../../base/async/periodic.ts";
-import type { IdleMode } from "../../../consensus/multiraft/idle_mode.ts";
+import type { IdleMode } from "../../../consensus/multiraft/idle/idle_mode.ts";
 import { type AssignedReplica, type Assignments, COORDINATOR_TOPIC } from "../../protocol/mod.ts";
 import { votersOf } from "../../protocol/cluster/voters.ts";
 import type { Membership, RaftStatus, ReplicaId } from "../../../consensus/raft/types.ts";

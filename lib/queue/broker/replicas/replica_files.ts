@@ -7,17 +7,17 @@
 import { type ErrorCode, toTrilogError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
 import type { Membership } from "../../../consensus/raft/types.ts";
-import { type Disk, unlessInUse } from "../../../consensus/storage/disk.ts";
-import type { DataDirectory } from "../../../consensus/storage/identity.ts";
+import { type Disk, unlessInUse } from "../../../consensus/storage/disks/disk.ts";
+import type { DataDirectory } from "../../../consensus/storage/directory/identity.ts";
 import {
   GROUPS_DIRECTORY,
   HOSTING_FILE,
   joinPath,
   makeDurableDirectory,
   nextSetAsideDirectory,
-} from "../../../consensus/storage/layout.ts";
-import { raiseFirstReleaseTerm } from "../../../consensus/storage/first_terms.ts";
-import { listSegments } from "../../../consensus/storage/segment_chain.ts";
+} from "../../../consensus/storage/directory/layout.ts";
+import { raiseFirstReleaseTerm } from "../../../consensus/storage/directory/first_terms.ts";
+import { listSegments } from "../../../consensus/storage/recovery/segment_chain.ts";
 import { openSegmentLog } from "../../../consensus/storage/segment_log.ts";
 import type { LogDirectory, LogStore } from "../../../consensus/storage/store.ts";
 import {

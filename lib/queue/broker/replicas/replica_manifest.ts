@@ -63,7 +63,7 @@ import * as t from "../../../base/encoding/codec.ts";
 import { unpack } from "../../../base/encoding/msgpack.ts";
 import { packStandard } from "../../../base/encoding/standard_msgpack.ts";
 import type { LogId } from "../../../consensus/raft/types.ts";
-import type { Disk } from "../../../consensus/storage/disk.ts";
+import type { Disk } from "../../../consensus/storage/disks/disk.ts";
 import {
   encodeChecked,
   Magic,
@@ -71,7 +71,7 @@ import {
   replaceFile,
 } from "../../../consensus/storage/file_format.ts";
 import { partitionFields } from "../../protocol/method.ts";
-import { HOSTING_FILE, joinPath } from "../../../consensus/storage/layout.ts";
+import { HOSTING_FILE, joinPath } from "../../../consensus/storage/directory/layout.ts";
 import { OFFSET_RANGES_LEVEL, WORKFLOWS_LEVEL } from "../../../base/levels.ts";
 
 export type HostingState = "open" | "quarantined" | "deleting";
@@ -98,7 +98,7 @@ const manifestRecord = t.record({
   assignedVersion: t.whole,
   /**
    * The point in the log after which this replica may participate in its Raft group (see
-   * `lib/consensus/multiraft/rejoin_fence.ts`). Both numbers are zero if there is no such
+   * `lib/consensus/multiraft/repair/rejoin_fence.ts`). Both numbers are zero if there is no such
    * restriction.
    */
   rejoinFence: t.record<LogId>({ index: t.whole, term: t.whole }),

@@ -29,7 +29,7 @@ import type { ServedReplica } from "../../replica/served_replica.ts";
 import { CoordinatorPartition } from "../../coordinator/service/coordinator_partition.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { assert } from "../../../base/assert.ts";
-import { StateReader } from "../../../consensus/multiraft/state_stream.ts";
+import { StateReader } from "../../../consensus/multiraft/snapshots/state_stream.ts";
 import type { Access } from "../../access/access.ts";
 import type { StoreHosting } from "./store_hosting.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";

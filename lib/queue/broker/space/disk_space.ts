@@ -9,9 +9,9 @@ import type { Logger } from "../../../base/logging/logger.ts";
 import { metric } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
-import type { DiskReport } from "../../../consensus/net/disk_report.ts";
-import type { Disk } from "../../../consensus/storage/disk.ts";
-import { SpareDisk } from "../../../consensus/storage/spare_disk.ts";
+import type { DiskReport } from "../../../consensus/net/reports/disk_report.ts";
+import type { Disk } from "../../../consensus/storage/disks/disk.ts";
+import { SpareDisk } from "../../../consensus/storage/disks/spare_disk.ts";
 import { type DiskUsage, SPARE_SHARE, UNKNOWN_USAGE } from "../../protocol/cluster/disk_room.ts";
 import type { Marks } from "../../../base/marks.ts";
 

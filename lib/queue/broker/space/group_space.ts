@@ -5,10 +5,10 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
-import { SIGNIFICANT_ROOM_BYTES } from "../../../consensus/net/disk_report.ts";
+import { SIGNIFICANT_ROOM_BYTES } from "../../../consensus/net/reports/disk_report.ts";
 import { quorumValue } from "../../../consensus/raft/quorum.ts";
 import { type Entry, EntryKind, type ReplicaId } from "../../../consensus/raft/types.ts";
-import { tryWrite } from "../../../consensus/storage/disk.ts";
+import { tryWrite } from "../../../consensus/storage/disks/disk.ts";
 import { commandKindOf, type PartitionCommand } from "../../partition/commands.ts";
 import { isWorthATrim } from "../../partition/retention_plan.ts";
 import type { ReplicaSpace } from "../../replica/replica_space.ts";

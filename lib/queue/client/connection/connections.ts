@@ -6,12 +6,16 @@
 import type { TrilogError } from "../../../base/errors.ts";
 import type { Random } from "../../../base/prng.ts";
 import type { Clock } from "../../../base/time/clock.ts";
-import { newCounters } from "../../../consensus/net/counters.ts";
-import { clientPolicy } from "../../../consensus/net/handshake.ts";
-import { type Credential, tokenCredential, userCredential } from "../../../consensus/net/keys.ts";
-import { MappedRpcClient } from "../../../consensus/net/mapped_client.ts";
+import { newCounters } from "../../../consensus/net/reports/counters.ts";
+import { clientPolicy } from "../../../consensus/net/handshake/handshake.ts";
+import {
+  type Credential,
+  tokenCredential,
+  userCredential,
+} from "../../../consensus/net/handshake/keys.ts";
+import { MappedRpcClient } from "../../../consensus/net/addresses/mapped_client.ts";
 import type { RpcClient } from "../../../consensus/net/rpc_client.ts";
-import { TlsSockets } from "../../../consensus/net/tls.ts";
+import { TlsSockets } from "../../../consensus/net/tls/tls.ts";
 import type { ClientOptions } from "../client_options.ts";
 import { publicAddressOf } from "./public_addresses.ts";
 

@@ -3,7 +3,7 @@
  * cluster's network.
  */
 
-import type { PublicAddressLookup } from "../../../consensus/net/mapped_client.ts";
+import type { PublicAddressLookup } from "../../../consensus/net/addresses/mapped_client.ts";
 import { callMethod } from "../../protocol/calls.ts";
 import { metadataMethod } from "../../protocol/mod.ts";
 

@@ -7,7 +7,7 @@ import { errorFromWire, toTrilogError, TrilogError } from "../../../base/errors.
 import { limits } from "../../../base/limits.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { withTimeout } from "../../../base/async/retry.ts";
-import { readWireError } from "../../../consensus/net/handshake.ts";
+import { readWireError } from "../../../consensus/net/handshake/handshake.ts";
 import { type Outcome, TurnBatches } from "../../../consensus/node/turn_batches.ts";
 import {
   COORDINATOR_TOPIC,

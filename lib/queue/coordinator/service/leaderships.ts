@@ -2,7 +2,7 @@
 
 import { type Clock, withWallTime } from "../../../base/time/clock.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
-import { backdatedCommands } from "../../../consensus/multiraft/backdated_entries.ts";
+import { backdatedCommands } from "../../../consensus/multiraft/time/backdated_entries.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import type { Access } from "../../access/access.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";

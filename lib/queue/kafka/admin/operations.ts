@@ -3,8 +3,8 @@
  * leader elections, the managers' quorum and active producers.
  */
 
-import { parseAddress } from "../../../consensus/net/address.ts";
-import { announcedAddress } from "../../../consensus/net/client_origin.ts";
+import { parseAddress } from "../../../consensus/net/addresses/address.ts";
+import { announcedAddress } from "../../../consensus/net/addresses/client_origin.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,

@@ -9,8 +9,11 @@
 import { BackgroundTasks } from "../../../base/async/background_tasks.ts";
 import { isTemporary, TrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
-import { parseAddress } from "../../../consensus/net/address.ts";
-import { announcedAddress, type ClientOrigin } from "../../../consensus/net/client_origin.ts";
+import { parseAddress } from "../../../consensus/net/addresses/address.ts";
+import {
+  announcedAddress,
+  type ClientOrigin,
+} from "../../../consensus/net/addresses/client_origin.ts";
 import {
   type BrokerMetadata,
   type ClusterMetadata,

@@ -4,7 +4,7 @@
  */
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
-import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
+import type { ClientOrigin } from "../../../consensus/net/addresses/client_origin.ts";
 import { GROUP_MIGRATION_LEVEL } from "../../../base/levels.ts";
 import { delegatedPartitions, requesterOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";

@@ -8,7 +8,7 @@ import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { Retry } from "../../../base/async/retry.ts";
-import { formatAddress } from "../../../consensus/net/address.ts";
+import { formatAddress } from "../../../consensus/net/addresses/address.ts";
 import type { Sockets } from "../../../consensus/net/socket.ts";
 import { kafkaError } from "../wire/error_codes.ts";
 import {

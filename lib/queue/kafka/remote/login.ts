@@ -5,8 +5,8 @@
 
 import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { MIN_ITERATIONS } from "../../../consensus/net/credentials.ts";
-import { MAX_ITERATIONS, PasswordKeys } from "../../../consensus/net/scram.ts";
+import { MIN_ITERATIONS } from "../../../consensus/net/handshake/credentials.ts";
+import { MAX_ITERATIONS, PasswordKeys } from "../../../consensus/net/handshake/scram.ts";
 import { kafkaError } from "../wire/error_codes.ts";
 import type { DecodedKafkaResponse, KafkaRequestInput } from "../messages/mod.ts";
 

@@ -9,8 +9,8 @@ import {
   isUpToDate,
   type Principal,
   type UserDirectory,
-} from "../../../consensus/net/credentials.ts";
-import { withDelayedRefusal } from "../../../consensus/net/login_attempts.ts";
+} from "../../../consensus/net/handshake/credentials.ts";
+import { withDelayedRefusal } from "../../../consensus/net/handshake/login_attempts.ts";
 import { kafkaError } from "../wire/error_codes.ts";
 import { mechanisms, type SaslExchange, type SaslOptions } from "./sasl.ts";
 

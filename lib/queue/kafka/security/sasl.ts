@@ -5,15 +5,18 @@
  */
 
 import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
-import { isCurrentVerifier, type UserDirectory } from "../../../consensus/net/credentials.ts";
-import type { LoginChecker } from "../../../consensus/net/login_attempts.ts";
+import {
+  isCurrentVerifier,
+  type UserDirectory,
+} from "../../../consensus/net/handshake/credentials.ts";
+import type { LoginChecker } from "../../../consensus/net/handshake/login_attempts.ts";
 import {
   fakeChallenge,
   isClientProof,
   isPassword,
   type ScramHash,
   serverSignature,
-} from "../../../consensus/net/scram.ts";
+} from "../../../consensus/net/handshake/scram.ts";
 import { kafkaError, KafkaRefusal } from "../wire/error_codes.ts";
 
 /**

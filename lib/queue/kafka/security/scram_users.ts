@@ -10,8 +10,8 @@ import {
   MIN_ITERATIONS,
   type UserVerifiers,
   type Verifier,
-} from "../../../consensus/net/credentials.ts";
-import { hmac } from "../../../consensus/net/keys.ts";
+} from "../../../consensus/net/handshake/credentials.ts";
+import { hmac } from "../../../consensus/net/handshake/keys.ts";
 import {
   disabledVerifier,
   isDisabledVerifier,
@@ -19,7 +19,7 @@ import {
   SALT_BYTES,
   saltedVerifier,
   type ScramHash,
-} from "../../../consensus/net/scram.ts";
+} from "../../../consensus/net/handshake/scram.ts";
 import {
   addUserMethod,
   removeUserMethod,

@@ -21,7 +21,7 @@ export interface DiskUsage {
 
 export const UNKNOWN_USAGE: DiskUsage = { usedBytes: null, freeBytes: null };
 
-/** The space that a replica takes besides its log, mostly for its reserve (`storage/reserve.ts`). */
+/** The space that a replica takes besides its log, mostly for its reserve (`storage/disks/reserve.ts`). */
 const REPLICA_OVERHEAD_BYTES = 40 * 1024;
 /** Beyond its first few mebibytes, a spare file takes at most this fraction of the stored bytes. */
 export const SPARE_SHARE = 1 / 3;

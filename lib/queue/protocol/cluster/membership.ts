@@ -114,7 +114,7 @@ const assignedReplica = t.record({
   /**
    * The last known leader term. `membershipIndex` is the index of the latest membership that is
    * known to be committed. An empty replica ignores senders that are behind this term or this index
-   * (see `lib/consensus/multiraft/rejoin_fence.ts`).
+   * (see `lib/consensus/multiraft/repair/rejoin_fence.ts`).
    */
   leaderTerm: t.whole,
   membershipIndex: t.whole,

@@ -10,7 +10,7 @@ import type { Broker } from "../../../queue/broker/broker.ts";
 import { MetadataMachine } from "../../../queue/metadata/machine.ts";
 import type { Node, NodeOptions } from "../../../consensus/node/node.ts";
 import type { ProcessOptions } from "../../../consensus/multiraft/process.ts";
-import { SyncTimes, TimedDisk } from "../../../consensus/storage/timed_disk.ts";
+import { SyncTimes, TimedDisk } from "../../../consensus/storage/disks/timed_disk.ts";
 import { startBroker } from "../../../server/broker.ts";
 import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
 import { type ManagerSettings, startManager } from "../../../server/manager.ts";

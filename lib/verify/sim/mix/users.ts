@@ -2,8 +2,11 @@
 
 import { utf8 } from "../../../base/encoding/bytes.ts";
 import type { Prng } from "../../../base/prng.ts";
-import { MIN_ITERATIONS, type UserVerifiers } from "../../../consensus/net/credentials.ts";
-import { verifiersOf } from "../../../consensus/net/scram.ts";
+import {
+  MIN_ITERATIONS,
+  type UserVerifiers,
+} from "../../../consensus/net/handshake/credentials.ts";
+import { verifiersOf } from "../../../consensus/net/handshake/scram.ts";
 import { addUserMethod, type Grant } from "../../../queue/protocol/mod.ts";
 import type { UserPlan } from "./plan.ts";
 import type { Session } from "./session.ts";

@@ -1,7 +1,7 @@
 /** This module lists the permission rows for the actions of SQS. They act on the queue `inbox`. */
 
 import { assertEquals } from "@std/assert";
-import { clientToken, clusterKeys } from "../../../../lib/consensus/net/keys.ts";
+import { clientToken, clusterKeys } from "../../../../lib/consensus/net/handshake/keys.ts";
 import { secretKeyOf } from "../../../../lib/queue/access/secret_keys.ts";
 import type { ActionName, Input, Output } from "../../../../lib/queue/sqs/action.ts";
 import { jsonRequest, signed, urlOf } from "../../sqs/requests.ts";

@@ -3,8 +3,8 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
-import type { Principal } from "../../../../lib/consensus/net/credentials.ts";
-import { verifiersOf } from "../../../../lib/consensus/net/scram.ts";
+import type { Principal } from "../../../../lib/consensus/net/handshake/credentials.ts";
+import { verifiersOf } from "../../../../lib/consensus/net/handshake/scram.ts";
 import { loginHandlers } from "../../../../lib/queue/kafka/gateway.ts";
 import { logIn, type LoginConnection } from "../../../../lib/queue/kafka/remote/login.ts";
 import { loginAgainst } from "../peer.ts";

@@ -7,7 +7,7 @@ import { Prng } from "../../../../lib/base/prng.ts";
 import { quickDisk, SimDisk } from "../../../../lib/verify/sim/disk.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../../lib/verify/sim/scheduler.ts";
-import type { Disk } from "../../../../lib/consensus/storage/disk.ts";
+import type { Disk } from "../../../../lib/consensus/storage/disks/disk.ts";
 import { throwsWith } from "../../../support/refusals.ts";
 
 function machine(seed = 1) {

@@ -4,7 +4,7 @@
  * restart would therefore delay every waiting job by as long as the log had been idle.
  */
 
-import { MAX_STEP_MS } from "../../../../consensus/multiraft/log_clock.ts";
+import { MAX_STEP_MS } from "../../../../consensus/multiraft/time/log_clock.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 
 const INTERVAL_MS = 5_000;

@@ -12,7 +12,7 @@ import { batched } from "../../../../base/collections/batched.ts";
 import * as t from "../../../../base/encoding/codec.ts";
 import { mixOf } from "../../../../base/encoding/mix.ts";
 import type { Packable } from "../../../../base/encoding/msgpack.ts";
-import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
+import type { StateReader } from "../../../../consensus/multiraft/snapshots/state_stream.ts";
 import { partitionOfKey } from "../../../batch/murmur2.ts";
 import { type PartitionRef, partitionRef } from "../../../protocol/coordinators.ts";
 import { bytesOfSent, contentFields } from "../../../protocol/jobs/job_messages.ts";

@@ -6,7 +6,7 @@
 import * as t from "../../../../base/encoding/codec.ts";
 import { mixOf } from "../../../../base/encoding/mix.ts";
 import type { Packable } from "../../../../base/encoding/msgpack.ts";
-import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
+import type { StateReader } from "../../../../consensus/multiraft/snapshots/state_stream.ts";
 import { receiverOf } from "../../../protocol/jobs/job_steps.ts";
 import { type StepsPage, stepsPage } from "../../../protocol/backups/step_backups.ts";
 

@@ -9,7 +9,7 @@ import * as t from "../../../../base/encoding/codec.ts";
 import { JOB_HISTORY_LEVEL } from "../../../../base/levels.ts";
 import { mixOf } from "../../../../base/encoding/mix.ts";
 import type { Packable } from "../../../../base/encoding/msgpack.ts";
-import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
+import type { StateReader } from "../../../../consensus/multiraft/snapshots/state_stream.ts";
 import { cursorAt, historyCursor, unrecordedJobs } from "../history/history_cursor.ts";
 import { isOlderThan, type RetentionTime } from "../retention_time.ts";
 import { bytesOfId, bytesOfResult, GroupResults, storedResult } from "./group_results.ts";

@@ -4,7 +4,7 @@ import { batched } from "../../../../base/collections/batched.ts";
 import * as t from "../../../../base/encoding/codec.ts";
 import { mixOf } from "../../../../base/encoding/mix.ts";
 import type { Packable } from "../../../../base/encoding/msgpack.ts";
-import type { StateReader } from "../../../../consensus/multiraft/state_stream.ts";
+import type { StateReader } from "../../../../consensus/multiraft/snapshots/state_stream.ts";
 import { hasStoredFailure, isOpen, type JobRecord, jobRecord } from "./job_record.ts";
 import { assert } from "../../../../base/assert.ts";
 

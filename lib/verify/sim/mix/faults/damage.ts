@@ -5,7 +5,7 @@
 
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
-import { GROUPS_DIRECTORY, joinPath } from "../../../../consensus/storage/layout.ts";
+import { GROUPS_DIRECTORY, joinPath } from "../../../../consensus/storage/directory/layout.ts";
 import { missingServers } from "../operator/members.ts";
 import type { Setting } from "../plan.ts";
 import { sharedAction } from "../workload.ts";

@@ -1,7 +1,7 @@
 /** This module manages the group of the workload `jobs`, through the library and HTTP. */
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
-import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/cluster_time.ts";
+import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/time/cluster_time.ts";
 import type { JobGroup } from "../../../../../queue/client/jobs/job_group.ts";
 import type { JobPage } from "../../../../../queue/client/jobs/job_types.ts";
 import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";

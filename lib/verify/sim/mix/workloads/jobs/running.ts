@@ -1,6 +1,6 @@
 /** This module runs the workload `jobs`: it supervises the workers, and brings all jobs to an end. */
 
-import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/cluster_time.ts";
+import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/time/cluster_time.ts";
 import type { Call } from "../../history.ts";
 import { afterUpgrade, keyOptionsOf } from "../../keys/settings.ts";
 import type { WorkloadPlan } from "../../plan.ts";

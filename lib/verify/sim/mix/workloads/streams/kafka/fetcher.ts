@@ -4,7 +4,7 @@
  */
 
 import { int32At, int64At } from "../../../../../../base/encoding/bytes.ts";
-import { formatAddress } from "../../../../../../consensus/net/address.ts";
+import { formatAddress } from "../../../../../../consensus/net/addresses/address.ts";
 import { BATCH_PREFIX_BYTES, field } from "../../../../../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../../../../../queue/batch/batch_reader.ts";
 import { isEmptyBatch, isMarker } from "../../../../../../queue/kafka/fetch/abort_markers.ts";

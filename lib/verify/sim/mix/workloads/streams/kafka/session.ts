@@ -5,7 +5,7 @@
 
 import { sleep } from "../../../../../../base/time/clock.ts";
 import { toTrilogError } from "../../../../../../base/errors.ts";
-import { formatAddress } from "../../../../../../consensus/net/address.ts";
+import { formatAddress } from "../../../../../../consensus/net/addresses/address.ts";
 import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
 import type {
   ApiName,

@@ -1,0 +1,65 @@
+/** This module defines the state of its disk and its memory that a process reports in its pings. */
+
+import type { Packable } from "../../../base/encoding/msgpack.ts";
+import type { TableReport } from "../../../base/load/memory_budget.ts";
+
+export interface DiskReport {
+  /** Whether the broker has no space for new messages and keys. */
+  readonly isFull: boolean;
+  /** The bytes that cleanup can still write, or `Infinity` if that is unknown. */
+  readonly roomBytes: number;
+  /** It is absent for a manager, and for a broker of an earlier release, which also ignores it. */
+  readonly memory?: MemoryReport | undefined;
+}
+
+export interface MemoryReport {
+  readonly budgetBytes: number;
+  /** The shares of the budget that are used up. A later release may add names. */
+  readonly usedUp: readonly string[];
+  /** It is empty for a broker of 0.6.0, which also ignores it. */
+  readonly tables: readonly TableReport[];
+}
+
+/** The name in {@link MemoryReport.usedUp} that stands for the memory of the whole process. */
+export const WHOLE_PROCESS = "process";
+
+/** The state that is assumed of a peer that reports nothing, such as one of an earlier release. */
+export const NO_DISK_REPORT: DiskReport = { isFull: false, roomBytes: Infinity };
+
+/**
+ * A peer is a better leader than a full process only if it has this much more room. Disks that fill
+ * up together count as full in turns, and their leaders would all move to one of them.
+ */
+export const SIGNIFICANT_ROOM_BYTES = 1024 * 1024;
+
+export function encodeDiskReport({ isFull, roomBytes, memory }: DiskReport): Packable {
+  const disk = [isFull, Number.isSafeInteger(roomBytes) ? roomBytes : null];
+  if (memory === undefined) return disk;
+  const tables = memory.tables.map((
+    one,
+  ) => [one.partition, one.epoch, one.appliedIndex, ...one.sizes]);
+  return [...disk, memory.budgetBytes, memory.usedUp, tables];
+}
+
+export function decodeDiskReport(packed: Packable | undefined): DiskReport {
+  if (!Array.isArray(packed)) return NO_DISK_REPORT;
+  const [isFull, roomBytes, budgetBytes, names, tables] = packed;
+  const hasMemory = Number.isSafeInteger(budgetBytes) && budgetBytes > 0 && Array.isArray(names);
+  return {
+    isFull: isFull === true,
+    roomBytes: typeof roomBytes === "number" ? roomBytes : Infinity,
+    ...hasMemory &&
+      { memory: { budgetBytes, usedUp: names.map(String), tables: decodeTables(tables) } },
+  };
+}
+
+function decodeTables(packed: Packable | undefined): TableReport[] {
+  if (!Array.isArray(packed)) return [];
+  return packed.filter((row) => Array.isArray(row) && row.length >= 3 && row.every(Number.isFinite))
+    .map(([partition, epoch, appliedIndex, ...sizes]) => ({
+      partition,
+      epoch,
+      appliedIndex,
+      sizes,
+    }));
+}

@@ -1,0 +1,89 @@
+/** This module wraps a disk and records the duration of its syncs as a metric. */
+
+import type { Clock } from "../../../base/time/clock.ts";
+import { limits } from "../../../base/limits.ts";
+import { Histogram } from "../../../base/metrics.ts";
+import type { Disk, DiskFile } from "./disk.ts";
+import { DiskLayer, FileLayer } from "./disk_layer.ts";
+
+interface RunningSync {
+  readonly startMs: number;
+}
+
+/** The durations of the syncs that have ended, and the time that the disk has spent in slow ones. */
+export class SyncTimes extends Histogram {
+  /** The total time for which slow syncs have blocked the process. */
+  blockedMs = 0;
+  /** The syncs in progress, oldest first. */
+  private readonly running = new Set<RunningSync>();
+  private slowMs = 0;
+  private countedUntilMs = -Infinity;
+
+  begin(startMs: number): RunningSync {
+    const sync = { startMs };
+    this.running.add(sync);
+    return sync;
+  }
+
+  end(sync: RunningSync, nowMs: number, mode: "background" | "blocking"): void {
+    const durationMs = nowMs - sync.startMs;
+    if (durationMs > limits.slowSyncMs) {
+      this.countSlowTime(nowMs);
+      if (mode === "blocking") this.blockedMs += durationMs;
+    }
+    this.running.delete(sync);
+    this.observeMs(durationMs);
+  }
+
+  /** Returns the total time during which a slow sync was running, including one that still hangs. */
+  countSlowTime(nowMs: number): number {
+    const [oldest] = this.running;
+    if (oldest !== undefined && nowMs - oldest.startMs > limits.slowSyncMs) {
+      this.slowMs += nowMs - Math.max(oldest.startMs, this.countedUntilMs);
+      this.countedUntilMs = nowMs;
+    }
+    return this.slowMs;
+  }
+}
+
+export class TimedDisk extends DiskLayer {
+  constructor(
+    disk: Disk,
+    private readonly clock: Pick<Clock, "monotonicMs">,
+    private readonly syncTimes: SyncTimes,
+  ) {
+    super(disk);
+  }
+
+  override open(path: string, mode: "read" | "write" | "create"): DiskFile {
+    return new TimedFile(super.open(path, mode), this.clock, this.syncTimes);
+  }
+}
+
+class TimedFile extends FileLayer {
+  constructor(
+    file: DiskFile,
+    private readonly clock: Pick<Clock, "monotonicMs">,
+    private readonly syncTimes: SyncTimes,
+  ) {
+    super(file);
+  }
+
+  override async sync(): Promise<void> {
+    const sync = this.syncTimes.begin(this.clock.monotonicMs());
+    try {
+      await super.sync();
+    } finally {
+      this.syncTimes.end(sync, this.clock.monotonicMs(), "background");
+    }
+  }
+
+  override syncNow(): void {
+    const sync = this.syncTimes.begin(this.clock.monotonicMs());
+    try {
+      super.syncNow();
+    } finally {
+      this.syncTimes.end(sync, this.clock.monotonicMs(), "blocking");
+    }
+  }
+}
