@@ -15,7 +15,7 @@ import type { Access } from "../queue/access/access.ts";
 import { Client } from "../queue/client/client.ts";
 import { TopicDirectory } from "../queue/client/connection/topic_directory.ts";
 import { Managers } from "../queue/client/connection/managers.ts";
-import { Admission } from "../queue/http/admission.ts";
+import { Admission } from "../queue/http/server/admission.ts";
 import { HttpApi } from "../queue/http/api.ts";
 import {
   type BodyRules,
@@ -26,7 +26,7 @@ import {
   MESSAGES_PATH,
   type RequestHead,
 } from "../queue/http/message.ts";
-import { sessionKeyOf } from "../queue/http/sessions.ts";
+import { sessionKeyOf } from "../queue/http/server/sessions.ts";
 import { metadataMethod, metricsMethod } from "../queue/protocol/mod.ts";
 import { ACTIONS } from "../queue/sqs/actions/mod.ts";
 import { isSqsRequest, isSqsSend } from "../queue/sqs/recognition.ts";

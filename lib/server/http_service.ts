@@ -6,7 +6,7 @@ import { systemClock } from "../base/time/system_clock.ts";
 import type { Sockets } from "../consensus/net/socket.ts";
 import type { Certificate } from "../consensus/net/tls/tls.ts";
 import type { HttpRequest, HttpResponse } from "../queue/http/message.ts";
-import { HttpServer, type HttpServerOptions } from "../queue/http/system_server.ts";
+import { HttpServer, type HttpServerOptions } from "../queue/http/server/system_server.ts";
 import { hostOf } from "./cluster_api.ts";
 import { MixedHttpServer } from "./mixed_http.ts";
 

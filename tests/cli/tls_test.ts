@@ -21,7 +21,7 @@ import { freePort } from "../e2e/ports.ts";
 import { findProgram } from "../support/programs.ts";
 import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { success } from "../../lib/queue/http/message.ts";
-import { HttpServer } from "../../lib/queue/http/system_server.ts";
+import { HttpServer } from "../../lib/queue/http/server/system_server.ts";
 import { type Certificate, TlsSockets } from "../../lib/consensus/net/tls/tls.ts";
 import { stubMethods, temporaryDirectory } from "../support/surroundings.ts";
 

@@ -13,9 +13,9 @@ import { LoginAttempts } from "../../lib/consensus/net/handshake/login_attempts.
 import type { Caller } from "../../lib/consensus/net/rpc_client.ts";
 import { Access } from "../../lib/queue/access/access.ts";
 import { Client } from "../../lib/queue/client/client.ts";
-import { Admission } from "../../lib/queue/http/admission.ts";
+import { Admission } from "../../lib/queue/http/server/admission.ts";
 import { HttpApi } from "../../lib/queue/http/api.ts";
-import { HttpServer } from "../../lib/queue/http/system_server.ts";
+import { HttpServer } from "../../lib/queue/http/server/system_server.ts";
 import {
   clusterStatusMethod,
   listGroupsMethod,

@@ -24,7 +24,7 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     name: "session-outlives-password",
-    file: "lib/queue/http/sessions.ts",
+    file: "lib/queue/http/server/sessions.ts",
     find: "this.mac(`${claims}.${secret}`)",
     put: "this.mac(claims)",
     breaks: "A session stays valid after its user has got a new password.",

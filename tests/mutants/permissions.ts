@@ -199,7 +199,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "stream-begins-without-id",
-    file: "lib/queue/http/streaming.ts",
+    file: "lib/queue/http/routes/streaming.ts",
     find: "${idField(cursor)}`, parts",
     put: "\\n`, parts",
     breaks: "A stream that reconnects before its first event loses messages.",

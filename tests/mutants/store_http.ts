@@ -7,7 +7,7 @@ const ROUTES = "tests/queue/http/store_routes_test.ts";
 export const storeHttpMutants: readonly Mutant[] = [
   {
     name: "http-fence-needs-no-grant",
-    file: "lib/queue/http/store_routes.ts",
+    file: "lib/queue/http/routes/store_routes.ts",
     find: "if (fence !== undefined)",
     put: "if (false)",
     breaks: "A user learns the revision of a key that it may not read.",
@@ -15,7 +15,7 @@ export const storeHttpMutants: readonly Mutant[] = [
   },
   {
     name: "watch-outlives-grant",
-    file: "lib/queue/http/store_watch.ts",
+    file: "lib/queue/http/routes/store_watch.ts",
     find: "        authorize();",
     put: "",
     breaks: "A watcher receives changes after its grant was revoked.",

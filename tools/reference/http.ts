@@ -1,11 +1,11 @@
 /** This module generates the reference of the HTTP routes from the declarations of /openapi.json. */
 
 import { groupedNumber } from "../../lib/base/text/units.ts";
-import type { Declaration } from "../../lib/queue/http/declaration.ts";
-import { type Fields, isRequired, type Rules } from "../../lib/queue/http/object_schema.ts";
-import { COMMON_FAILURES, OTHER_FAILURES } from "../../lib/queue/http/openapi.ts";
-import { SUBJECTS } from "../../lib/queue/http/reference.ts";
-import { type Components, listed } from "../../lib/queue/http/schema.ts";
+import type { Declaration } from "../../lib/queue/http/schema/declaration.ts";
+import { type Fields, isRequired, type Rules } from "../../lib/queue/http/schema/object_schema.ts";
+import { COMMON_FAILURES, OTHER_FAILURES } from "../../lib/queue/http/schema/openapi.ts";
+import { SUBJECTS } from "../../lib/queue/http/schema/reference.ts";
+import { type Components, listed } from "../../lib/queue/http/schema/schema.ts";
 import { documentedRows } from "../../tests/queue/access/table/mod.ts";
 import * as md from "./markdown.ts";
 

@@ -30,12 +30,12 @@ import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failure
 import { MAX_ATTEMPTS_PER_JOB } from "../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
 import { MIN_LEASE_MS } from "../../lib/queue/coordinator/work_groups/limits/group_settings.ts";
 import { RECORD_BYTES as RESULT_OVERHEAD_BYTES } from "../../lib/queue/coordinator/work_groups/results/group_results.ts";
-import { MAX_BATCH } from "../../lib/queue/http/declaration.ts";
+import { MAX_BATCH } from "../../lib/queue/http/schema/declaration.ts";
 import { MAX_WAIT_SECONDS } from "../../lib/queue/http/declarations/workers.ts";
-import { LONG_BODY_BYTES, MAX_VALUES } from "../../lib/queue/http/parameters.ts";
-import { MAX_BODY_CHUNKS } from "../../lib/queue/http/system_body.ts";
-import { MAX_JSON_DEPTH } from "../../lib/queue/http/schema.ts";
-import { LARGE_BYTES } from "../../lib/queue/http/system_server.ts";
+import { LONG_BODY_BYTES, MAX_VALUES } from "../../lib/queue/http/schema/parameters.ts";
+import { MAX_BODY_CHUNKS } from "../../lib/queue/http/server/system_body.ts";
+import { MAX_JSON_DEPTH } from "../../lib/queue/http/schema/schema.ts";
+import { LARGE_BYTES } from "../../lib/queue/http/server/system_server.ts";
 import { MAX_POLICY_CHARACTERS } from "../../lib/queue/sqs/actions/queue_attributes.ts";
 import { MAX_PARAMETERS } from "../../lib/queue/sqs/form.ts";
 import {

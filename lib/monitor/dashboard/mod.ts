@@ -8,7 +8,7 @@ import type { Client } from "../../queue/client/client.ts";
 import { groupProgress } from "../../queue/client/consumer/group_offsets.ts";
 import { ownHistoryTopics } from "../../queue/client/jobs/group_configuration.ts";
 import { publicSettingsOf } from "../../queue/client/jobs/job_group_options.ts";
-import { EVENT_STREAM_HEADERS } from "../../queue/http/event_stream.ts";
+import { EVENT_STREAM_HEADERS } from "../../queue/http/routes/event_stream.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import {
   auditMethod,

@@ -16,8 +16,13 @@ import { ClusterStoreBackend, isStoreMissing } from "../../queue/client/store/kv
 import { prefixBytes } from "../../queue/client/store/kv_values.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import type { JsonFields } from "../../queue/http/message.ts";
-import { cursorAfter, expiryText, keyFields, keyOfCursor } from "../../queue/http/store_fields.ts";
-import { authorizedRead } from "../../queue/http/store_routes.ts";
+import {
+  cursorAfter,
+  expiryText,
+  keyFields,
+  keyOfCursor,
+} from "../../queue/http/routes/store_fields.ts";
+import { authorizedRead } from "../../queue/http/routes/store_routes.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../queue/protocol/mod.ts";
 import type { OutlineItem } from "../../queue/protocol/store_format.ts";
 import { contains, type KeyRange, readableRanges } from "./key_ranges.ts";

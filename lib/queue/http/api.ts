@@ -5,27 +5,27 @@
 
 import { limits } from "../../base/limits.ts";
 import type { KeyValueStore } from "../client/store/kv_types.ts";
-import { clusterHandlers } from "./cluster.ts";
-import type { Declaration, Declarations } from "./declaration.ts";
+import { clusterHandlers } from "./routes/cluster.ts";
+import type { Declaration, Declarations } from "./schema/declaration.ts";
 import type { ApiClient, Exchange, Handlers, Route } from "./exchange.ts";
-import { searchHandlers } from "./search_routes.ts";
-import { resultHandlers } from "./result_routes.ts";
-import { stepHandlers } from "./step_routes.ts";
-import { groupHandlers } from "./group_routes.ts";
-import { jobHistoryHandlers } from "./job_history_routes.ts";
-import { jobLogHandlers } from "./job_log_routes.ts";
+import { searchHandlers } from "./routes/search_routes.ts";
+import { resultHandlers } from "./routes/result_routes.ts";
+import { stepHandlers } from "./routes/step_routes.ts";
+import { groupHandlers } from "./routes/group_routes.ts";
+import { jobHistoryHandlers } from "./routes/job_history_routes.ts";
+import { jobLogHandlers } from "./routes/job_log_routes.ts";
 import { type HttpResponse, success, text } from "./message.ts";
-import { messageHandlers } from "./message_routes.ts";
-import { type Observation, observationHandlers } from "./observation.ts";
-import { openApiDocument } from "./openapi.ts";
-import { REFERENCE, type RouteName, ROUTES, SUBJECTS } from "./reference.ts";
+import { messageHandlers } from "./routes/message_routes.ts";
+import { type Observation, observationHandlers } from "./routes/observation.ts";
+import { openApiDocument } from "./schema/openapi.ts";
+import { REFERENCE, type RouteName, ROUTES, SUBJECTS } from "./schema/reference.ts";
 import { HttpRouter, type HttpRouterOptions } from "./router.ts";
-import { rerunHandlers } from "./rerun_routes.ts";
-import { scheduleHandlers } from "./schedule_routes.ts";
-import { type ServedStore, storeHandlers } from "./store_routes.ts";
-import { topicHandlers } from "./topic_routes.ts";
-import { longPollMs, workHandlers } from "./work_routes.ts";
-import { withQueueRefusals } from "./queue_refusals.ts";
+import { rerunHandlers } from "./routes/rerun_routes.ts";
+import { scheduleHandlers } from "./routes/schedule_routes.ts";
+import { type ServedStore, storeHandlers } from "./routes/store_routes.ts";
+import { topicHandlers } from "./routes/topic_routes.ts";
+import { longPollMs, workHandlers } from "./routes/work_routes.ts";
+import { withQueueRefusals } from "./routes/queue_refusals.ts";
 
 type DerivedOptions = "clock" | "newIdentity" | "routes";
 

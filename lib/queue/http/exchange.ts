@@ -8,9 +8,9 @@ import type { Managers } from "../client/connection/managers.ts";
 import type { ClusterMetadata, TopicMetadata } from "../protocol/mod.ts";
 import type { PartitionRequests } from "../client/connection/access.ts";
 import type { Principal } from "../access/access.ts";
-import type { InputOf } from "./declaration.ts";
+import type { InputOf } from "./schema/declaration.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
-import type { Parameters } from "./parameters.ts";
+import type { Parameters } from "./schema/parameters.ts";
 
 /** The part of a `Client` that the API uses. Tests wrap it to inject faults. */
 export interface ApiClient extends Pick<PartitionRequests, "clock" | "partitionRequest"> {

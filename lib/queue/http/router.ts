@@ -13,10 +13,10 @@ import { AuthenticatedLogin } from "../../consensus/net/handshake/credentials.ts
 import { withDelayedRefusal } from "../../consensus/net/handshake/login_attempts.ts";
 import type { Principal } from "../access/access.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
-import { type Admission, lacksUsers } from "./admission.ts";
-import { checkChange, checkHost } from "./browsers.ts";
-import { namesOtherCluster, OtherClusterRefusals, withCluster } from "./cluster_header.ts";
-import { keptAlive } from "./event_stream.ts";
+import { type Admission, lacksUsers } from "./server/admission.ts";
+import { checkChange, checkHost } from "./server/browsers.ts";
+import { namesOtherCluster, OtherClusterRefusals, withCluster } from "./server/cluster_header.ts";
+import { keptAlive } from "./routes/event_stream.ts";
 import type { Exchange, Route } from "./exchange.ts";
 import {
   failure,
@@ -27,9 +27,9 @@ import {
   success,
   wrongMethod,
 } from "./message.ts";
-import { Parameters } from "./parameters.ts";
-import { RoutePath } from "./route_paths.ts";
-import { Sessions } from "./sessions.ts";
+import { Parameters } from "./schema/parameters.ts";
+import { RoutePath } from "./schema/route_paths.ts";
+import { Sessions } from "./server/sessions.ts";
 import { labelledMetric } from "../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../base/metrics.ts";
 

@@ -18,7 +18,7 @@ import {
 } from "../protocol/registrations/manager_methods.ts";
 import { type ApiClient, type Exchange, topicOf } from "../http/exchange.ts";
 import { RecentMap } from "../../base/collections/lru.ts";
-import { RequestHash } from "../http/identities.ts";
+import { RequestHash } from "../http/routes/identities.ts";
 import { type HttpResponse, success } from "../http/message.ts";
 
 /** A registration, with the id and topic that the request named. */

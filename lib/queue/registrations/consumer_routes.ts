@@ -15,7 +15,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
 import { limits } from "../../base/limits.ts";
 import { RecentMap } from "../../base/collections/lru.ts";
-import { messageFields } from "../http/message_fields.ts";
+import { messageFields } from "../http/routes/message_fields.ts";
 import type { Method } from "../protocol/mod.ts";
 import {
   consumerPositionMethod,
@@ -29,7 +29,7 @@ import {
 } from "../protocol/registrations/manager_methods.ts";
 import type { PartitionRequest } from "../client/connection/access.ts";
 import type { ApiClient, Exchange } from "../http/exchange.ts";
-import { RequestHash } from "../http/identities.ts";
+import { RequestHash } from "../http/routes/identities.ts";
 import { type HttpResponse, success } from "../http/message.ts";
 import { type Registered, type Registrations } from "./cache.ts";
 

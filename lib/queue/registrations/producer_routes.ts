@@ -6,7 +6,7 @@ import { RecentMap } from "../../base/collections/lru.ts";
 import { sendOneMessage } from "../client/producer/one_message.ts";
 import { unregisterMethod } from "../protocol/registrations/manager_methods.ts";
 import type { ApiClient, Exchange } from "../http/exchange.ts";
-import { RequestHash } from "../http/identities.ts";
+import { RequestHash } from "../http/routes/identities.ts";
 import { success } from "../http/message.ts";
 import { type Registered, type Registrations } from "./cache.ts";
 

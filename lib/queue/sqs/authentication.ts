@@ -5,7 +5,7 @@ import { RecentMap } from "../../base/collections/lru.ts";
 import { awaitsFirstUsers, type UserVerifiers } from "../../consensus/net/handshake/credentials.ts";
 import type { Access, Principal } from "../access/access.ts";
 import { secretKeyOf, TOKEN_ACCESS_KEY } from "../access/secret_keys.ts";
-import { usersNotLoadedError } from "../http/admission.ts";
+import { usersNotLoadedError } from "../http/server/admission.ts";
 import { type HttpRequest } from "../http/message.ts";
 import { SqsError } from "./errors.ts";
 import { checkScope, isSignedWith, type Signature, signingKey } from "./signature.ts";

@@ -12,8 +12,8 @@ import { AuthenticatedLogin } from "../../consensus/net/handshake/credentials.ts
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import type { Client } from "../client/client.ts";
 import type { TopicDirectory } from "../client/connection/topic_directory.ts";
-import { lacksUsers } from "../http/admission.ts";
-import { checkChange, checkHost } from "../http/browsers.ts";
+import { lacksUsers } from "../http/server/admission.ts";
+import { checkChange, checkHost } from "../http/server/browsers.ts";
 import {
   type BodyRules,
   type HttpRequest,

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
 import type { ApiClient, Exchange, Route } from "../../../lib/queue/http/exchange.ts";
-import { Parameters } from "../../../lib/queue/http/parameters.ts";
+import { Parameters } from "../../../lib/queue/http/schema/parameters.ts";
 import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
 import { messagesRoute, searchRoute } from "../../../lib/monitor/dashboard/messages.ts";
 import { batchOf } from "../../queue/partition/support.ts";

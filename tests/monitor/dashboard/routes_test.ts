@@ -6,7 +6,7 @@ import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attempts.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
-import { Admission } from "../../../lib/queue/http/admission.ts";
+import { Admission } from "../../../lib/queue/http/server/admission.ts";
 import { HttpApi } from "../../../lib/queue/http/api.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import { dashboardRoutes } from "../../../lib/monitor/dashboard/mod.ts";

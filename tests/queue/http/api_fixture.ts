@@ -8,10 +8,10 @@ import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attemp
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
-import { Admission } from "../../../lib/queue/http/admission.ts";
+import { Admission } from "../../../lib/queue/http/server/admission.ts";
 import { HttpApi } from "../../../lib/queue/http/api.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
-import type { Observation } from "../../../lib/queue/http/observation.ts";
+import type { Observation } from "../../../lib/queue/http/routes/observation.ts";
 import { alterTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/options.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";

@@ -7,8 +7,8 @@ import { assert, assertAlmostEquals, assertEquals, assertStringIncludes } from "
 import { ClientClosedError, type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { FIRST_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import type { Declaration } from "../../../lib/queue/http/declaration.ts";
-import { REFERENCE, type RouteName, ROUTES } from "../../../lib/queue/http/reference.ts";
+import type { Declaration } from "../../../lib/queue/http/schema/declaration.ts";
+import { REFERENCE, type RouteName, ROUTES } from "../../../lib/queue/http/schema/reference.ts";
 import { Api } from "./api_fixture.ts";
 
 Deno.test("an unknown path gets 404, and an unsupported method gets 405 with the allowed methods", async () => {

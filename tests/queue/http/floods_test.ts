@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { type Closable, Connections } from "../../../lib/queue/http/connections.ts";
+import { type Closable, Connections } from "../../../lib/queue/http/server/connections.ts";
 import { type HttpRequest, text } from "../../../lib/queue/http/message.ts";
 import { listening } from "./listening.ts";
 

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertNotEquals, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { batchResponse } from "../../../lib/queue/http/batches.ts";
+import { batchResponse } from "../../../lib/queue/http/routes/batches.ts";
 import { RestWorld, SEND, WORK } from "./rest_world.ts";
 
 const GROUP = "/groups/senders";

@@ -1,7 +1,7 @@
 /** This module starts HTTP servers for tests. */
 
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
-import { HttpServer } from "../../../lib/queue/http/system_server.ts";
+import { HttpServer } from "../../../lib/queue/http/server/system_server.ts";
 
 type Options = Parameters<typeof HttpServer.listen>[0];
 

@@ -2,7 +2,12 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { isValidName } from "../../../lib/base/limits.ts";
-import { base64, millisecondsOf, name, type Schema } from "../../../lib/queue/http/schema.ts";
+import {
+  base64,
+  millisecondsOf,
+  name,
+  type Schema,
+} from "../../../lib/queue/http/schema/schema.ts";
 import { Api } from "./api_fixture.ts";
 import type { Fields } from "./rest_world.ts";
 

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { Parameters } from "../../../lib/queue/http/parameters.ts";
-import { ROUTES } from "../../../lib/queue/http/reference.ts";
+import { Parameters } from "../../../lib/queue/http/schema/parameters.ts";
+import { ROUTES } from "../../../lib/queue/http/schema/reference.ts";
 import { codeOf, throwsWith } from "../../support/refusals.ts";
 
 function of(query: string, body: string | Uint8Array = ""): Parameters {

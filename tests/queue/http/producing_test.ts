@@ -10,7 +10,7 @@ import {
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
 import type { ApiClient, Exchange } from "../../../lib/queue/http/exchange.ts";
-import { Parameters } from "../../../lib/queue/http/parameters.ts";
+import { Parameters } from "../../../lib/queue/http/schema/parameters.ts";
 import { Registrations } from "../../../lib/queue/registrations/cache.ts";
 import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { MAX_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";

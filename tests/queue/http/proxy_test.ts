@@ -5,8 +5,8 @@ import { limits } from "../../../lib/base/limits.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attempts.ts";
 import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
-import { Admission } from "../../../lib/queue/http/admission.ts";
-import { sessionKeyOf, Sessions } from "../../../lib/queue/http/sessions.ts";
+import { Admission } from "../../../lib/queue/http/server/admission.ts";
+import { sessionKeyOf, Sessions } from "../../../lib/queue/http/server/sessions.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { Api } from "./api_fixture.ts";
 

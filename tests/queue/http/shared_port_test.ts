@@ -7,8 +7,8 @@ import { limits } from "../../../lib/base/limits.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
-import { HttpServer } from "../../../lib/queue/http/system_server.ts";
-import { HttpAdapter } from "../../../lib/queue/http/system_stream.ts";
+import { HttpServer } from "../../../lib/queue/http/server/system_server.ts";
+import { HttpAdapter } from "../../../lib/queue/http/server/system_stream.ts";
 import { newClient, RawSocket, TestNode, until } from "../../consensus/net/helpers.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 

@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import type { ApiClient, Exchange } from "../../../lib/queue/http/exchange.ts";
-import { Parameters } from "../../../lib/queue/http/parameters.ts";
-import { stream } from "../../../lib/queue/http/streaming.ts";
+import { Parameters } from "../../../lib/queue/http/schema/parameters.ts";
+import { stream } from "../../../lib/queue/http/routes/streaming.ts";
 import { FakeProcess, World } from "../client/consumer_world.ts";
 
 Deno.test("a stream returns a topic's messages, and resumes after the last event id that a browser sends", async () => {

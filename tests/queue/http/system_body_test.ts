@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { Readable } from "node:stream";
-import { bodyOf } from "../../../lib/queue/http/system_body.ts";
+import { bodyOf } from "../../../lib/queue/http/server/system_body.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 
 Deno.test("no listener of a request keeps its body, because an idle connection may keep the request", async () => {

@@ -1,7 +1,7 @@
 /** This test starts a program while the managers have no majority and the brokers run. */
 
 import { assertEquals } from "@std/assert";
-import { topicHandlers } from "../../../lib/queue/http/topic_routes.ts";
+import { topicHandlers } from "../../../lib/queue/http/routes/topic_routes.ts";
 import { failure, scenario } from "./scenario.ts";
 
 const settings = { deadLetters: "dead", history: true };

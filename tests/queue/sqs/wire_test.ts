@@ -8,7 +8,7 @@ import {
   TrilogError,
 } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { type Closable, Connections } from "../../../lib/queue/http/connections.ts";
+import { type Closable, Connections } from "../../../lib/queue/http/server/connections.ts";
 import { noSuchQueueError } from "../../../lib/queue/sqs/errors.ts";
 import { isSqsRequest } from "../../../lib/queue/sqs/recognition.ts";
 import { listening } from "../http/listening.ts";

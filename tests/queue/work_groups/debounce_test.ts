@@ -15,7 +15,7 @@ import {
   jobCountsMethod,
   jobStatusMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { resultFields, statusFields } from "../../../lib/queue/http/job_fields.ts";
+import { resultFields, statusFields } from "../../../lib/queue/http/routes/job_fields.ts";
 import { resultLines, statusObject } from "../../../lib/cli/job/job_view.ts";
 import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";

@@ -1,8 +1,8 @@
 /** PURE. This module declares the routes for the API itself, for servers and for monitoring. */
 
-import { confirmation, type Declarations } from "../declaration.ts";
-import { allOptional, optional, record, required } from "../object_schema.ts";
-import { flag, list, map, nullable, text, whole } from "../schema.ts";
+import { confirmation, type Declarations } from "../schema/declaration.ts";
+import { allOptional, optional, record, required } from "../schema/object_schema.ts";
+import { flag, list, map, nullable, text, whole } from "../schema/schema.ts";
 
 export const stale = optional(flag, "Lets any manager answer from its own, possibly old, state.");
 const brokerName = required(text, "The name of the broker.");

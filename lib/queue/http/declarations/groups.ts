@@ -11,8 +11,15 @@ import {
   offsetField,
   partitionField,
   topicField,
-} from "../declaration.ts";
-import { allOptional, object, optional, record, required, withDefault } from "../object_schema.ts";
+} from "../schema/declaration.ts";
+import {
+  allOptional,
+  object,
+  optional,
+  record,
+  required,
+  withDefault,
+} from "../schema/object_schema.ts";
 import {
   flag,
   integer,
@@ -26,7 +33,7 @@ import {
   topicName,
   whole,
   word,
-} from "../schema.ts";
+} from "../schema/schema.ts";
 import { addressField, delay, jobAddress, jobId, priority, storedContent } from "./messages.ts";
 import { anyJson, idField, start } from "./workers.ts";
 

@@ -1,9 +1,9 @@
 /** PURE. This module declares the route that returns all that is stored about one job. */
 
 import { DETAILS_STATES } from "../../protocol/jobs/job_history.ts";
-import type { Declarations } from "../declaration.ts";
-import { record, required } from "../object_schema.ts";
-import { flag, list, text, time, whole, word } from "../schema.ts";
+import type { Declarations } from "../schema/declaration.ts";
+import { record, required } from "../schema/object_schema.ts";
+import { flag, list, text, time, whole, word } from "../schema/schema.ts";
 import { oneJob } from "./results.ts";
 import { foundJob } from "./search.ts";
 import { timeline } from "./steps.ts";

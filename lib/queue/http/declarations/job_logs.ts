@@ -1,8 +1,8 @@
 /** PURE. This module declares the route with which workers store the log lines of jobs. */
 
-import { type Declarations, groupField, MAX_BATCH, topicField } from "../declaration.ts";
-import { object, optional, required } from "../object_schema.ts";
-import { flag, integer, list, rawText, textOr, whole } from "../schema.ts";
+import { type Declarations, groupField, MAX_BATCH, topicField } from "../schema/declaration.ts";
+import { object, optional, required } from "../schema/object_schema.ts";
+import { flag, integer, list, rawText, textOr, whole } from "../schema/schema.ts";
 import { jobAddress, requestId } from "./messages.ts";
 
 // Invalid Unicode is accepted, because one such line must not lose the others of its request.

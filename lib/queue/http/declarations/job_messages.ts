@@ -1,8 +1,8 @@
 /** PURE. This module declares the messages and children that a job sends in an HTTP request. */
 
 import { MAX_SENT_MESSAGES } from "../../protocol/jobs/job_messages.ts";
-import { object, optional, required } from "../object_schema.ts";
-import { list, topicName } from "../schema.ts";
+import { object, optional, required } from "../schema/object_schema.ts";
+import { list, topicName } from "../schema/schema.ts";
 import { content, delay, jobId, ONE_BODY } from "./messages.ts";
 
 const fields = {

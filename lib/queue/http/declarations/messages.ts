@@ -9,8 +9,15 @@ import {
   offsetField,
   partitionField,
   topicField,
-} from "../declaration.ts";
-import { allOptional, object, optional, record, required, withDefault } from "../object_schema.ts";
+} from "../schema/declaration.ts";
+import {
+  allOptional,
+  object,
+  optional,
+  record,
+  required,
+  withDefault,
+} from "../schema/object_schema.ts";
 import {
   base64,
   flag,
@@ -25,7 +32,7 @@ import {
   text,
   textOr,
   word,
-} from "../schema.ts";
+} from "../schema/schema.ts";
 
 export const requestId = optional(
   textOr(shortText(limits.nameCharacters), numberAsText),

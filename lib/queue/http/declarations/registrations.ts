@@ -7,9 +7,9 @@ import {
   partitionField,
   topicField,
   withAlias,
-} from "../declaration.ts";
-import { optional, required } from "../object_schema.ts";
-import { map, nullable, text, whole } from "../schema.ts";
+} from "../schema/declaration.ts";
+import { optional, required } from "../schema/object_schema.ts";
+import { map, nullable, text, whole } from "../schema/schema.ts";
 import { deliveredValue, requestId } from "./messages.ts";
 
 const newTopic = withAlias("topic_name", topicField);

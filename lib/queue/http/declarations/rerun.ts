@@ -1,9 +1,9 @@
 /** PURE. This module declares the route that runs finished jobs again. */
 
 import { RERUN_TAG, RETIREMENT_OBSTACLES } from "../../protocol/jobs/reruns.ts";
-import { type Declarations, groupField } from "../declaration.ts";
-import { optional, record, required } from "../object_schema.ts";
-import { flag, list, matching, text, whole, word } from "../schema.ts";
+import { type Declarations, groupField } from "../schema/declaration.ts";
+import { optional, record, required } from "../schema/object_schema.ts";
+import { flag, list, matching, text, whole, word } from "../schema/schema.ts";
 import { jobAddress, jobId } from "./messages.ts";
 import { searchConditions, searchOmission } from "./search.ts";
 import { reported, skipReported, warnings } from "./groups.ts";

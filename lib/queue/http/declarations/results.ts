@@ -2,9 +2,19 @@
 
 import { RESULT_OUTCOMES, STATUS_STATES } from "../../protocol/jobs/job_results.ts";
 import { MAX_LISTED_JOBS } from "../../protocol/jobs/jobs.ts";
-import { type Declarations, groupField } from "../declaration.ts";
-import { optional, record, required, withDefault } from "../object_schema.ts";
-import { flag, integer, list, nullable, seconds, text, time, whole, word } from "../schema.ts";
+import { type Declarations, groupField } from "../schema/declaration.ts";
+import { optional, record, required, withDefault } from "../schema/object_schema.ts";
+import {
+  flag,
+  integer,
+  list,
+  nullable,
+  seconds,
+  text,
+  time,
+  whole,
+  word,
+} from "../schema/schema.ts";
 import { attempt, progressField } from "./groups.ts";
 import { addressField, jobAddress, jobId } from "./messages.ts";
 import { anyJson, MAX_WAIT_SECONDS } from "./workers.ts";

@@ -1,8 +1,8 @@
 /** PURE. This module declares the routes of schedules, which send a job at recurring times. */
 
-import { confirmation, type Declarations, topicField } from "../declaration.ts";
-import { optional, record, required } from "../object_schema.ts";
-import { list, name, nullable, text, time, word } from "../schema.ts";
+import { confirmation, type Declarations, topicField } from "../schema/declaration.ts";
+import { optional, record, required } from "../schema/object_schema.ts";
+import { list, name, nullable, text, time, word } from "../schema/schema.ts";
 import { content, ONE_BODY, priority, requestId, storedContent } from "./messages.ts";
 
 const nameField = required(name, "The name of the schedule.");

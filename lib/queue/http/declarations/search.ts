@@ -6,8 +6,8 @@ import {
   MAX_FOUND_JOBS,
   SEARCHED_STATES,
 } from "../../protocol/topics/search.ts";
-import { type Declarations, groupField } from "../declaration.ts";
-import { optional, record, required, withDefault } from "../object_schema.ts";
+import { type Declarations, groupField } from "../schema/declaration.ts";
+import { optional, record, required, withDefault } from "../schema/object_schema.ts";
 import {
   flag,
   integer,
@@ -20,7 +20,7 @@ import {
   timeOrAge,
   whole,
   word,
-} from "../schema.ts";
+} from "../schema/schema.ts";
 import { attempt } from "./groups.ts";
 import { addressField, jobAddress, storedContent } from "./messages.ts";
 import { anyJson } from "./workers.ts";

@@ -3,9 +3,19 @@
 import { MAX_SENT_MESSAGES } from "../../protocol/jobs/job_messages.ts";
 import { RESULT_OUTCOMES } from "../../protocol/jobs/job_results.ts";
 import { MAX_SIGNALS, MAX_STEP_NAME_BYTES, STEP_KINDS } from "../../protocol/jobs/job_steps.ts";
-import { type Declarations, groupField, topicField } from "../declaration.ts";
-import { object, optional, record, required } from "../object_schema.ts";
-import { flag, list, nullable, seconds, shortText, text, time, whole, word } from "../schema.ts";
+import { type Declarations, groupField, topicField } from "../schema/declaration.ts";
+import { object, optional, record, required } from "../schema/object_schema.ts";
+import {
+  flag,
+  list,
+  nullable,
+  seconds,
+  shortText,
+  text,
+  time,
+  whole,
+  word,
+} from "../schema/schema.ts";
 import { newChild, sentMessages } from "./job_messages.ts";
 import { delay, requestId } from "./messages.ts";
 import { oneJob } from "./results.ts";

@@ -1,8 +1,8 @@
 /** PURE. This module declares the routes of the key-value store. */
 
 import { limits } from "../../../base/limits.ts";
-import type { Declarations } from "../declaration.ts";
-import { optional, record, required, withDefault } from "../object_schema.ts";
+import type { Declarations } from "../schema/declaration.ts";
+import { optional, record, required, withDefault } from "../schema/object_schema.ts";
 import {
   base64,
   flag,
@@ -16,7 +16,7 @@ import {
   text,
   time,
   whole,
-} from "../schema.ts";
+} from "../schema/schema.ts";
 import { requestId } from "./messages.ts";
 
 /** The maximum number of entries in one page of a list. */

@@ -1,9 +1,9 @@
 /** PURE. This module declares the routes that administer topics. */
 
 import { limits } from "../../../base/limits.ts";
-import { confirmation, type Declarations, topicField, withAlias } from "../declaration.ts";
-import { optional, required, withDefault } from "../object_schema.ts";
-import { flag, integer, list, nullable, seconds, text, whole } from "../schema.ts";
+import { confirmation, type Declarations, topicField, withAlias } from "../schema/declaration.ts";
+import { optional, required, withDefault } from "../schema/object_schema.ts";
+import { flag, integer, list, nullable, seconds, text, whole } from "../schema/schema.ts";
 import { stale } from "./cluster.ts";
 
 const partitions = integer(1, limits.topicPartitions);

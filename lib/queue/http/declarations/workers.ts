@@ -8,8 +8,15 @@ import {
   offsetField,
   partitionField,
   topicField,
-} from "../declaration.ts";
-import { type Fields, object, optional, record, required, withDefault } from "../object_schema.ts";
+} from "../schema/declaration.ts";
+import {
+  type Fields,
+  object,
+  optional,
+  record,
+  required,
+  withDefault,
+} from "../schema/object_schema.ts";
 import type { Json } from "../message.ts";
 import {
   flag,
@@ -27,7 +34,7 @@ import {
   time,
   whole,
   word,
-} from "../schema.ts";
+} from "../schema/schema.ts";
 import { sentMessages } from "./job_messages.ts";
 import { addressField, delay, deliveredContent, resultFields } from "./messages.ts";
 

@@ -3,7 +3,7 @@
 import { limits } from "../../../base/limits.ts";
 import { utf8 } from "../../../base/encoding/bytes.ts";
 import { exceedsJsonLimits } from "../../../base/encoding/json.ts";
-import { MAX_JSON_DEPTH } from "../../http/schema.ts";
+import { MAX_JSON_DEPTH } from "../../http/schema/schema.ts";
 import { SqsError } from "../errors.ts";
 
 /** SQS allows only the characters of XML 1.0. */

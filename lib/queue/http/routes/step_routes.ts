@@ -1,0 +1,155 @@
+/** This module implements the HTTP routes for the steps, waits, signals and timelines of jobs. */
+
+import { createHash } from "node:crypto";
+import { isErrorCode, TrilogError } from "../../../base/errors.ts";
+import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
+import { readTimeline, sendSignal } from "../../client/steps/job_signals.ts";
+import { JobStatusReader, targetOf } from "../../client/jobs/job_status_reader.ts";
+import {
+  bytesOfAllSent,
+  clippedStepError,
+  exceededLimitOf,
+  exceededSendLimit,
+  MAX_RESULT_BYTES,
+  stepErrorJson,
+  type StepRequest,
+  type StepResponse,
+  storeStepsMethod,
+} from "../../protocol/mod.ts";
+import { callerClient } from "./caller_client.ts";
+import type { STEP_ROUTES } from "../declarations/steps.ts";
+import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
+import { embedded } from "./job_fields.ts";
+import { success } from "../message.ts";
+import { optionalMs } from "../schema/schema.ts";
+import { sentMessageOf, timelineFields } from "./step_fields.ts";
+import { parseJobName } from "./work_requests.ts";
+
+interface StepInput {
+  readonly group: string;
+  readonly job: string;
+  readonly name: string;
+  /** JSON text. */
+  readonly value?: string;
+}
+
+const NO_FIELDS = {
+  runMs: 0,
+  sequence: 0,
+  forMs: null,
+  untilMs: null,
+  signals: [],
+  messages: [],
+  sendsWithSave: false,
+  repairable: false,
+  error: null,
+  restartsTimeout: false,
+  reportsPermanent: false,
+};
+
+export function stepHandlers(client: ApiClient): Handlers<typeof STEP_ROUTES> {
+  return {
+    async "POST /topics/{topic}/groups/{group}/step"(exchange, input) {
+      const messages = input.messages?.map((one) => sentMessageOf(one, client.clock.wallMs())) ??
+        [];
+      const runMs = optionalMs(input.run_seconds) ?? 0;
+      const { error } = input;
+      const { value, attempt, failure } = await store(client, exchange, input, {
+        kind: "step",
+        runMs,
+        messages,
+        error: error ? stepErrorOf(error) : null,
+        restartsTimeout: input.restart_timeout ?? false,
+      });
+      return success({
+        value: embedded(value),
+        attempt,
+        ...failure && { error: stepErrorJson(failure) },
+      });
+    },
+    async "POST /topics/{topic}/groups/{group}/save"(exchange, input) {
+      const messages = input.messages?.map((one) => sentMessageOf(one, client.clock.wallMs())) ??
+        [];
+      const sent = { messages, sendsWithSave: messages.length > 0 };
+      const { sequence = 0, restart_timeout: restartsTimeout = false } = input;
+      const fields = { kind: "cursor", sequence, restartsTimeout, ...sent } as const;
+      return success({ attempt: (await store(client, exchange, input, fields)).attempt });
+    },
+    async "POST /topics/{topic}/groups/{group}/wait"(exchange, input) {
+      const { children, signals } = input;
+      const { status, value } = await store(client, exchange, input, {
+        kind: children ? "children" : signals ? "signal" : "sleep",
+        forMs: optionalMs(input.seconds) ?? null,
+        untilMs: input.until_ms ?? null,
+        signals: signals ?? [],
+        repairable: input.repairable ?? false,
+        reportsPermanent: input.report_permanent ?? false,
+        messages: children?.map((one) => sentMessageOf(one, client.clock.wallMs(), true)) ?? [],
+      });
+      return success({ suspended: status === "suspended", value: embedded(value) });
+    },
+    async "POST /groups/{group}/job/signal"(exchange, input) {
+      const { group, address, id, name, value = null, request_id } = input;
+      const reason = value && exceededLimitOf(value, MAX_RESULT_BYTES);
+      if (reason) throw new TrilogError("value_too_large", `Cannot send the signal: ${reason}`);
+      // The coordinator stores only printable ASCII as an id.
+      const requestId = request_id === undefined
+        ? client.newRequestId()
+        : createHash("sha256").update(`${name}\n${request_id}`).digest("hex").slice(0, 32);
+      const [asCaller, target] = [callerClient(client, exchange), targetOf(address ?? { id: id! })];
+      return success({
+        stored: await sendSignal(asCaller, group, target, { name, value, requestId }),
+      });
+    },
+    async "GET /groups/{group}/job/timeline"(exchange, { group, address, id }) {
+      const asCaller = callerClient(client, exchange);
+      const { job } = await new JobStatusReader(asCaller, group, targetOf(address ?? { id: id! }))
+        .read();
+      return success(timelineFields(await readTimeline(asCaller, group, job)));
+    },
+  };
+}
+
+/** The texts are shortened here too, so that the request fits into a frame. */
+function stepErrorOf(given: ReturnType<typeof stepErrorJson>): StepRequest["error"] {
+  const { name, message, may_have_succeeded: mayHaveSucceeded } = given;
+  return clippedStepError({ name, message, mayHaveSucceeded });
+}
+
+/** Returns a response whose status is `stored` or `suspended`, and throws for the others. */
+async function store(
+  client: ApiClient,
+  exchange: Exchange,
+  { group, job, name, value }: StepInput,
+  fields: Partial<StepRequest> & Pick<StepRequest, "kind">,
+): Promise<StepResponse> {
+  const { messages = [] } = fields;
+  const exceeded = exceededSendLimit(messages.length, bytesOfAllSent(messages));
+  if (exceeded !== null) {
+    throw new TrilogError("message_too_large", `Cannot send the messages of the job: ${exceeded}`);
+  }
+  const step = {
+    ...NO_FIELDS,
+    ...parseJobName(job).delivery,
+    ...fields,
+    name,
+    // A value beyond the limit only has to be recognised as such.
+    value: value?.slice(0, MAX_RESULT_BYTES + 1).toWellFormed() ?? null,
+  };
+  const asCaller = callerClient(client, exchange);
+  const request = { group, steps: [step] };
+  const { steps: [response] } = await callCoordinatorOf(
+    asCaller,
+    group,
+    storeStepsMethod,
+    request,
+    exchange.remainingMs(),
+  );
+  const { status, error } = response;
+  if (error !== null) {
+    throw new TrilogError(isErrorCode(error.code) ? error.code : "invalid_argument", error.message);
+  }
+  if (status !== "fenced") return response;
+  const reason = "its delivery has ended. Stop working on it, because another worker may have it";
+  throw new TrilogError("fenced", `Cannot continue the job: ${reason}`);
+}
