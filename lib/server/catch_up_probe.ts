@@ -9,7 +9,7 @@ import { toTrilogError } from "../base/errors.ts";
 import type { Logger } from "../base/logging/logger.ts";
 import { counted } from "../base/text/units.ts";
 import type { Clock } from "../base/time/clock.ts";
-import { groupsAwaiting } from "../monitor/explain/catching_up.ts";
+import { groupsAwaiting } from "../monitor/explain/reports/catching_up.ts";
 import { readContacts } from "../monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../monitor/explain/evidence.ts";
 import type { Client } from "../queue/client/client.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { rackToleranceOf } from "../../lib/monitor/explain/rack_tolerance.ts";
+import { rackToleranceOf } from "../../lib/monitor/explain/reports/rack_tolerance.ts";
 import { Client } from "../../lib/queue/client/mod.ts";
 import { clusterStatusMethod } from "../../lib/queue/protocol/mod.ts";
 import { eventually, processes, sleep, TIMEOUT_MS } from "../e2e/harness.ts";

@@ -8,7 +8,7 @@ import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../lib/base/time/clock.ts";
 import { statusObject } from "../../lib/cli/shared/cluster_view.ts";
 import { explainCluster } from "../../lib/monitor/explain/cluster.ts";
-import { allJobReports } from "../../lib/monitor/explain/job_reports.ts";
+import { allJobReports } from "../../lib/monitor/explain/reports/job_reports.ts";
 import { PermanentError } from "../../lib/queue/client/workers/job_errors.ts";
 import { RemoteConnection } from "../../lib/queue/kafka/remote/connection.ts";
 import { request } from "../../lib/verify/sim/deployment/http.ts";

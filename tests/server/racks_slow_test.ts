@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { statusLines, statusObject } from "../../lib/cli/shared/cluster_view.ts";
 import { explainCluster } from "../../lib/monitor/explain/cluster.ts";
-import { rackToleranceOf } from "../../lib/monitor/explain/rack_tolerance.ts";
+import { rackToleranceOf } from "../../lib/monitor/explain/reports/rack_tolerance.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { readEvidence, serversOptions, startServer } from "./virtual_servers.ts";
 

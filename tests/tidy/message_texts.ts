@@ -25,7 +25,7 @@ const EXEMPT = [
   "lib/base/tls_rejection.ts",
   "lib/cli/work/deno_endpoint.ts",
   "lib/course/scenarios/exceptions.ts",
-  "lib/monitor/explain/outage.ts",
+  "lib/monitor/explain/findings/outage.ts",
   "lib/terminal/system_errors.ts",
   "python/src/trilog/_worker/wrappers.py",
   // These read what another process has printed.

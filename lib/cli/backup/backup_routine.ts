@@ -6,7 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { BACKUP_ROUTINE_LEVEL, levelTooLowError } from "../../base/levels.ts";
 import { formatDuration, roundedDuration } from "../../base/text/units.ts";
-import { isOverdue } from "../../monitor/explain/backup_findings.ts";
+import { isOverdue } from "../../monitor/explain/findings/backup_findings.ts";
 import type { Client } from "../../queue/client/client.ts";
 import {
   backupRoutineMethod,

@@ -3,7 +3,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { REPLICA_COUNT_LEVEL } from "../../base/levels.ts";
 import { isOutOfContact } from "../../monitor/explain/cluster_state.ts";
-import { isPartOfServer, votingManagers } from "../../monitor/explain/growth.ts";
+import { isPartOfServer, votingManagers } from "../../monitor/explain/reports/growth.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import {
   type ClusterStatus,

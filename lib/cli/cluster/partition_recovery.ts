@@ -22,8 +22,12 @@ import {
   recoverPartitionMethod,
 } from "../../queue/protocol/mod.ts";
 import { bestSurvivor, canElect, membersOf } from "../../queue/metadata/survivors.ts";
-import { type NamedSurvivor, readStuck, survivorsOf } from "../../monitor/explain/stuck.ts";
-import { copyingSurvivorOf } from "../../monitor/explain/recovery_room.ts";
+import {
+  type NamedSurvivor,
+  readStuck,
+  survivorsOf,
+} from "../../monitor/explain/findings/stuck.ts";
+import { copyingSurvivorOf } from "../../monitor/explain/remedies/recovery_room.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";

@@ -1,7 +1,7 @@
 /** This module implements `trilog cluster replicas`, which shows or sets the number of replicas. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { replicaProgressOf } from "../../monitor/explain/replica_progress.ts";
+import { replicaProgressOf } from "../../monitor/explain/reports/replica_progress.ts";
 import { setReplicaCountMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";

@@ -7,7 +7,7 @@ import { toTrilogError } from "../../base/errors.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
-import type { NamedSurvivor } from "../../monitor/explain/stuck.ts";
+import type { NamedSurvivor } from "../../monitor/explain/findings/stuck.ts";
 import { byCompleteness } from "../../queue/metadata/survivors.ts";
 import { callMethod, type Calls } from "../../queue/protocol/calls.ts";
 import {

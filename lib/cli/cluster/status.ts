@@ -19,7 +19,7 @@ import { roundedDuration } from "../../base/text/units.ts";
 import { wrapped } from "../../terminal/width.ts";
 import { CLUSTER_STATES, partitionRows } from "../../monitor/explain/cluster_state.ts";
 import { type Evidence, evidenceOf } from "../../monitor/explain/evidence.ts";
-import { outageOf } from "../../monitor/explain/outage.ts";
+import { outageOf } from "../../monitor/explain/findings/outage.ts";
 import { readContacts, readStatus } from "../../monitor/explain/collect_evidence.ts";
 import { parsePartition } from "../shared/log_position.ts";
 import {

@@ -9,7 +9,7 @@ import { type Clock, sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { roundedDuration } from "../../base/text/units.ts";
 import type { Evidence } from "../../monitor/explain/evidence.ts";
-import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
+import { faultToleranceOf } from "../../monitor/explain/reports/fault_tolerance.ts";
 
 const POLL_MS = 300;
 const ONE_MANAGER_ADVICE = "--wait returns only when any one of three servers may fail. If no " +

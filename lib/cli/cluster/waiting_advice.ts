@@ -2,8 +2,8 @@
 
 import { listed } from "../../base/text/listed.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
-import { brokersDelayingDrain } from "../../monitor/explain/drain_obstacles.ts";
-import { missingRoomOf, ROOM_ADVICE } from "../../monitor/explain/missing_room.ts";
+import { brokersDelayingDrain } from "../../monitor/explain/remedies/drain_obstacles.ts";
+import { missingRoomOf, ROOM_ADVICE } from "../../monitor/explain/remedies/missing_room.ts";
 import {
   type BrokerStatus,
   type ClusterStatus,

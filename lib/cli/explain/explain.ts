@@ -14,17 +14,17 @@ import type { Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, printResults } from "../../terminal/terminal.ts";
 import { type Evidence, evidenceOf, isProblem } from "../../monitor/explain/evidence.ts";
-import { allJobReports } from "../../monitor/explain/job_reports.ts";
-import { lagsByTopic, lagsOfActiveGroups } from "../../monitor/explain/lagging.ts";
-import { readRecentHistory, withTrends } from "../../monitor/explain/recent_history.ts";
+import { allJobReports } from "../../monitor/explain/reports/job_reports.ts";
+import { lagsByTopic, lagsOfActiveGroups } from "../../monitor/explain/findings/lagging.ts";
+import { readRecentHistory, withTrends } from "../../monitor/explain/reports/recent_history.ts";
 import {
   type CallServer,
   readContacts,
   readStatus,
   SERVER_TIMEOUT_MS,
 } from "../../monitor/explain/collect_evidence.ts";
-import { readStuck } from "../../monitor/explain/stuck.ts";
-import { explainLoss } from "../../monitor/explain/predicted_loss.ts";
+import { readStuck } from "../../monitor/explain/findings/stuck.ts";
+import { explainLoss } from "../../monitor/explain/reports/predicted_loss.ts";
 import { explainSubject } from "../../monitor/explain/subjects.ts";
 import { findingLines, withBootstrapFlag } from "../../monitor/explain/format_findings.ts";
 import { type ManagerCall, serverCaller } from "../shared/managers_client.ts";

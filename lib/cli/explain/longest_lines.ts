@@ -8,7 +8,7 @@ import { displayText } from "../../base/encoding/bytes.ts";
 import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
 import { type ClusterStatus, COORDINATOR_TOPIC, listKeysMethod } from "../../queue/protocol/mod.ts";
 import type { CallServer } from "../../monitor/explain/collect_evidence.ts";
-import type { JobReports, QueueReport } from "../../monitor/explain/job_reports.ts";
+import type { JobReports, QueueReport } from "../../monitor/explain/reports/job_reports.ts";
 
 const TIMEOUT_MS = 2_500;
 

@@ -19,14 +19,14 @@ import {
   type Finding,
   type StoreUsage,
 } from "../../monitor/explain/evidence.ts";
-import { faultToleranceOf } from "../../monitor/explain/fault_tolerance.ts";
-import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/fitness_findings.ts";
-import { growthOf } from "../../monitor/explain/growth.ts";
-import { rackToleranceOf } from "../../monitor/explain/rack_tolerance.ts";
-import { storeUsageOf, usageText } from "../../monitor/explain/store_findings.ts";
+import { faultToleranceOf } from "../../monitor/explain/reports/fault_tolerance.ts";
+import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/findings/fitness_findings.ts";
+import { growthOf } from "../../monitor/explain/reports/growth.ts";
+import { rackToleranceOf } from "../../monitor/explain/reports/rack_tolerance.ts";
+import { storeUsageOf, usageText } from "../../monitor/explain/findings/store_findings.ts";
 import { findingLines } from "../../monitor/explain/format_findings.ts";
-import { explainDeadRecords } from "../../monitor/explain/job_findings.ts";
-import { allJobReports } from "../../monitor/explain/job_reports.ts";
+import { explainDeadRecords } from "../../monitor/explain/findings/job_findings.ts";
+import { allJobReports } from "../../monitor/explain/reports/job_reports.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
 import { wrapped } from "../../terminal/width.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { GroupLag, PartitionLag } from "../explain/evidence.ts";
-import { lagsByTopic, trendOf } from "../explain/lagging.ts";
+import { lagsByTopic, trendOf } from "../explain/findings/lagging.ts";
 
 /** The time for which samples are kept to compute the trend of a lag. */
 const TREND_WINDOW_MS = 20_000;

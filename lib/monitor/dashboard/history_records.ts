@@ -1,6 +1,6 @@
 /**
  * PURE. This module builds a history record (a `Moment`), which is a sample of the cluster's state
- * at one time. `../explain/recent_history.ts` defines the stored format, in which `said` holds the
+ * at one time. `../explain/reports/recent_history.ts` defines the stored format, in which `said` holds the
  * severity and the text of the most severe finding.
  *
  * A server is `gone` if its process is not running, and `silent` if it accepts connections but does
@@ -11,9 +11,9 @@ import type { ClusterStatus } from "../../queue/protocol/mod.ts";
 import { explainCluster } from "../explain/cluster.ts";
 import { brokerState, isOutOfContact, isUserPartition } from "../explain/cluster_state.ts";
 import type { Evidence, GroupLag } from "../explain/evidence.ts";
-import { absenceOf } from "../explain/outage.ts";
-import type { Moment, ServerMoment } from "../explain/recent_history.ts";
-import { healthOfTopics } from "../explain/topic_health.ts";
+import { absenceOf } from "../explain/findings/outage.ts";
+import type { Moment, ServerMoment } from "../explain/reports/recent_history.ts";
+import { healthOfTopics } from "../explain/reports/topic_health.ts";
 
 /** The maximum number of unhealthy topics that a record names. */
 const MAX_TOPICS = 20;

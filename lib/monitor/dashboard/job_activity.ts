@@ -3,7 +3,7 @@
  * the Jobs page draws its chart: the jobs completed and the attempts failed since the last record.
  */
 
-import type { Moment } from "../explain/recent_history.ts";
+import type { Moment } from "../explain/reports/recent_history.ts";
 
 /** The totals of one work group in one topic. */
 export interface JobTotals {

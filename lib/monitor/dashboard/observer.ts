@@ -25,16 +25,16 @@ import {
   type GroupLag,
   type ServerFlags,
 } from "../explain/evidence.ts";
-import { allJobReports } from "../explain/job_reports.ts";
-import { lagsOfActiveGroups } from "../explain/lagging.ts";
-import { readRecentHistory } from "../explain/recent_history.ts";
+import { allJobReports } from "../explain/reports/job_reports.ts";
+import { lagsOfActiveGroups } from "../explain/findings/lagging.ts";
+import { readRecentHistory } from "../explain/reports/recent_history.ts";
 import {
   type ContactOutcome,
   contactOutcome,
   readStatus,
   reportsIn,
 } from "../explain/collect_evidence.ts";
-import { readStuck } from "../explain/stuck.ts";
+import { readStuck } from "../explain/findings/stuck.ts";
 import { type Counters, countersOf, percentileMs } from "./counters.ts";
 import { GroupLags } from "./group_lags.ts";
 import type { Observation, ServerMetrics } from "./state.ts";

@@ -18,9 +18,9 @@ import {
   rebalanceMethod,
 } from "../../queue/protocol/mod.ts";
 import { partitionRows } from "../explain/cluster_state.ts";
-import { drainRefusalOf } from "../explain/drain_obstacles.ts";
+import { drainRefusalOf } from "../explain/remedies/drain_obstacles.ts";
 import { evidenceOf } from "../explain/evidence.ts";
-import { explainLoss } from "../explain/predicted_loss.ts";
+import { explainLoss } from "../explain/reports/predicted_loss.ts";
 import { withBootstrapFlag } from "../explain/format_findings.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";

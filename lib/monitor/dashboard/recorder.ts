@@ -13,15 +13,15 @@ import type { Client } from "../../queue/client/client.ts";
 import { type ClusterStatus, listGroupsMethod, messagesBetween } from "../../queue/protocol/mod.ts";
 import { brokerState, isUserPartition } from "../explain/cluster_state.ts";
 import { type Contact, evidenceOf, type GroupLag, type ServerFlags } from "../explain/evidence.ts";
-import { allJobReports } from "../explain/job_reports.ts";
-import { lagsByTopic, lagsOfActiveGroups } from "../explain/lagging.ts";
+import { allJobReports } from "../explain/reports/job_reports.ts";
+import { lagsByTopic, lagsOfActiveGroups } from "../explain/findings/lagging.ts";
 import { type CallServer, readContacts } from "../explain/collect_evidence.ts";
 import {
   FULL_SAMPLE_INTERVAL_MS,
   type Moment,
   type RecentHistory,
   withTrends,
-} from "../explain/recent_history.ts";
+} from "../explain/reports/recent_history.ts";
 import { changedParts, isEvent, longestLags, momentOf } from "./history_records.ts";
 import { JobActivity } from "./job_activity.ts";
 

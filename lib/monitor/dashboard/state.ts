@@ -25,9 +25,9 @@ import {
   partitionRows,
 } from "../explain/cluster_state.ts";
 import type { Evidence, Finding, GroupLag } from "../explain/evidence.ts";
-import { storeUsageOf, usageText } from "../explain/store_findings.ts";
-import { healthOfTopics } from "../explain/topic_health.ts";
-import { absenceOf } from "../explain/outage.ts";
+import { storeUsageOf, usageText } from "../explain/findings/store_findings.ts";
+import { healthOfTopics } from "../explain/reports/topic_health.ts";
+import { absenceOf } from "../explain/findings/outage.ts";
 import type { DashboardState } from "./changes.ts";
 import type { Counters } from "./counters.ts";
 

@@ -13,7 +13,7 @@ import {
   type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
 import { counted, roundedDuration } from "../../base/text/units.ts";
-import { explainBackups } from "./backup_findings.ts";
+import { explainBackups } from "./findings/backup_findings.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import {
   brokersNeededToDrain,
@@ -32,24 +32,24 @@ import {
   resumeProcessCommand,
   reviveManagerCommand,
   startBrokerCommand,
-} from "./commands.ts";
-import { explainServerMetrics, explainTopicMetrics } from "./diagnoses.ts";
+} from "./remedies/commands.ts";
+import { explainServerMetrics, explainTopicMetrics } from "./findings/diagnoses.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
-import { brokenLinksOf } from "./fitness_findings.ts";
+import { brokenLinksOf } from "./findings/fitness_findings.ts";
 import {
   formerServerOf,
   OLD_MANAGER_REMEDY,
   oldManagerFinding,
   runsOldManager,
-} from "./former_servers.ts";
-import { growthOf, isPartOfServer } from "./growth.ts";
-import { hasLostData } from "./identities.ts";
-import { explainJoinLists } from "./join_lists.ts";
-import { missingRoomOf } from "./missing_room.ts";
-import { copyAdvice, copyingSurvivorOf } from "./recovery_room.ts";
-import { explainRoom } from "./room_findings.ts";
-import { noMajorityFinding } from "./no_majority.ts";
-import { rackToleranceOf } from "./rack_tolerance.ts";
+} from "./remedies/former_servers.ts";
+import { growthOf, isPartOfServer } from "./reports/growth.ts";
+import { hasLostData } from "./findings/identities.ts";
+import { explainJoinLists } from "./findings/join_lists.ts";
+import { missingRoomOf } from "./remedies/missing_room.ts";
+import { copyAdvice, copyingSurvivorOf } from "./remedies/recovery_room.ts";
+import { explainRoom } from "./findings/room_findings.ts";
+import { noMajorityFinding } from "./findings/no_majority.ts";
+import { rackToleranceOf } from "./reports/rack_tolerance.ts";
 import {
   absenceOf,
   hasEnded,
@@ -57,11 +57,15 @@ import {
   type Outage,
   outageOf,
   partitionsAtRisk,
-} from "./outage.ts";
-import { OVERLOAD_ADVICE, overloadOf } from "./overload_findings.ts";
-import { mergeServerFindings, remainingManagers, SEE_REPLACEMENT } from "./server_findings.ts";
-import { explainStore, STORE_NAME } from "./store_findings.ts";
-import { certificateAdvice } from "./tls_findings.ts";
+} from "./findings/outage.ts";
+import { OVERLOAD_ADVICE, overloadOf } from "./findings/overload_findings.ts";
+import {
+  mergeServerFindings,
+  remainingManagers,
+  SEE_REPLACEMENT,
+} from "./findings/server_findings.ts";
+import { explainStore, STORE_NAME } from "./findings/store_findings.ts";
+import { certificateAdvice } from "./findings/tls_findings.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 
 /**

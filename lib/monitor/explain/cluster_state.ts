@@ -16,7 +16,7 @@ import {
 import { counted } from "../../base/text/units.ts";
 import { FINDINGS } from "./catalog/mod.ts";
 import type { Impairment } from "./evidence.ts";
-import { growthOf } from "./growth.ts";
+import { growthOf } from "./reports/growth.ts";
 
 /** The cluster states as scripts see them, each with the exit status of `cluster status`. */
 export const CLUSTER_STATES = {

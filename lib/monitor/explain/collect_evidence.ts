@@ -15,23 +15,23 @@ import {
   type Method,
   metricsMethod,
 } from "../../queue/protocol/mod.ts";
-import { backupRoutineIn } from "./backup_findings.ts";
-import { corruptGroupsIn } from "./corruption_findings.ts";
-import { diskUsageIn } from "./disk_reports.ts";
+import { backupRoutineIn } from "./findings/backup_findings.ts";
+import { corruptGroupsIn } from "./findings/corruption_findings.ts";
+import { diskUsageIn } from "./reports/disk_reports.ts";
 import type { Contact, ReplicaLag } from "./evidence.ts";
-import { fitnessReportsIn } from "./fitness_findings.ts";
-import { identitiesIn } from "./identities.ts";
-import { joinListIn } from "./join_lists.ts";
-import { jobReportsIn } from "./job_reports.ts";
-import { lagsIn } from "./lagging.ts";
-import { droppedLinesIn } from "./log_findings.ts";
+import { fitnessReportsIn } from "./findings/fitness_findings.ts";
+import { identitiesIn } from "./findings/identities.ts";
+import { joinListIn } from "./findings/join_lists.ts";
+import { jobReportsIn } from "./reports/job_reports.ts";
+import { lagsIn } from "./findings/lagging.ts";
+import { droppedLinesIn } from "./findings/log_findings.ts";
 import { contactFailure } from "./member_contacts.ts";
-import { groupsMissingMessagesOf } from "./missed_messages.ts";
-import { loopDelaysIn } from "./overload_findings.ts";
-import { storeUsageIn } from "./store_findings.ts";
-import { timeReportsIn } from "./time_findings.ts";
-import { tlsReportIn } from "./tls_findings.ts";
-import { memoryUsageIn } from "./memory_findings.ts";
+import { groupsMissingMessagesOf } from "./findings/missed_messages.ts";
+import { loopDelaysIn } from "./findings/overload_findings.ts";
+import { storeUsageIn } from "./findings/store_findings.ts";
+import { timeReportsIn } from "./findings/time_findings.ts";
+import { tlsReportIn } from "./findings/tls_findings.ts";
+import { memoryUsageIn } from "./findings/memory_findings.ts";
 
 /** Sends a request to any manager that can answer it. The promise rejects after `deadlineMs`. */
 export type CallManagers = <Request, Reply>(

@@ -7,8 +7,8 @@
 import type { ClusterStatus, RoutineStatus } from "../../queue/protocol/mod.ts";
 import type { Severity } from "./catalog/definition.ts";
 import type { FindingCode } from "./catalog/mod.ts";
-import type { DiskUsage } from "./disk_reports.ts";
-import type { JobReports } from "./job_reports.ts";
+import type { DiskUsage } from "./reports/disk_reports.ts";
+import type { JobReports } from "./reports/job_reports.ts";
 
 export interface MemoryUsage {
   readonly budgetBytes: number;

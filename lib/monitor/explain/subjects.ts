@@ -25,18 +25,18 @@ import {
   partitionFinding,
 } from "./cluster.ts";
 import { lowReplicationOf } from "./cluster_state.ts";
-import { explainServerMetrics, explainTopicMetrics } from "./diagnoses.ts";
+import { explainServerMetrics, explainTopicMetrics } from "./findings/diagnoses.ts";
 import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
-import { serverOf } from "./growth.ts";
-import { describeQueues, explainJobs } from "./job_findings.ts";
-import { explainGroups } from "./missed_messages.ts";
+import { serverOf } from "./reports/growth.ts";
+import { describeQueues, explainJobs } from "./findings/job_findings.ts";
+import { explainGroups } from "./findings/missed_messages.ts";
 import {
   explainStore,
   STORE_NAME,
   STORE_SUBJECT,
   storeUsageOf,
   usageText,
-} from "./store_findings.ts";
+} from "./findings/store_findings.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** This module starts the managers and brokers of one run and creates its topic. */
 
 import { limits } from "../../base/limits.ts";
-import { replicaProgressOf } from "../../monitor/explain/replica_progress.ts";
+import { replicaProgressOf } from "../../monitor/explain/reports/replica_progress.ts";
 import { Client } from "../../queue/client/client.ts";
 import {
   type ClusterStatus,

@@ -4,7 +4,11 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { MetricFamily } from "../../../lib/base/metrics.ts";
 import { GroupLags } from "../../../lib/monitor/dashboard/group_lags.ts";
 import { evidenceOf, type GroupLag } from "../../../lib/monitor/explain/evidence.ts";
-import { explainLags, lagsIn, lagsOfActiveGroups } from "../../../lib/monitor/explain/lagging.ts";
+import {
+  explainLags,
+  lagsIn,
+  lagsOfActiveGroups,
+} from "../../../lib/monitor/explain/findings/lagging.ts";
 import { cluster } from "../../queue/manager/status_fixture.ts";
 import { gauge } from "./managers.ts";
 

@@ -32,7 +32,7 @@ import { retryEach } from "../../../lib/monitor/dashboard/page/jobs/job_repair.j
 import { waitReason } from "../../../lib/monitor/dashboard/page/jobs/wait_reasons.js";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { dashboardStateOf } from "../../../lib/monitor/dashboard/state.ts";
-import { allJobReports, jobReportsIn } from "../../../lib/monitor/explain/job_reports.ts";
+import { allJobReports, jobReportsIn } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { cluster, manager } from "../../queue/manager/status_fixture.ts";
 import { gauge } from "./managers.ts";
 

@@ -8,7 +8,7 @@ import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { recordHistorySample } from "../../../lib/queue/metadata/history.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";
-import type { Moment } from "../../../lib/monitor/explain/recent_history.ts";
+import type { Moment } from "../../../lib/monitor/explain/reports/recent_history.ts";
 import { clusterOf } from "../../queue/metadata/fixture.ts";
 import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
 import { clientOf, gauge } from "./managers.ts";

@@ -9,7 +9,7 @@ import { FINDINGS } from "../../../lib/monitor/explain/catalog/mod.ts";
 import { contactOutcome, reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf, isProblem } from "../../../lib/monitor/explain/evidence.ts";
 import { findingLines } from "../../../lib/monitor/explain/format_findings.ts";
-import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
+import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
 import { STORE_PARTITION } from "../../../lib/queue/protocol/store.ts";

@@ -2,9 +2,9 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
-import { explainDisks } from "../../../lib/monitor/explain/disk_findings.ts";
+import { explainDisks } from "../../../lib/monitor/explain/findings/disk_findings.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
-import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
+import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const MIB = 2 ** 20;

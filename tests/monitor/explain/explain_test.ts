@@ -6,7 +6,7 @@ import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/a
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { type ClusterStatus, metricsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
-import { startBrokerCommand } from "../../../lib/monitor/explain/commands.ts";
+import { startBrokerCommand } from "../../../lib/monitor/explain/remedies/commands.ts";
 import {
   type Contact,
   type Evidence,
@@ -14,9 +14,9 @@ import {
   type Finding,
 } from "../../../lib/monitor/explain/evidence.ts";
 import { type CallServer, readContacts } from "../../../lib/monitor/explain/collect_evidence.ts";
-import { readStuck } from "../../../lib/monitor/explain/stuck.ts";
-import { healthOfTopics } from "../../../lib/monitor/explain/topic_health.ts";
-import { explainLoss } from "../../../lib/monitor/explain/predicted_loss.ts";
+import { readStuck } from "../../../lib/monitor/explain/findings/stuck.ts";
+import { healthOfTopics } from "../../../lib/monitor/explain/reports/topic_health.ts";
+import { explainLoss } from "../../../lib/monitor/explain/reports/predicted_loss.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { findingLines } from "../../../lib/monitor/explain/format_findings.ts";
 import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";

@@ -8,10 +8,10 @@ import { type ClusterStatus, COORDINATOR_TOPIC } from "../../../lib/queue/protoc
 import { statusLines, statusObject } from "../../../lib/cli/shared/cluster_view.ts";
 import { momentOf } from "../../../lib/monitor/dashboard/history_records.ts";
 import { CLUSTER_STATES } from "../../../lib/monitor/explain/cluster_state.ts";
-import { groupsAwaiting } from "../../../lib/monitor/explain/catching_up.ts";
+import { groupsAwaiting } from "../../../lib/monitor/explain/reports/catching_up.ts";
 import { type Contact, evidenceOf, isProblem } from "../../../lib/monitor/explain/evidence.ts";
-import { faultToleranceOf } from "../../../lib/monitor/explain/fault_tolerance.ts";
-import { explainLoss } from "../../../lib/monitor/explain/predicted_loss.ts";
+import { faultToleranceOf } from "../../../lib/monitor/explain/reports/fault_tolerance.ts";
+import { explainLoss } from "../../../lib/monitor/explain/reports/predicted_loss.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
 

@@ -7,8 +7,8 @@ import { waitingText } from "../../../lib/cli/cluster/partition_recovery.ts";
 import { requireNoUnregisteredSurvivor } from "../../../lib/cli/cluster/unregistered_survivors.ts";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
-import { impairmentsOf } from "../../../lib/monitor/explain/fitness_findings.ts";
-import { outageOf } from "../../../lib/monitor/explain/outage.ts";
+import { impairmentsOf } from "../../../lib/monitor/explain/findings/fitness_findings.ts";
+import { outageOf } from "../../../lib/monitor/explain/findings/outage.ts";
 import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
 
 const NAMES = ["s1", "s2", "s3", "s4", "s5"];

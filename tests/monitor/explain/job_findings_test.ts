@@ -2,12 +2,12 @@
 
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { type Evidence, evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
-import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";
+import { explainJobs } from "../../../lib/monitor/explain/findings/job_findings.ts";
 import {
   allJobReports,
   type JobReports,
   type QueueReport,
-} from "../../../lib/monitor/explain/job_reports.ts";
+} from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { cluster, manager } from "../../queue/manager/status_fixture.ts";
 

@@ -1,8 +1,8 @@
 /** These tests check what commands say about missing disk space and the number of replicas. */
 
 import { assertEquals } from "@std/assert";
-import { missingRoomOf } from "../../../lib/monitor/explain/missing_room.ts";
-import { replicaProgressOf } from "../../../lib/monitor/explain/replica_progress.ts";
+import { missingRoomOf } from "../../../lib/monitor/explain/remedies/missing_room.ts";
+import { replicaProgressOf } from "../../../lib/monitor/explain/reports/replica_progress.ts";
 import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
 
 const MIB = 2 ** 20;

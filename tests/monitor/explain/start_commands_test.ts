@@ -13,8 +13,8 @@ import {
   joinServerCommand,
   startBrokerCommand,
   startManagerCommand,
-} from "../../../lib/monitor/explain/commands.ts";
-import { readRecentHistory } from "../../../lib/monitor/explain/recent_history.ts";
+} from "../../../lib/monitor/explain/remedies/commands.ts";
+import { readRecentHistory } from "../../../lib/monitor/explain/reports/recent_history.ts";
 import { broker, cluster } from "../../queue/manager/status_fixture.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { clientOf } from "../dashboard/managers.ts";

@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import type { CallServer } from "../../../lib/monitor/explain/collect_evidence.ts";
-import { readStuck } from "../../../lib/monitor/explain/stuck.ts";
+import { readStuck } from "../../../lib/monitor/explain/findings/stuck.ts";
 import { TestBrokers } from "../../queue/broker/cluster.ts";
 import { broker, cluster as statusOf, partition } from "../../queue/manager/status_fixture.ts";
 

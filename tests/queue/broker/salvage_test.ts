@@ -7,7 +7,7 @@ import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coo
 import { jobCountsOf } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { NEXT_EPOCH, start } from "./salvage_world.ts";
 import { readEvidence } from "../../server/virtual_servers.ts";
-import { explainCorruption } from "../../../lib/monitor/explain/corruption_findings.ts";
+import { explainCorruption } from "../../../lib/monitor/explain/findings/corruption_findings.ts";
 
 Deno.test("a corrupt batch before a checkpoint is reported, is the only loss, and leaves no ready job", async () => {
   const world = await start();

@@ -1,7 +1,7 @@
 /** These tests check the lag that brokers report where a group has not committed an offset. */
 
 import { assertEquals } from "@std/assert";
-import { lagsIn } from "../../../lib/monitor/explain/lagging.ts";
+import { lagsIn } from "../../../lib/monitor/explain/findings/lagging.ts";
 import { groupProgress } from "../../../lib/queue/client/consumer/group_offsets.ts";
 import { describeGroupMethod, metricsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { commitOf, joinOf, NO_MEMBER } from "../kafka/groups/fixture.ts";

@@ -4,7 +4,10 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
-import { explainClocks, explainSchedules } from "../../../lib/monitor/explain/time_findings.ts";
+import {
+  explainClocks,
+  explainSchedules,
+} from "../../../lib/monitor/explain/findings/time_findings.ts";
 import {
   callCoordinatorPartition,
   coordinatorPartitionOf,

@@ -5,8 +5,8 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { withLongestLines } from "../../../lib/cli/explain/longest_lines.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
-import { explainJobs } from "../../../lib/monitor/explain/job_findings.ts";
-import { allJobReports } from "../../../lib/monitor/explain/job_reports.ts";
+import { explainJobs } from "../../../lib/monitor/explain/findings/job_findings.ts";
+import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 const ONE_SERVER = { managers: 1, brokers: 1, heartbeatMs: 200, electionTimeoutMs: 1_000 };

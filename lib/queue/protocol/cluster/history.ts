@@ -12,7 +12,7 @@ export const historySample = t.record({
   timeMs: t.whole,
   /**
    * The sample as JSON, so that later releases can add fields.
-   * `lib/monitor/explain/recent_history.ts` defines the fields.
+   * `lib/monitor/explain/reports/recent_history.ts` defines the fields.
    */
   seen: t.text,
 });

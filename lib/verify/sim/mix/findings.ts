@@ -2,7 +2,7 @@
 
 import { readContacts, readStatus } from "../../../monitor/explain/collect_evidence.ts";
 import { evidenceOf, type Finding } from "../../../monitor/explain/evidence.ts";
-import { allJobReports } from "../../../monitor/explain/job_reports.ts";
+import { allJobReports } from "../../../monitor/explain/reports/job_reports.ts";
 import { explainSubject } from "../../../monitor/explain/subjects.ts";
 import type { Session } from "./session.ts";
 

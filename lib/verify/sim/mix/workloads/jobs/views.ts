@@ -2,7 +2,7 @@
 
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { readContacts, readStatus } from "../../../../../monitor/explain/collect_evidence.ts";
-import { allJobReports } from "../../../../../monitor/explain/job_reports.ts";
+import { allJobReports } from "../../../../../monitor/explain/reports/job_reports.ts";
 import { JobFailedError } from "../../../../../queue/client/jobs/job_handle.ts";
 import type { JobStatusState } from "../../../../../queue/client/jobs/job_status_types.ts";
 import type { JobState } from "../../../../../queue/client/jobs/job_types.ts";

@@ -1,0 +1,101 @@
+/** PURE. This module reports the servers that are running out of disk space, and its effect on compaction. */
+
+import { roundedSize } from "../../../base/text/units.ts";
+import { codeAndLevel, type FindingCode, FINDINGS } from "../catalog/mod.ts";
+import { startBrokerCommand } from "../remedies/commands.ts";
+import { diskContentsOf } from "../remedies/disk_contents.ts";
+import type { Contact, Evidence, Finding } from "../evidence.ts";
+import { deadServersOf, listNames } from "../reports/growth.ts";
+import { oldFilesAdvice } from "../remedies/recovery_room.ts";
+
+type Remedy = Pick<Finding, "advice" | "command">;
+
+const GROWTH_ADVICE =
+  "More servers would share the partitions (see docs/operations/grow.md#add-a-server). ";
+
+/** A manager that runs without a broker reports only its free space. */
+export function hasFullDisk(contact: Contact | undefined): boolean {
+  return contact?.disk?.isFull || (contact?.freeBytes ?? Infinity) < FINDINGS.disk_full.threshold;
+}
+
+export function explainDisks(evidence: Evidence): Finding[] {
+  return [...evidence.contacts].flatMap(([id, contact]): Finding[] => {
+    const problem = worstProblemOf(id, contact);
+    if (problem === null) return [];
+    // No topic can be changed while the managers have no majority.
+    const contents = evidence.stale ? null : diskContentsOf(id, evidence);
+    // Moving replicas takes time and space, and up to three servers each hold all the data.
+    const mayGrow = contents !== null && !hasFullDisk(contact) &&
+      evidence.status.brokers.length >= 3;
+    const { advice, command } = afterRevival(evidence, {
+      advice: (mayGrow ? GROWTH_ADVICE : "") + (contents?.advice ?? "Free some disk space"),
+      command: contents?.command ?? null,
+    });
+    return [{
+      ...codeAndLevel(problem.code),
+      subject: id,
+      text: problem.text,
+      fact: `${id} reported this in its metrics${contents ? `, and ${contents.fact}` : ""}`,
+      ageMs: contact.ageMs,
+      advice: oldFilesAdvice(evidence.status) + advice,
+      command,
+    }];
+  });
+}
+
+/**
+ * A dead server may be the reason why the disks fill, or why their lack of space matters. The command
+ * that is ready to paste must then not be one that deletes messages.
+ */
+function afterRevival(evidence: Evidence, remedy: Remedy): Remedy {
+  const { status, stale } = evidence;
+  const dead = stale ? [] : deadServersOf(status);
+  const broker = status.brokers.find(({ id }) => id === dead[0]);
+  if (broker === undefined) return remedy;
+  const lastResort = remedy.advice + (remedy.command === null ? "" : `: \`${remedy.command}\``);
+  return {
+    advice:
+      `Bring back ${listNames(dead)} first, or enlarge this disk. The rest is a last resort. ` +
+      `${lastResort}. To start ${broker.id}`,
+    command: startBrokerCommand(broker, evidence),
+  };
+}
+
+function worstProblemOf(
+  id: string,
+  { freeBytes, disk }: Contact,
+): { code: FindingCode; text: string } | null {
+  if (disk?.isFull) {
+    const text = `The disk of ${id} is full, so the server refuses new messages and keys`;
+    return { code: "disk_refuses_data", text };
+  }
+  const consequence = "and the server refuses writes when the disk is full";
+  if (freeBytes !== null && freeBytes < FINDINGS.disk_low.threshold) {
+    return {
+      code: freeBytes < FINDINGS.disk_full.threshold ? "disk_full" : "disk_low",
+      text: `The disk of ${id} has ${roundedSize(freeBytes)} left, ${consequence}`,
+    };
+  }
+  if (disk === undefined || disk.usedRatio < FINDINGS.disk_nearly_full.threshold) return null;
+  const text = `The disk of ${id} is ${Math.floor(100 * disk.usedRatio)} % full, ${consequence}`;
+  return { code: "disk_nearly_full", text };
+}
+
+export function explainBlockedCompactions({ contacts }: Evidence, topic?: string): Finding[] {
+  return [...contacts].flatMap(([id, { disk, ageMs }]) =>
+    (disk?.blockedCompactions ?? []).filter((blocked) => blocked.topic === (topic ?? blocked.topic))
+      .map(({ topic, partition, missingBytes }) => ({
+        ...codeAndLevel("compaction_lacks_space"),
+        subject: topic,
+        text:
+          `Compaction cannot free space in ${topic}/${partition}, because the messages that it ` +
+          "must copy first do not fit",
+        fact: `${id} reported this in its metrics`,
+        ageMs,
+        advice: `Free at least ${
+          roundedSize(missingBytes)
+        } on each server that stores the partition`,
+        command: null,
+      }))
+  );
+}

@@ -1,0 +1,125 @@
+/** PURE. This module diagnoses the records and the outbox of a group from `step_reports.ts`. */
+
+import { counted, roundedDuration, roundedSize } from "../../../base/text/units.ts";
+import { deadRecordsAdvice, deadRecordsText } from "../../../queue/protocol/jobs/dead_records.ts";
+import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
+import { STEP_FINDINGS } from "../catalog/steps.ts";
+import type { Finding } from "../evidence.ts";
+import type { StepReport } from "../reports/step_reports.ts";
+import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
+
+type Statement = Pick<Finding, "text" | "fact" | "advice"> & {
+  readonly code: keyof typeof STEP_FINDINGS;
+  /** The arguments of the `trilog` command that helps. */
+  readonly args: string;
+};
+
+/** `command` returns a complete command for its arguments, and `ageMs` is the age of the report. */
+export function explainSteps(
+  report: StepReport,
+  command: (args: string) => string,
+  ageMs: number,
+): Finding[] {
+  const { server, group } = report;
+  return [largeRecords, deadRecords, olderWorkers, fullOutbox, failingOutbox, droppedMessages]
+    .flatMap((rule) => rule(report) ?? [])
+    .map(({ code, text, fact, advice, args }) => ({
+      ...codeAndLevel(code),
+      subject: group,
+      text,
+      advice,
+      ageMs,
+      queue: { group, label: STEP_FINDINGS[code].label },
+      fact: `its coordinator, ${server}, ${fact}`,
+      command: command(args),
+    }));
+}
+
+function largeRecords(report: StepReport): Statement | null {
+  const { group, heldBackBy, recordsBytes, deadRecordsBytes, limitBytes, usedRatio } = report;
+  if (heldBackBy !== "records_large" && heldBackBy !== "records_full") return null;
+  const isFull = heldBackBy === "records_full";
+  const state = 2 * deadRecordsBytes > recordsBytes ? "dead" : "suspended";
+  return {
+    code: isFull ? "job_records_full" : "job_records_large",
+    text: isFull
+      ? `Group ${group} refuses early signals and runs one job at a time: the records of jobs have ` +
+        "reached their limit"
+      : `Group ${group} starts no new jobs: the records of jobs are near their limit`,
+    fact: `has used ${Math.floor(100 * usedRatio)}% of ${roundedSize(limitBytes)} for the groups ` +
+      `of one internal partition; this group holds ${roundedSize(recordsBytes)}, of which dead ` +
+      `jobs hold ${roundedSize(deadRecordsBytes)}`,
+    advice:
+      "A record is freed when its job finishes. Raise --max-job-records on every broker, or " +
+      `their memory if the limit is below that flag, or cancel the ${state} jobs that are no longer needed`,
+    args: `job list ${argumentWord(group)} --state ${state}`,
+  };
+}
+
+function deadRecords({ group, deadRatio, deadRecordsBytes }: StepReport): Statement | null {
+  if (deadRatio < FINDINGS.dead_records_large.threshold) return null;
+  return {
+    code: "dead_records_large",
+    text: deadRecordsText(group, deadRatio),
+    fact: `keeps ${roundedSize(deadRecordsBytes)} for the dead jobs of ${group}`,
+    advice: `${deadRecordsAdvice(group)}. To see them`,
+    args: `job list ${argumentWord(group)} --state dead`,
+  };
+}
+
+function olderWorkers({ group, postponedJobs }: StepReport): Statement | null {
+  if (postponedJobs === 0) return null;
+  return {
+    code: "jobs_need_newer_worker",
+    text: `Group ${group} has ${counted(postponedJobs, "job")} with a failed step, which its ` +
+      "workers are too old to run",
+    fact: "delivers such jobs only to workers that declare support for stored failures",
+    advice:
+      "Nothing is lost. Start a worker with the library of version 0.8.0 or later, or an HTTP " +
+      "worker that sends Trilog-Knows-Failures. To see the jobs",
+    args: `job list ${argumentWord(group)} --state delayed`,
+  };
+}
+
+function fullOutbox({ group, heldBackBy, outboxBytes, failing }: StepReport): Statement | null {
+  if (heldBackBy !== "outbox_full") return null;
+  return {
+    code: "outbox_full",
+    text: `Group ${group} gets no deliveries: the unsent messages of its jobs fill the ` +
+      "coordinator's outbox",
+    fact: `holds ${roundedSize(outboxBytes)} of them` +
+      (failing === null ? "" : `, and cannot send to ${failing.receiver}`),
+    advice: "Nothing is lost, and deliveries resume as the messages are sent. To check the cluster",
+    args: "explain",
+  };
+}
+
+function failingOutbox({ group, outboxBytes, failing }: StepReport): Statement | null {
+  if (failing === null || failing.ageMs < FINDINGS.outbox_failing.threshold * 1_000) return null;
+  return {
+    code: "outbox_failing",
+    text: `Jobs of group ${group} have been unable to send to ${failing.receiver} for ` +
+      roundedDuration(failing.ageMs),
+    fact: `holds ${roundedSize(outboxBytes)} that they have sent`,
+    advice: "Nothing is lost, and the coordinator keeps trying. Its log has the error. To check " +
+      "the receiver",
+    args: `explain ${argumentWord(failing.receiver)}`,
+  };
+}
+
+function droppedMessages({ group, droppedMessages, lastDrop }: StepReport): Statement | null {
+  const maxAgeMs = FINDINGS.job_messages_dropped.threshold * 1_000;
+  if (lastDrop === null || lastDrop.ageMs >= maxAgeMs) return null;
+  return {
+    code: "job_messages_dropped",
+    text: `Messages from jobs of group ${group} were dropped, most recently ` +
+      `${roundedDuration(lastDrop.ageMs)} ago: topic ${lastDrop.receiver} was deleted`,
+    fact: `has dropped ${counted(droppedMessages, "message")}`,
+    advice: "If it was deleted by mistake, restore it before a new topic takes its name. " +
+      `Without a backup, run \`trilog topic create --until-done ${
+        argumentWord(lastDrop.receiver)
+      }\`, ` +
+      "and omit the flag unless it is a queue. To restore it",
+    args: `cluster restore FILE ${flagWord("only", lastDrop.receiver)}`,
+  };
+}

@@ -1,0 +1,197 @@
+/** PURE. This module names the topics that fill a broker's disk, and the command that bounds the largest. */
+
+import { limits } from "../../../base/limits.ts";
+import { listed } from "../../../base/text/listed.ts";
+import { counted, roundedSize } from "../../../base/text/units.ts";
+import { groupLabel } from "../../../queue/protocol/jobs/queue_terms.ts";
+import { COORDINATOR_PARTITIONS } from "../../../queue/protocol/mod.ts";
+import { isUserPartition } from "../cluster_state.ts";
+import { clientCommand } from "./commands.ts";
+import type { Contact, Evidence } from "../evidence.ts";
+import type { QueueReport } from "../reports/job_reports.ts";
+import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
+
+const MIB = 2 ** 20;
+const MAX_NAMED_TOPICS = 3;
+/** Deleting from topics that hold less than this would not relieve even a full disk. */
+const MIN_STORED_BYTES = 4 * MIB;
+/** A partition with less than two segments of the default size may have none that can be deleted. */
+const TWO_SEGMENTS_BYTES = 128 * MIB;
+
+interface StoredTopic {
+  readonly name: string;
+  readonly bytes: number;
+  readonly largestPartitionBytes: number;
+}
+
+interface Remedy {
+  /** What the topic holds, if more is known than that it has messages. */
+  readonly holds?: string | undefined;
+  /** The rest of a sentence that begins with "Free some disk space, or". */
+  readonly action: string;
+  /** The arguments of the `trilog` commands, in their order. */
+  readonly commands: readonly string[];
+}
+
+/** Returns null if the server stores no messages, as a manager does. */
+export function diskContentsOf(
+  server: string,
+  evidence: Evidence,
+): { readonly fact: string; readonly advice: string; readonly command: string | null } | null {
+  const [stored, contact] = [topicsOn(server, evidence), evidence.contacts.get(server)!];
+  if (stored.length === 0) return null;
+  const storedBytes = stored.reduce((sum, { bytes }) => sum + bytes, 0);
+  if (storedBytes < Math.max(MIN_STORED_BYTES, contact.freeBytes ?? 0)) {
+    const fact = `its topics hold only ${roundedSize(storedBytes)}`;
+    return { fact, advice: "Free some disk space, or enlarge the disk", command: null };
+  }
+  const topics = stored.slice(0, MAX_NAMED_TOPICS)
+    .map((topic) => ({ ...topic, ...remedyFor(topic, contact, evidence) }));
+  const sizes = topics.map(({ name, bytes, holds }) =>
+    `${name} (${roundedSize(bytes)}${holds === undefined ? "" : `, with ${holds}`})`
+  );
+  return {
+    fact: `its largest ${topics.length === 1 ? "topic is" : "topics are"} ${listed(sizes)}`,
+    advice: `Free some disk space, or ${topics[0].action}`,
+    command: topics[0].commands.map((args) => clientCommand(evidence.status, args)).join(" && "),
+  };
+}
+
+/** Returns the largest topic first. */
+function topicsOn(server: string, { status }: Evidence): StoredTopic[] {
+  const replicaId = status.brokers.find(({ id }) => id === server)?.replicaId ?? "";
+  const stored = status.partitions.filter(isUserPartition)
+    .filter(({ voters, sizeBytes }) => sizeBytes > 0 && voters.includes(replicaId));
+  return [...Map.groupBy(stored, ({ topic }) => topic)].map(([name, partitions]) => ({
+    name,
+    bytes: partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    largestPartitionBytes: Math.max(...partitions.map(({ sizeBytes }) => sizeBytes)),
+  })).sort((left, right) => right.bytes - left.bytes);
+}
+
+/** A size limit would delete unfinished jobs, so a topic that may hold jobs never gets one. */
+function remedyFor(topic: StoredTopic, contact: Contact, evidence: Evidence): Remedy {
+  const { name } = topic;
+  const queues = evidence.jobs?.queues.filter((queue) => queue.topic === name) ?? [];
+  if (queues.length === 0) return remedyWithoutGroups(topic, evidence);
+  const contacts = [...evidence.contacts.values()];
+  if (contacts.some(({ disk }) => disk?.keepingFinishedJobs.includes(name))) {
+    return {
+      holds: "jobs that stay when they are finished",
+      action: `let ${name} delete the jobs that every group has finished`,
+      commands: [`topic alter ${argumentWord(name)} --until-done on`],
+    };
+  }
+  const [deadest] = queues.toSorted((left, right) => right.dead - left.dead);
+  const unread = contacts.flatMap(({ lags = [] }) => lags).filter((lag) => lag.topic === name)
+    .reduce((sum, { messages }) => sum + messages, 0);
+  const backlog = Math.max(unread, ...queues.map(livingJobs));
+  // Finished jobs stay until their segment is deleted, and a few dead ones are not to blame for that.
+  const mayFillTopic = deadest.dead * limits.messageBytes >= topic.bytes / 2;
+  if (deadest.dead > backlog && mayFillTopic) return deadJobs(topic, deadest, contact, evidence);
+  return {
+    holds: backlog > 0 ? counted(backlog, "unfinished job") : undefined,
+    action:
+      `let every group of ${name} finish its jobs, and delete the groups that you no longer ` +
+      "use. To see what they wait for",
+    commands: [`explain ${argumentWord(name)}`],
+  };
+}
+
+function remedyWithoutGroups(topic: StoredTopic, evidence: Evidence): Remedy {
+  const { name } = topic;
+  if (evidence.jobs?.unclaimed.some((report) => report.topic === name)) {
+    return {
+      holds: "jobs that no group has started",
+      action: `start the workers of ${name}, or delete it if nothing needs it. For details`,
+      commands: [`explain ${argumentWord(name)}`],
+    };
+  }
+  if (knowsAllQueues(evidence)) return sizeLimit(topic, evidence);
+  return {
+    action:
+      `limit the size of ${name} unless it holds jobs, which a coordinator has not reported ` +
+      "(see docs/operations/troubleshooting.md#a-disk-is-full). To see its settings",
+    commands: [`topic describe ${argumentWord(name)}`],
+  };
+}
+
+/** A queue looks like a stream unless the leader of its coordinator has returned its metrics. */
+function knowsAllQueues({ status, contacts, jobs }: Evidence): boolean {
+  const reporting = status.brokers.filter(({ id }) => {
+    const contact = contacts.get(id);
+    return contact?.failure === null && !contact.lacksMetrics;
+  });
+  return jobs !== undefined && status.partitions
+    .filter((one) => !isUserPartition(one) && one.partition < COORDINATOR_PARTITIONS)
+    .every(({ leader }) => reporting.some(({ replicaId }) => replicaId === leader));
+}
+
+function livingJobs(
+  { ready, delayed, blocked, running, suspended, unscanned }: QueueReport,
+): number {
+  return ready + delayed + blocked + running + suspended + unscanned;
+}
+
+function sizeLimit(
+  { name, largestPartitionBytes }: StoredTopic,
+  { status, jobs }: Evidence,
+): Remedy {
+  const output = jobs?.outputs.find(({ topic }) => topic === name);
+  const byTime = clientCommand(
+    status,
+    `topic alter ${argumentWord(name)} --retention-time DURATION`,
+  );
+  const alternative = largestPartitionBytes < TWO_SEGMENTS_BYTES
+    ? ". Only whole segments are deleted, so if this frees nothing, run " +
+      `\`${byTime}\` with a short time`
+    : "";
+  return {
+    holds: output && `the ${output.kind.replace("_", " ")} of ${output.group}`,
+    action: `limit the size of ${name}, which deletes its oldest messages even if they are ` +
+      `unread or unfinished, or the last values of compacted keys${alternative}`,
+    commands: [
+      `topic alter ${argumentWord(name)} --retention-bytes ${sizeFlag(largestPartitionBytes / 2)}`,
+    ],
+  };
+}
+
+function deadJobs(
+  { name, bytes }: StoredTopic,
+  { group, dead }: QueueReport,
+  { disk, freeBytes }: Contact,
+  { status, jobs }: Evidence,
+): Remedy {
+  const label = groupLabel(group, [name]);
+  const holds = counted(dead, "dead job");
+  const hasLetters = jobs?.outputs.some((one) =>
+    one.group === group && one.kind === "dead_letters"
+  );
+  const letters = `${group}.dead`;
+  // A full disk refuses the letters, and an existing topic may have another purpose.
+  if (hasLetters || disk?.isFull || status.partitions.some(({ topic }) => topic === letters)) {
+    const bound = hasLetters ? "a shorter --keep-dead" : "--dead-letters";
+    return {
+      holds,
+      action:
+        `discard the dead jobs of ${label}. \`trilog group set\` with ${bound} bounds later ones`,
+      commands: [`job cancel ${argumentWord(group)} --state dead ${flagWord("topic", name)}`],
+    };
+  }
+  const size = sizeFlag(Math.min(bytes, freeBytes ?? Infinity) / 2);
+  return {
+    holds,
+    action:
+      `let the dead jobs of ${label} expire after an hour, and keep only the newest ${size} ` +
+      "of them in a dead-letter topic",
+    commands: [
+      `topic create ${argumentWord(letters)} --retention-bytes ${size}`,
+      `group set ${argumentWord(group)} ${flagWord("dead-letters", letters)} --keep-dead 1h`,
+    ],
+  };
+}
+
+/** A size of 0 would mean no limit. */
+function sizeFlag(bytes: number): string {
+  return `${Math.max(1, Math.floor(bytes / MIB))}MiB`;
+}

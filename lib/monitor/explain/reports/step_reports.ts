@@ -1,0 +1,71 @@
+/** PURE. This module reads the state of job records and of the outbox from the metrics of a server. */
+
+import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
+
+/** The records and the outbox of a group with steps, as its coordinator reports them. */
+export interface StepReport {
+  readonly server: string;
+  readonly group: string;
+  /** The limit that holds the group back, or null. */
+  readonly heldBackBy: string | null;
+  readonly recordsBytes: number;
+  readonly deadRecordsBytes: number;
+  /** The part of the room for new jobs that dead jobs hold. */
+  readonly deadRatio: number;
+  /** The limit for all groups of the coordinator partition, and the share of it that is in use. */
+  readonly limitBytes: number;
+  readonly usedRatio: number;
+  /** The jobs with a stored failure that no worker of the group supports. */
+  readonly postponedJobs: number;
+  readonly outboxBytes: number;
+  /** The receiver to which nothing could be sent for the longest time, or null. */
+  readonly failing: ReceiverEvent | null;
+  readonly droppedMessages: number;
+  /** The deleted topic of the last dropped message, or null. */
+  readonly lastDrop: ReceiverEvent | null;
+}
+
+interface ReceiverEvent {
+  readonly receiver: string;
+  readonly ageMs: number;
+}
+
+export function stepReportsIn(server: string, families: readonly MetricFamily[]): StepReport[] {
+  const byGroup = (name: string) => {
+    const samples = families.find((family) => family.name === `trilog_jobs_${name}`)?.samples ?? [];
+    return new Map(samples.map((sample) => [labelOf(sample.labels, "group"), sample]));
+  };
+  const [held, failing, drops, outbox, dropped, records, dead, limit, used] = [
+    ...["held_back", "outbox_failing_seconds", "since_dropped_message_seconds", "outbox_bytes"],
+    ...["dropped_messages_total", "records_bytes", "dead_records_bytes", "records_limit_bytes"],
+    "records_used_ratio",
+  ].map(byGroup);
+  const deadRatios = byGroup("dead_records_ratio");
+  const postponed = byGroup("need_newer_worker");
+  const groups = [held, failing, drops, deadRatios, postponed].flatMap((
+    samples,
+  ) => [...samples.keys()]);
+  return [...new Set(groups)].map((group) => {
+    const valueIn = (samples: typeof held) => samples.get(group)?.value ?? 0;
+    const eventIn = (samples: typeof held) => {
+      const sample = samples.get(group);
+      if (sample === undefined) return null;
+      return { receiver: labelOf(sample.labels, "receiver"), ageMs: sample.value * 1_000 };
+    };
+    return {
+      server,
+      group,
+      heldBackBy: valueIn(held) > 0 ? labelOf(held.get(group)!.labels, "reason") : null,
+      recordsBytes: valueIn(records),
+      deadRecordsBytes: valueIn(dead),
+      deadRatio: valueIn(deadRatios),
+      limitBytes: valueIn(limit),
+      usedRatio: valueIn(used),
+      postponedJobs: valueIn(postponed),
+      outboxBytes: valueIn(outbox),
+      failing: eventIn(failing),
+      droppedMessages: valueIn(dropped),
+      lastDrop: eventIn(drops),
+    };
+  });
+}
