@@ -6,9 +6,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import type { CrashKind } from "../../lib/verify/sim/disk.ts";
+import type { CrashKind } from "../../lib/verify/sim/disk/disk.ts";
 import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
-import { goodLinks } from "../../lib/verify/sim/links.ts";
+import { goodLinks } from "../../lib/verify/sim/network/links.ts";
 import { separate } from "../../lib/verify/sim/mix/cluster_plan.ts";
 import { drawPlan } from "../../lib/verify/sim/mix/generator.ts";
 import { MixSimulation } from "../../lib/verify/sim/mix/simulation.ts";

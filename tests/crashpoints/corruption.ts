@@ -5,7 +5,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import type { DiskState } from "../../lib/verify/sim/disk.ts";
+import type { DiskState } from "../../lib/verify/sim/disk/disk.ts";
 import { verifyDirectory } from "../../lib/consensus/storage/recovery/inspect.ts";
 import { withContext } from "./sweep.ts";
 import { CrashWorld, harmful, NO_CRASH, VICTIM } from "./world.ts";

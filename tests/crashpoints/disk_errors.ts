@@ -6,8 +6,8 @@
 import { TrilogError } from "../../lib/base/errors.ts";
 import { FileInUseError, NoDescriptorError } from "../../lib/consensus/storage/disks/disk.ts";
 import type { Machine } from "../../lib/verify/sim/deployment/machine.ts";
-import type { CrashKind } from "../../lib/verify/sim/disk.ts";
-import type { DiskAttempt } from "../../lib/verify/sim/process_disk.ts";
+import type { CrashKind } from "../../lib/verify/sim/disk/disk.ts";
+import type { DiskAttempt } from "../../lib/verify/sim/disk/process_disk.ts";
 import type { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 
 /** The errors, and the operations that can fail with each. */

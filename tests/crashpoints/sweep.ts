@@ -4,9 +4,9 @@
  */
 
 import { Rejections } from "../../lib/verify/sim/rejections.ts";
-import type { CrashKind } from "../../lib/verify/sim/disk.ts";
-import type { DiskAttempt, DiskOperation } from "../../lib/verify/sim/process_disk.ts";
-import type { Scanner } from "../../lib/verify/sim/windows_rules.ts";
+import type { CrashKind } from "../../lib/verify/sim/disk/disk.ts";
+import type { DiskAttempt, DiskOperation } from "../../lib/verify/sim/disk/process_disk.ts";
+import type { Scanner } from "../../lib/verify/sim/disk/windows_rules.ts";
 import { type Attempt, DISK_ERRORS, type DiskError, type ErrorPlan } from "./disk_errors.ts";
 
 /** One disk operation of the observed process. */

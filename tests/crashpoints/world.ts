@@ -21,11 +21,11 @@ import {
 } from "../../lib/verify/sim/deployment/machine.ts";
 import { MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
 import { Oracles } from "../../lib/verify/sim/deployment/watched_host.ts";
-import type { CrashKind, DiskState } from "../../lib/verify/sim/disk.ts";
-import { goodLinks, Links } from "../../lib/verify/sim/links.ts";
-import type { DiskOperation } from "../../lib/verify/sim/process_disk.ts";
+import type { CrashKind, DiskState } from "../../lib/verify/sim/disk/disk.ts";
+import { goodLinks, Links } from "../../lib/verify/sim/network/links.ts";
+import type { DiskOperation } from "../../lib/verify/sim/disk/process_disk.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
-import { SimStreams } from "../../lib/verify/sim/streams.ts";
+import { SimStreams } from "../../lib/verify/sim/network/streams.ts";
 import { type Fault, verifyDirectory } from "../../lib/consensus/storage/recovery/inspect.ts";
 import { DiskErrors, type ErrorPlan } from "./disk_errors.ts";
 import type { Operation } from "./sweep.ts";

@@ -11,7 +11,7 @@ import {
   type DeploymentOptions,
   deploymentOptionsOf,
 } from "../../lib/verify/sim/deployment/options.ts";
-import { goodLinks } from "../../lib/verify/sim/links.ts";
+import { goodLinks } from "../../lib/verify/sim/network/links.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "./virtual_time.ts";
 

@@ -7,9 +7,9 @@ import type { Clock, Timer } from "../../lib/base/time/clock.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { SimClock } from "../../lib/verify/sim/clock.ts";
-import { Links } from "../../lib/verify/sim/links.ts";
+import { Links } from "../../lib/verify/sim/network/links.ts";
 import { SimProcess } from "../../lib/verify/sim/process.ts";
-import { SimStreams } from "../../lib/verify/sim/streams.ts";
+import { SimStreams } from "../../lib/verify/sim/network/streams.ts";
 import { Scheduler } from "../../lib/verify/sim/scheduler.ts";
 
 /** Advances virtual time for tests whose simulated processes have their own clocks. */

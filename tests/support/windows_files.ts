@@ -1,6 +1,6 @@
 /**
  * This helper gives Deno's synchronous file functions Windows's rules and errors, for the code that
- * does not use the simulated disk. lib/verify/sim/windows_rules.ts lists the rules.
+ * does not use the simulated disk. lib/verify/sim/disk/windows_rules.ts lists the rules.
  */
 
 import { resolve, SEPARATOR } from "@std/path";

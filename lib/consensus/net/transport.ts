@@ -1,6 +1,6 @@
 /**
  * This module defines the interface between the replicas of a process and the network. `peers.ts`
- * implements it over TCP. `lib/verify/sim/network.ts` implements it over a virtual network that
+ * implements it over TCP. `lib/verify/sim/network/network.ts` implements it over a virtual network that
  * loses, delays, reorders and duplicates frames.
  */
 

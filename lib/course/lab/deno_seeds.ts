@@ -21,7 +21,7 @@ import {
   MACHINE_FAULTS,
   type SystemName,
 } from "../../verify/sim/options.ts";
-import { shrink } from "../../verify/sim/shrink.ts";
+import { shrink } from "../../verify/sim/groups/shrink.ts";
 import {
   mixPlanOf,
   type SimOverrides,

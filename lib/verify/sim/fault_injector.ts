@@ -8,7 +8,7 @@
 import { unreachable } from "../../base/assert.ts";
 import { Counts } from "./counts.ts";
 import type { Fault, FaultTarget, SharedFault, Timed } from "./faults.ts";
-import type { LinkFaults } from "./links.ts";
+import type { LinkFaults } from "./network/links.ts";
 import type { SimMachine } from "./sim_machine.ts";
 import type { World } from "./world.ts";
 

@@ -6,7 +6,7 @@
 import { limits } from "../../base/limits.ts";
 import { Prng } from "../../base/prng.ts";
 import { PAGE_BYTES } from "../../consensus/storage/journal/journal_batch.ts";
-import { type LinkOptions, perfectLink } from "./network.ts";
+import { type LinkOptions, perfectLink } from "./network/network.ts";
 
 /** The systems that run as bare Raft groups, which means without managers or complete servers. */
 const GROUP_SYSTEMS = ["atm", "kv", "queue"] as const;

@@ -4,7 +4,7 @@
  */
 
 import { systemClock } from "../../base/time/system_clock.ts";
-import { DeadProcess } from "./process_disk.ts";
+import { DeadProcess } from "./disk/process_disk.ts";
 
 export class Rejections {
   private readonly reasons: unknown[] = [];

@@ -6,7 +6,7 @@
 
 import { limits } from "../../base/limits.ts";
 import { Prng } from "../../base/prng.ts";
-import { perfectLink } from "./network.ts";
+import { perfectLink } from "./network/network.ts";
 import {
   DEFAULT_CLIENT_BEHAVIOR,
   FAULT_KINDS,

@@ -7,7 +7,7 @@
 
 import type { Prng } from "../../base/prng.ts";
 import { SimClock } from "./clock.ts";
-import { type CrashKind, SimDisk, type SimDiskOptions } from "./disk.ts";
+import { type CrashKind, SimDisk, type SimDiskOptions } from "./disk/disk.ts";
 import type { WorldOptions } from "./options.ts";
 import { SimProcess } from "./process.ts";
 import type { Scheduler } from "./scheduler.ts";

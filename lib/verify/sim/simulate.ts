@@ -6,7 +6,7 @@
 
 import { MICROTASK_TURNS } from "./deployment/deployment.ts";
 import { type Fault, scheduleOf } from "./faults.ts";
-import { GroupSimulation } from "./group_simulation.ts";
+import { GroupSimulation } from "./groups/group_simulation.ts";
 import type { Reach } from "./mix/coverage.ts";
 import { drawPlan } from "./mix/generator.ts";
 import type { Selection } from "./mix/selection.ts";
@@ -20,13 +20,13 @@ import {
   type SimOptions,
   type SystemName,
 } from "./options.ts";
-import { BrokenInvariant } from "./oracle.ts";
+import { BrokenInvariant } from "./groups/oracle.ts";
 import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
 import { optionsOf } from "./seed_options.ts";
 import { NoProgress, type Simulation } from "./simulation.ts";
-import type { Operations } from "./system.ts";
-import type { TlaWriter } from "./tla_trace.ts";
+import type { Operations } from "./groups/system.ts";
+import type { TlaWriter } from "./groups/tla_trace.ts";
 
 export interface SimResult {
   readonly seed: number;

@@ -4,8 +4,8 @@
  */
 
 import type { Scheduler } from "./scheduler.ts";
-import type { Operations } from "./system.ts";
-import type { TlaWriter } from "./tla_trace.ts";
+import type { Operations } from "./groups/system.ts";
+import type { TlaWriter } from "./groups/tla_trace.ts";
 
 /** The virtual time within which a healed system must meet each requirement. */
 export const PROGRESS_MS = 60_000;

@@ -6,7 +6,7 @@
 import type { Prng } from "../../base/prng.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { Counts } from "./counts.ts";
-import type { CrashKind } from "./disk.ts";
+import type { CrashKind } from "./disk/disk.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { MachineWorld, SimMachine } from "./sim_machine.ts";
 

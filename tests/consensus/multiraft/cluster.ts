@@ -16,8 +16,8 @@ import type { ApplyContext, StateMachine } from "../../../lib/consensus/multiraf
 import type { ReplicaObserver } from "../../../lib/consensus/multiraft/replica_types.ts";
 import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 import { exactClock, SimClock } from "../../../lib/verify/sim/clock.ts";
-import { SimDisk } from "../../../lib/verify/sim/disk.ts";
-import { SimNetwork } from "../../../lib/verify/sim/network.ts";
+import { SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
+import { SimNetwork } from "../../../lib/verify/sim/network/network.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";

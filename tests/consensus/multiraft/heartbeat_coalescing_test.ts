@@ -4,7 +4,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { perfectLink } from "../../../lib/verify/sim/network.ts";
+import { perfectLink } from "../../../lib/verify/sim/network/network.ts";
 import { TestCluster } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 

@@ -8,7 +8,7 @@ import { QUIESCENT_WRITES_LEVEL } from "../../../lib/base/levels.ts";
 import { FrameKind } from "../../../lib/consensus/multiraft/frames.ts";
 import { MAX_UNANNOUNCED_ENTRIES } from "../../../lib/consensus/multiraft/idle/quiescent_writes.ts";
 import { raiseGroupLevel } from "../../../lib/consensus/multiraft/raise_level.ts";
-import { perfectLink } from "../../../lib/verify/sim/network.ts";
+import { perfectLink } from "../../../lib/verify/sim/network/network.ts";
 import { before } from "../storage/hooks.ts";
 import { type Node, Register, TestCluster } from "./cluster.ts";
 

@@ -10,7 +10,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
 import type { Disk } from "../../../lib/consensus/storage/disks/disk.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import {

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { preamble, versionOfLevel } from "../../../lib/consensus/storage/file_format.ts";

@@ -5,7 +5,7 @@ import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { quickDisk, SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { quickDisk, SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { before, onOpened } from "./hooks.ts";

@@ -27,9 +27,9 @@ import { withJournal } from "../../../lib/consensus/storage/journal/journal_view
 import { JournaledDisk } from "../../../lib/consensus/storage/journal/journaled_disk.ts";
 import { creationMarker, groupDirectory } from "../../../lib/consensus/storage/directory/layout.ts";
 import { NewReplicaDisk } from "../../../lib/consensus/storage/journal/new_replica_disk.ts";
-import { type CrashKind, SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { type CrashKind, SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
-import { type OperationHook, processDisk } from "../../../lib/verify/sim/process_disk.ts";
+import { type OperationHook, processDisk } from "../../../lib/verify/sim/disk/process_disk.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { EagerClock } from "../../base/eager_clock.ts";
 import { identity, opening } from "./fixtures.ts";

@@ -7,7 +7,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { quickDisk, SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { quickDisk, SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import {

@@ -6,7 +6,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { tryWrite, withFile } from "../../../lib/consensus/storage/disks/disk.ts";
 import { RESERVE_BYTES } from "../../../lib/consensus/storage/disks/reserve.ts";
 import { SpareDisk } from "../../../lib/consensus/storage/disks/spare_disk.ts";
-import { SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { commands, directory, openLog } from "./fixtures.ts";

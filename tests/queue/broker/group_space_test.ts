@@ -8,7 +8,7 @@ import {
   prioritizeCleanup,
   shortenLogWhenFull,
 } from "../../../lib/queue/broker/space/group_space.ts";
-import { SimDisk } from "../../../lib/verify/sim/disk.ts";
+import { SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { commands, openLog } from "../../consensus/storage/fixtures.ts";

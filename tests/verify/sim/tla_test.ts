@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { TlaTrace } from "../../../lib/verify/sim/tla_trace.ts";
+import { TlaTrace } from "../../../lib/verify/sim/groups/tla_trace.ts";
 import { runCommandLine } from "../../terminal/fake_terminal.ts";
 import { TestCluster } from "../../consensus/multiraft/cluster.ts";
 import { temporaryFile } from "../../support/surroundings.ts";

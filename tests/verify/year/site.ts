@@ -5,7 +5,7 @@ import { toTrilogError } from "../../../lib/base/errors.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import type { Deployment } from "../../../lib/verify/sim/deployment/deployment.ts";
 import { healthProblems } from "../../../lib/verify/sim/deployment/health.ts";
-import { BrokenInvariant } from "../../../lib/verify/sim/oracle.ts";
+import { BrokenInvariant } from "../../../lib/verify/sim/groups/oracle.ts";
 import { serversOptions } from "../../server/virtual_servers.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 

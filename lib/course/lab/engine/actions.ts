@@ -4,9 +4,9 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import type { Cluster } from "../../../verify/sim/cluster.ts";
-import type { SimNode } from "../../../verify/sim/node.ts";
-import type { Operator } from "../../../verify/sim/operator.ts";
+import type { Cluster } from "../../../verify/sim/groups/cluster.ts";
+import type { SimNode } from "../../../verify/sim/groups/node.ts";
+import type { Operator } from "../../../verify/sim/groups/operator.ts";
 import { CLIENT, type LabClient } from "./client.ts";
 import type { Observer } from "./observer.ts";
 

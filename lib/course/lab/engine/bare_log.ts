@@ -12,7 +12,7 @@ import type {
   ReplicaEnvironment,
   RequestHandler,
   SystemReplica,
-} from "../../../verify/sim/system.ts";
+} from "../../../verify/sim/groups/system.ts";
 
 class WordsMachine implements StateMachine {
   private words: string[] = [];

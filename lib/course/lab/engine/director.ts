@@ -7,7 +7,7 @@
 
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import type { RaftStatus } from "../../../consensus/raft/types.ts";
-import type { Cluster } from "../../../verify/sim/cluster.ts";
+import type { Cluster } from "../../../verify/sim/groups/cluster.ts";
 import type { Observer } from "./observer.ts";
 import type { RunPlan } from "./run_plan.ts";
 

@@ -15,7 +15,7 @@ import type {
   Message,
   VoteRequest,
 } from "../../../consensus/raft/types.ts";
-import type { InFlightMessage } from "../../../verify/sim/network.ts";
+import type { InFlightMessage } from "../../../verify/sim/network/network.ts";
 import {
   describeFrame,
   describeMessage,

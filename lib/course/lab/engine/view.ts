@@ -2,7 +2,7 @@
 
 import type { Raft } from "../../../consensus/raft/raft.ts";
 import { EntryKind, type RaftStatus } from "../../../consensus/raft/types.ts";
-import type { SimNode } from "../../../verify/sim/node.ts";
+import type { SimNode } from "../../../verify/sim/groups/node.ts";
 import { entryText } from "./entry_text.ts";
 import type { Session } from "./session.ts";
 

@@ -36,7 +36,7 @@ export const RULES = {
     source: "not in the paper",
     file: "lib/consensus/multiraft/idle/heartbeat_coalescing.ts",
   },
-  network: { source: "paper 5", file: "lib/verify/sim/network.ts" },
+  network: { source: "paper 5", file: "lib/verify/sim/network/network.ts" },
   recovery: { source: "paper figure 2", file: "lib/consensus/storage/recovery/recovery.ts" },
 } as const;
 

@@ -14,15 +14,15 @@ import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { COORDINATOR_TOPIC } from "../../../queue/protocol/mod.ts";
-import { Links } from "../links.ts";
+import { Links } from "../network/links.ts";
 import type { Scheduler } from "../scheduler.ts";
-import { SimStreams } from "../streams.ts";
+import { SimStreams } from "../network/streams.ts";
 import { World } from "../world.ts";
 import { type DeploymentContext, type Machine, METADATA_GROUP } from "./machine.ts";
 import type { DeploymentOptions, GrowthPlan } from "./options.ts";
 import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
 import { Oracles } from "./watched_host.ts";
-import { BrokenInvariant } from "../oracle.ts";
+import { BrokenInvariant } from "../groups/oracle.ts";
 import { Marks } from "../../../base/marks.ts";
 import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
 

@@ -5,7 +5,7 @@ import { Prng } from "../../../base/prng.ts";
 import type { LivenessSettings } from "../../../queue/manager/liveness.ts";
 import type { ReplicaMoveSettings } from "../../../queue/manager/replica_mover.ts";
 import { journalBytesOf, type WorldOptions } from "../options.ts";
-import { goodLinks, type LinkQuality } from "../links.ts";
+import { goodLinks, type LinkQuality } from "../network/links.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { ShareName } from "../../../base/load/memory_budget.ts";
 

@@ -15,7 +15,7 @@ import { startBroker } from "../../../server/broker.ts";
 import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
 import { type ManagerSettings, startManager } from "../../../server/manager.ts";
 import { startServer } from "../../../server/server.ts";
-import { subDisk } from "../sub_disk.ts";
+import { subDisk } from "../disk/sub_disk.ts";
 import { SimHttpAdapter } from "./http.ts";
 import { type DeploymentContext, identityFrom, Machine, type Program } from "./machine.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";

@@ -12,8 +12,8 @@ import { Host, type HostOptions } from "../../../consensus/multiraft/host.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import type { ReplicaOptions } from "../../../consensus/multiraft/replica_types.ts";
 import type { SimClock } from "../clock.ts";
-import { GroupOracle } from "../oracle.ts";
-import { watchedTransport } from "../watched_transport.ts";
+import { GroupOracle } from "../groups/oracle.ts";
+import { watchedTransport } from "../network/watched_transport.ts";
 
 /** The oracles of all groups that were ever opened. */
 export class Oracles {

@@ -4,7 +4,7 @@ import { COMBINED_SERVERS_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import { deploymentOptionsOf } from "../deployment/options.ts";
-import { goodLinks } from "../links.ts";
+import { goodLinks } from "../network/links.ts";
 import { drawLimits } from "./limits.ts";
 import type { ClusterPlan } from "./plan.ts";
 import { weightedPick } from "./weights.ts";

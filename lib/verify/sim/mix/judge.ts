@@ -1,7 +1,7 @@
 /** This module keeps the first broken promise of a run, and counts the excuses that were used. */
 
 import { Counts } from "../counts.ts";
-import { BrokenInvariant } from "../oracle.ts";
+import { BrokenInvariant } from "../groups/oracle.ts";
 import type { ExcuseName } from "./excuses.ts";
 
 /**

@@ -2,7 +2,7 @@
 
 import { FIRST_SEQUENCE_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import type { Prng } from "../../../base/prng.ts";
-import { goodLinks } from "../links.ts";
+import { goodLinks } from "../network/links.ts";
 import { growing, separate, servers } from "./cluster_plan.ts";
 import type { Selection } from "./selection.ts";
 import { LOCK_FAULT_KINDS } from "./workloads/locks/mod.ts";

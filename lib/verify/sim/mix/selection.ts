@@ -1,7 +1,7 @@
 /** This module defines how the choices of a seed are narrowed. */
 
 import { Prng } from "../../../base/prng.ts";
-import { goodLinks } from "../links.ts";
+import { goodLinks } from "../network/links.ts";
 import { servers, type Shape } from "./cluster_plan.ts";
 import type { ClusterPlan } from "./plan.ts";
 import { logarithmic } from "./weights.ts";

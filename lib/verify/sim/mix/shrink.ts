@@ -3,7 +3,7 @@
  * plan that still breaks the same promise.
  */
 
-import { goodLinks } from "../links.ts";
+import { goodLinks } from "../network/links.ts";
 import { ACTIONS } from "./catalog.ts";
 import type { Plan, PlannedEvent } from "./plan.ts";
 

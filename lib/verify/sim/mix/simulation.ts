@@ -9,7 +9,7 @@ import { Counts } from "../counts.ts";
 import { describe, healthPoll } from "../deployment/health.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { NoProgress, PROGRESS_MS, Simulation } from "../simulation.ts";
-import type { Operations } from "../system.ts";
+import type { Operations } from "../groups/system.ts";
 import { ACTIONS, workloadNamed } from "./catalog.ts";
 import type { Reach } from "./coverage.ts";
 import { featuresOf } from "./features.ts";

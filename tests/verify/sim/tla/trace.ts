@@ -1,6 +1,6 @@
 /**
  * This module defines the lines of a trace from `trilog sim --tla`, which
- * lib/verify/sim/tla_trace.ts writes.
+ * lib/verify/sim/groups/tla_trace.ts writes.
  */
 
 /** The term and the value of an entry. */

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
-import { quickDisk, SimDisk } from "../../../../lib/verify/sim/disk.ts";
+import { quickDisk, SimDisk } from "../../../../lib/verify/sim/disk/disk.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../../lib/verify/sim/scheduler.ts";
 import type { Disk } from "../../../../lib/consensus/storage/disks/disk.ts";

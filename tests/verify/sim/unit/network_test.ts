@@ -4,7 +4,11 @@ import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import type { Packable } from "../../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
-import { type LinkOptions, perfectLink, SimNetwork } from "../../../../lib/verify/sim/network.ts";
+import {
+  type LinkOptions,
+  perfectLink,
+  SimNetwork,
+} from "../../../../lib/verify/sim/network/network.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../../lib/verify/sim/scheduler.ts";
 import { rejectsWith } from "../../../support/refusals.ts";

@@ -2,14 +2,14 @@
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { Prng } from "../../../../lib/base/prng.ts";
-import { SimDisk } from "../../../../lib/verify/sim/disk.ts";
+import { SimDisk } from "../../../../lib/verify/sim/disk/disk.ts";
 import {
   type AttemptHook,
   DeadProcess,
   type DiskOperation,
   type OperationHook,
   processDisk,
-} from "../../../../lib/verify/sim/process_disk.ts";
+} from "../../../../lib/verify/sim/disk/process_disk.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../../lib/verify/sim/scheduler.ts";
 import { replaceFile } from "../../../../lib/consensus/storage/file_format.ts";

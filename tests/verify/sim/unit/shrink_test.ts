@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { type Fault, scheduleOf } from "../../../../lib/verify/sim/faults.ts";
 import { optionsOf } from "../../../../lib/verify/sim/seed_options.ts";
-import { shrink } from "../../../../lib/verify/sim/shrink.ts";
+import { shrink } from "../../../../lib/verify/sim/groups/shrink.ts";
 import type { SimOverrides, SimResult } from "../../../../lib/verify/sim/simulate.ts";
 
 const seed = 3;

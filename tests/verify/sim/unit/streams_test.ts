@@ -4,11 +4,11 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { Prng } from "../../../../lib/base/prng.ts";
 import type { Socket } from "../../../../lib/consensus/net/socket.ts";
 import { isRefusal } from "../../../../lib/consensus/net/tcp.ts";
-import { goodLinks, Links } from "../../../../lib/verify/sim/links.ts";
+import { goodLinks, Links } from "../../../../lib/verify/sim/network/links.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../../lib/verify/sim/scheduler.ts";
-import type { SimSocket } from "../../../../lib/verify/sim/sim_socket.ts";
-import { SimStreams } from "../../../../lib/verify/sim/streams.ts";
+import type { SimSocket } from "../../../../lib/verify/sim/network/sim_socket.ts";
+import { SimStreams } from "../../../../lib/verify/sim/network/streams.ts";
 
 /** Two machines `a` and `b` with one process each, of which `b` listens. */
 class Pair {

@@ -5,7 +5,7 @@ import type { Deployment } from "../../deployment/deployment.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import { FaultInjector } from "../../fault_injector.ts";
 import type { FaultTarget, SharedFault } from "../../faults.ts";
-import { goodLinks } from "../../links.ts";
+import { goodLinks } from "../../network/links.ts";
 
 export class Injector extends FaultInjector<SharedFault, Machine> {
   budget: DamageBudget;

@@ -3,7 +3,7 @@
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import { drawFault, type Fault, type FaultTarget, type SharedFault } from "../../faults.ts";
-import { DISK_OPERATIONS } from "../../process_disk.ts";
+import { DISK_OPERATIONS } from "../../disk/process_disk.ts";
 import { machineNamesOf, type Setting } from "../plan.ts";
 import { logarithmic } from "../weights.ts";
 import { type Action, sharedAction } from "../workload.ts";

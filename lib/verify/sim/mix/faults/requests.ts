@@ -12,7 +12,7 @@ import { FRAME_HEADER_BYTES } from "../../../../consensus/net/frame.ts";
 import { startsWithLetter } from "../../../../consensus/net/other_protocols.ts";
 import { apis } from "../../../../queue/kafka/messages/mod.ts";
 import type { Deployment } from "../../deployment/deployment.ts";
-import type { SimSocket } from "../../sim_socket.ts";
+import type { SimSocket } from "../../network/sim_socket.ts";
 
 const KAFKA_NAMES = new Map(Object.entries(apis).map(([name, { key }]) => [key as number, name]));
 /** A request counts as routine in proportion to the number of its kind within this time. */
