@@ -52,7 +52,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "compaction-unknown-without-quorum",
-    file: "lib/queue/coordinator/service/sent_messages.ts",
+    file: "lib/queue/coordinator/work_groups/steps/service/sent_messages.ts",
     find: "this.options.topics.including(name, partitions[0].raftGroupId)",
     put:
       "this.options.topics.tryLatest().then((isLatest) => isLatest ? this.options.topics.current : { byName: new Map() })",

@@ -272,7 +272,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   },
   {
     name: "cancelled-parent-blames-retention",
-    file: "lib/queue/coordinator/service/step_service.ts",
+    file: "lib/queue/coordinator/work_groups/steps/service/step_service.ts",
     find: "!isUnfinished(owner, offset)",
     put: "false",
     breaks:
@@ -356,7 +356,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   },
   {
     name: "original-cancelled-before-scan-of-rerun",
-    file: "lib/queue/coordinator/service/retirement_service.ts",
+    file: "lib/queue/coordinator/work_groups/reruns/retirement_service.ts",
     find: "requireScannedReruns(group, jobs);",
     put: "void requireScannedReruns;",
     breaks: "The id of a workflow expires while the coordinator cannot read its rerun.",

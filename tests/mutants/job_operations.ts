@@ -8,7 +8,7 @@ const FINDINGS_TEST = "tests/monitor/explain/jobs_cluster_test.ts";
 export const jobOperationMutants: readonly Mutant[] = [
   {
     name: "dead-job-counts-as-finished",
-    file: "lib/queue/coordinator/service/finished_ranges.ts",
+    file: "lib/queue/coordinator/work_groups/service/finished_ranges.ts",
     find: 'jobs.state === "finished"',
     put: 'jobs.state !== "waiting"',
     breaks: "The message of a dead job is removed, so the job cannot be retried.",

@@ -4,7 +4,7 @@ import type { Mutant } from "./mutant.ts";
 
 const GROUPS = "lib/queue/coordinator/work_groups";
 const WRITES = `${GROUPS}/steps/step_writes.ts`;
-const SERVICE = "lib/queue/coordinator/service";
+const SERVICE = "lib/queue/coordinator/work_groups/steps/service";
 
 function killedBy(file: string, filter: string) {
   return { killers: [`tests/queue/steps/${file}_test.ts`], filter };

@@ -24,7 +24,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   },
   {
     name: "unrequested-range-is-passed",
-    file: "lib/queue/coordinator/service/queue_messages.ts",
+    file: "lib/queue/coordinator/work_groups/service/queue_messages.ts",
     find: "Math.min(readTo, ranges.at(-1)!.to)",
     put: "readTo",
     breaks: "A job whose offset did not fit into a request is finished without running.",

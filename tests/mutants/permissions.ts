@@ -54,7 +54,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "unowned-id-initialized-twice",
-    file: "lib/queue/coordinator/service/transaction_owners.ts",
+    file: "lib/queue/coordinator/transactions/transaction_owners.ts",
     find: "isFirstUse ? this.firstUses.run(id, run) : run()",
     put: "run()",
     breaks: "A user fences the producer of another user that has just taken a transactional id.",
@@ -103,7 +103,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "stranger-adds-topic",
-    file: "lib/queue/coordinator/service/work_permissions.ts",
+    file: "lib/queue/coordinator/work_groups/service/work_permissions.ts",
     find: "this.requireConsume(current);",
     put: "",
     breaks: "A user adds its own topic to a work group, and the group's owner is locked out.",
@@ -143,7 +143,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "inspector-changes-jobs",
-    file: "lib/queue/coordinator/service/group_call.ts",
+    file: "lib/queue/coordinator/work_groups/service/group_call.ts",
     find: "noSuchWorkGroup(this.name);\n    this.permissions.requireAllTopics();",
     put: "noSuchWorkGroup(this.name);\n    this.current();",
     breaks: "A user who may only inspect jobs cancels them.",
@@ -175,7 +175,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "offsets-of-foreign-producer",
-    file: "lib/queue/coordinator/service/transaction_service.ts",
+    file: "lib/queue/coordinator/transactions/transaction_service.ts",
     find: "owners.needsCheck(principal, request)",
     put: "false",
     breaks: "A user adds offsets to another user's transaction.",

@@ -36,7 +36,7 @@ const EXEMPT = [
   "lib/consensus/node/member_service.ts",
   "lib/monitor/explain/member_contacts.ts",
   "lib/queue/client/connection/partition_errors.ts",
-  "lib/queue/coordinator/service/sent_messages.ts",
+  "lib/queue/coordinator/work_groups/steps/service/sent_messages.ts",
   "lib/verify/chaos/picture.ts",
   "lib/verify/failure/view.ts",
   // Like tests, the workloads check what users are told.

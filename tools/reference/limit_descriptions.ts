@@ -15,7 +15,7 @@ import * as buffers from "../../lib/consensus/storage/journal/write_buffers.ts";
 import { MAX_ID_BYTES } from "../../lib/queue/client/jobs/job_message.ts";
 import { MAX_CONCURRENCY } from "../../lib/queue/client/workers/job_processor.ts";
 import { MIN_LOCK_TTL_MS } from "../../lib/queue/client/store/lock_options.ts";
-import { MAX_ID_LENGTH } from "../../lib/queue/coordinator/service/transaction_service.ts";
+import { MAX_ID_LENGTH } from "../../lib/queue/coordinator/transactions/transaction_service.ts";
 import { ID_EXPIRY_MS } from "../../lib/queue/coordinator/transactions/machine.ts";
 import {
   BURST_BYTES,

@@ -26,9 +26,9 @@ import { serveBrokerDelegated } from "../access/delegation.ts";
 import { Client } from "../client/client.ts";
 import type { PartitionRequest } from "../client/connection/access.ts";
 import { TopicDirectory } from "../client/connection/topic_directory.ts";
-import { CoordinatorPartition } from "../coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../coordinator/coordinator_partition.ts";
 import { CoordinatorService } from "../coordinator/service/coordinator_service.ts";
-import { verifyPartition } from "../coordinator/service/transaction_status.ts";
+import { verifyPartition } from "../coordinator/transactions/transaction_status.ts";
 import { serve } from "../protocol/calls.ts";
 import {
   type Assignments,

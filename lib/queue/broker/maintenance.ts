@@ -8,7 +8,7 @@ import type { Timer } from "../../base/time/clock.ts";
 import type { ServerProcess } from "../../consensus/multiraft/process.ts";
 import type { Client } from "../client/client.ts";
 import type { CoordinatorService } from "../coordinator/service/coordinator_service.ts";
-import { OffsetCleaner } from "../coordinator/service/offset_cleaning.ts";
+import { OffsetCleaner } from "../coordinator/consumer_groups/offset_cleaning.ts";
 import { unmigratedOffsets } from "./compat/offset_migration.ts";
 import type { CommittedOffsets } from "./links/committed_offsets.ts";
 import type { CoordinatorLink } from "./links/coordinator_link.ts";

@@ -23,7 +23,7 @@ import {
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { batchOf } from "../partition/support.ts";
 import { ATTEMPT_MS, codeOf, NAMES, TARGET, TestBrokers } from "./cluster.ts";
-import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../../lib/queue/coordinator/coordinator_partition.ts";
 
 const GROUPS = ["a", "b", "c", "d", "e"];
 

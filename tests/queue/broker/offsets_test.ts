@@ -10,7 +10,7 @@ import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { field, writeInt64 } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { CoordinatorLink } from "../../../lib/queue/broker/links/coordinator_link.ts";
-import { commitKafkaOffset } from "../../../lib/queue/coordinator/service/offset_service.ts";
+import { commitKafkaOffset } from "../../../lib/queue/coordinator/consumer_groups/offset_service.ts";
 import { listOffsets } from "../../../lib/queue/broker/fetch/offsets.ts";
 import { CommittedOffsets } from "../../../lib/queue/broker/links/committed_offsets.ts";
 import { rejectsWith } from "../../support/refusals.ts";

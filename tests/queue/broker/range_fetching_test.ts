@@ -12,7 +12,7 @@ import { recordsOf, validateStored } from "../../../lib/queue/batch/batch_reader
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import { selectRecords } from "../../../lib/queue/batch/record_selection.ts";
 import { fetchRanges } from "../../../lib/queue/broker/fetch/range_fetching.ts";
-import { QueueMessages } from "../../../lib/queue/coordinator/service/queue_messages.ts";
+import { QueueMessages } from "../../../lib/queue/coordinator/work_groups/service/queue_messages.ts";
 import { MessageCache } from "../../../lib/queue/coordinator/work_groups/dispatch/message_cache.ts";
 import { encodeCommand } from "../../../lib/queue/partition/commands.ts";
 import { entriesOfLarge } from "../../../lib/queue/partition/pieces.ts";

@@ -3,7 +3,7 @@
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
-import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../../lib/queue/coordinator/coordinator_partition.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import type { World } from "../../cli/backup/world.ts";
 

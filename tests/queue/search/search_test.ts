@@ -8,7 +8,7 @@ import {
   coordinatorPartitionOf,
 } from "../../../lib/queue/client/connection/coordinators.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
-import { QueueMessages } from "../../../lib/queue/coordinator/service/queue_messages.ts";
+import { QueueMessages } from "../../../lib/queue/coordinator/work_groups/service/queue_messages.ts";
 import { encodeGap } from "../../../lib/queue/protocol/jobs/job_history.ts";
 import {
   alterTopicMethod,

@@ -9,7 +9,7 @@ import {
   type ReceiveOptions,
   SqsQueue,
 } from "../../../lib/queue/client/jobs/sqs_queue.ts";
-import { CoordinatorPartition } from "../../../lib/queue/coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../../lib/queue/coordinator/coordinator_partition.ts";
 import { COORDINATOR_TOPIC, sqsGroupOf } from "../../../lib/queue/protocol/mod.ts";
 import {
   configureTopicMethod,

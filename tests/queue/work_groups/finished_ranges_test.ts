@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { finishedRangesPage } from "../../../lib/queue/coordinator/service/finished_ranges.ts";
+import { finishedRangesPage } from "../../../lib/queue/coordinator/work_groups/service/finished_ranges.ts";
 import { WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import { OffsetRanges } from "../../../lib/queue/partition/offset_ranges.ts";
 

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
-import { QueueMessages } from "../../../lib/queue/coordinator/service/queue_messages.ts";
+import { QueueMessages } from "../../../lib/queue/coordinator/work_groups/service/queue_messages.ts";
 import { RestWorld } from "../http/rest_world.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 

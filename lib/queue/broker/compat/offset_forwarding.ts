@@ -6,7 +6,7 @@
 
 import type { CommittedOffsets } from "../links/committed_offsets.ts";
 import type { ServedPartition } from "../served_partition.ts";
-import type { GroupOffsets } from "../../coordinator/service/offset_service.ts";
+import type { GroupOffsets } from "../../coordinator/consumer_groups/offset_service.ts";
 
 /** Returns the committed offsets of all groups in a partition that this broker leads. */
 export function forwardedOffsets(

@@ -16,7 +16,7 @@ import {
   coordinatorPartitionOf,
   coordinatorPartitionOfConsumer,
 } from "../../client/connection/coordinators.ts";
-import type { UnmigratedOffsets } from "../../coordinator/service/offset_cleaning.ts";
+import type { UnmigratedOffsets } from "../../coordinator/consumer_groups/offset_cleaning.ts";
 import { encodeCommand } from "../../partition/commands.ts";
 import {
   coordinatorOffsetMethod,

@@ -4,7 +4,7 @@
  */
 
 import { type Clock, yieldToEventLoop } from "../../../base/time/clock.ts";
-import type { LocalFetch } from "../../coordinator/service/queue_messages.ts";
+import type { LocalFetch } from "../../coordinator/work_groups/service/queue_messages.ts";
 import type { BrokerMetrics } from "../monitoring/broker_metrics.ts";
 import type { ReplicaLookup } from "../replicas/replica_lookup.ts";
 import { ServedPartition } from "../served_partition.ts";

@@ -1,7 +1,7 @@
 /** This module registers the handlers for the offsets of logs and of consumer groups. */
 
 import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
-import { offsetMethods } from "../../coordinator/service/offset_service.ts";
+import { offsetMethods } from "../../coordinator/consumer_groups/offset_service.ts";
 import { serve } from "../../protocol/calls.ts";
 import {
   committedOffsetMethod,

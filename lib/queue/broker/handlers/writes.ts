@@ -1,6 +1,6 @@
 /** This module registers the handlers that append messages and jobs, and that end transactions. */
 
-import { CoordinatorPartition } from "../../coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../coordinator/coordinator_partition.ts";
 import { serve } from "../../protocol/calls.ts";
 import {
   appendOutboxMethod,

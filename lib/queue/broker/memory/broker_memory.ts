@@ -21,7 +21,7 @@ import {
   DetailsPool,
   MAX_DETAILS_BYTES,
 } from "../../coordinator/work_groups/history/details_buffer.ts";
-import { CoordinatorPartition } from "../../coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../coordinator/coordinator_partition.ts";
 import { ProcessGuard, type RuntimeMemory } from "./process_guard.ts";
 
 export interface MemoryOptions {

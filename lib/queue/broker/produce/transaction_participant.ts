@@ -24,7 +24,10 @@ import type { PartitionMachine } from "../../partition/machine.ts";
 import { type OpenTransaction, requireCurrentEpoch } from "../../partition/transactions.ts";
 import type { PartitionRef } from "../../protocol/mod.ts";
 import { MAX_TRANSACTION_MS, STALE_TRANSACTION_MS } from "../../protocol/transactional_ids.ts";
-import type { StatusQuery, StatusResponse } from "../../coordinator/service/transaction_status.ts";
+import type {
+  StatusQuery,
+  StatusResponse,
+} from "../../coordinator/transactions/transaction_status.ts";
 import { requireLevel } from "../feature_level.ts";
 
 /** The operations of the transaction coordinators that a partition leader uses. */

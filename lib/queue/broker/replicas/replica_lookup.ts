@@ -1,7 +1,7 @@
 /** This module finds a broker's open replicas by their partition, Raft group or role. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { CoordinatorPartition } from "../../coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../coordinator/coordinator_partition.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,

@@ -26,7 +26,7 @@ import { NO_RETENTION_LIMITS } from "../../partition/retention_plan.ts";
 import { configureSegments, dropTrimmed } from "../retention/retention.ts";
 import { ServedPartition } from "../served_partition.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";
-import { CoordinatorPartition } from "../../coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../coordinator/coordinator_partition.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { assert } from "../../../base/assert.ts";
 import { StateReader } from "../../../consensus/multiraft/snapshots/state_stream.ts";

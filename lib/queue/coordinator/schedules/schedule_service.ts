@@ -23,7 +23,7 @@ import {
   whyScheduleIsTooLarge,
 } from "../../protocol/mod.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
-import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import { CronTicks } from "./cron.ts";
 import { areSameDefinitions, type ScheduleTable, type StoredSchedule } from "./schedule_table.ts";
 import { planningTime, type Scheduler } from "./scheduler.ts";

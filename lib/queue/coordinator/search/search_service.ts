@@ -17,8 +17,12 @@ import { JobMatcher, requireValidFilter } from "../../protocol/topics/search_mat
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import { SearchTurns } from "../../replica/search_turns.ts";
 import { isTopicDeletedError } from "../leadership.ts";
-import { followLatestTopics } from "../service/added_partitions.ts";
-import { GroupCall, groupHandler, type JobServiceOptions } from "../service/group_call.ts";
+import { followLatestTopics } from "../work_groups/service/added_partitions.ts";
+import {
+  GroupCall,
+  groupHandler,
+  type JobServiceOptions,
+} from "../work_groups/service/group_call.ts";
 import { currentSharePartitions } from "../work_groups/job_search.ts";
 import type { GroupSearch } from "./group_search.ts";
 import { searchResults } from "./result_search.ts";

@@ -20,20 +20,24 @@ import {
   saveOffsetsMethod,
   workSettings,
 } from "../../protocol/mod.ts";
-import type { TransactionOptions } from "./transaction_service.ts";
+import type { TransactionOptions } from "../transactions/transaction_service.ts";
 import {
   noSuchPartition,
   refuseOlderBackup,
   savesClaims,
   withDates,
   withLogTimes,
-} from "./work_service.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import { closedTopicNamed } from "./step_backup_service.ts";
+} from "../work_groups/service/work_service.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
+import { closedTopicNamed } from "../work_groups/steps/service/step_backup_service.ts";
 import type { CoordinatorCommand } from "../commands.ts";
 import type { Authorize } from "../work_groups/group_changes.ts";
 import { requireRestorable } from "../work_groups/limits/feature_settings.ts";
-import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
+import {
+  type GroupCall,
+  groupHandler,
+  type JobServiceOptions,
+} from "../work_groups/service/group_call.ts";
 
 export interface BackupServiceOptions
   extends JobServiceOptions, Pick<TransactionOptions, "transactionCoordinatorOf"> {

@@ -22,12 +22,12 @@ import {
   type ResponseOf,
 } from "../../protocol/mod.ts";
 import { encodeCommand, groupResponse, type OffsetCommand } from "../../partition/commands.ts";
-import { type GroupOffsets, offsetMethods } from "./offset_service.ts";
-import type { StoredOffsetTables } from "./offset_cleaning.ts";
-import { type TransactionOptions } from "./transaction_service.ts";
-import { offsetsInPartitions } from "./work_service.ts";
-import { finishedRangesPage } from "./finished_ranges.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import { type GroupOffsets, offsetMethods } from "../consumer_groups/offset_service.ts";
+import type { StoredOffsetTables } from "../consumer_groups/offset_cleaning.ts";
+import { type TransactionOptions } from "../transactions/transaction_service.ts";
+import { offsetsInPartitions } from "../work_groups/service/work_service.ts";
+import { finishedRangesPage } from "../work_groups/service/finished_ranges.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { Leadership, Leaderships } from "./leaderships.ts";
 

@@ -7,7 +7,7 @@ import { type JobMetrics, workFamilies } from "../work_groups/job_metrics.ts";
 import { stepFamilies } from "../work_groups/steps/step_metrics.ts";
 import { historyFamilies } from "../work_groups/history/history_metrics.ts";
 import { resultFamilies } from "../work_groups/results/result_metrics.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import type { Leadership } from "./leaderships.ts";
 
 export function coordinatorFamilies(

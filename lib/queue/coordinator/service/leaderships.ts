@@ -24,12 +24,12 @@ import {
   type PartitionRef,
 } from "../../protocol/mod.ts";
 import type { Handlers } from "../../protocol/calls.ts";
-import { verifyPartition } from "./transaction_status.ts";
-import { historyTransport } from "./history_transport.ts";
-import { outboxTransport } from "./outbox_transport.ts";
-import { type LocalFetch, QueueMessages } from "./queue_messages.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import { roomForResults } from "./step_space.ts";
+import { verifyPartition } from "../transactions/transaction_status.ts";
+import { historyTransport } from "../work_groups/history/history_transport.ts";
+import { outboxTransport } from "../work_groups/outbox/outbox_transport.ts";
+import { type LocalFetch, QueueMessages } from "../work_groups/service/queue_messages.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
+import { roomForResults } from "../work_groups/steps/service/step_space.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { Marks } from "../../../base/marks.ts";
 import { TableLimits } from "./table_limits.ts";

@@ -18,8 +18,8 @@ import {
 import { COORDINATOR_PARTITIONS } from "../../protocol/mod.ts";
 import type { GroupMachine } from "../machine.ts";
 import { isFair } from "../work_groups/keys/fair_groups.ts";
-import { type CoordinatorPartition, SPAN_BYTES } from "./coordinator_partition.ts";
-import { bytesIn, type DividedShare, latestReports } from "./table_reports.ts";
+import { type CoordinatorPartition, SPAN_BYTES } from "../coordinator_partition.ts";
+import { bytesIn, type DividedShare, latestReports } from "../table_reports.ts";
 
 /** Measuring visits every group, so sizes and limits are reused for this long. */
 const REUSE_MS = 25;

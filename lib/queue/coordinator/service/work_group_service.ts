@@ -7,8 +7,8 @@ import type { Logger } from "../../../base/logging/logger.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { DenialReporter } from "../../access/denial_reporter.ts";
 import { requireRestorable } from "../work_groups/limits/feature_settings.ts";
-import { countReported } from "./rerun_lookup.ts";
-import { type GroupCall, groupHandler } from "./group_call.ts";
+import { countReported } from "../work_groups/reruns/rerun_lookup.ts";
+import { type GroupCall, groupHandler } from "../work_groups/service/group_call.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { hasSteps } from "../work_groups/steps/step_context.ts";
 import {
@@ -35,15 +35,15 @@ import {
   type WorkResponse,
 } from "../../protocol/mod.ts";
 import { jobsPage, omissionsOf } from "./backup_service.ts";
-import { type StepServiceOptions } from "./step_service.ts";
+import { type StepServiceOptions } from "../work_groups/steps/service/step_service.ts";
 import {
   describeWorkGroup,
   restoredSharePartition,
   saveSharePartition,
   traceJob,
-} from "./work_service.ts";
-import { countJobs, listJobCounts, listKeys } from "./job_count_service.ts";
-import { withSpaceForReports } from "./step_space.ts";
+} from "../work_groups/service/work_service.ts";
+import { countJobs, listJobCounts, listKeys } from "../work_groups/service/job_count_service.ts";
+import { withSpaceForReports } from "../work_groups/steps/service/step_space.ts";
 import { levelOf, TOPIC_RETENTION_LEVEL } from "../../../base/levels.ts";
 import { withTopicRetention } from "../../client/jobs/group_configuration.ts";
 

@@ -14,7 +14,7 @@ import { foreignGroupError, type QueueSettings, sqsGroupOf } from "../../protoco
 import { redriveIn } from "../../protocol/sqs/sqs_redrive.ts";
 import type { TopicEntry } from "../../protocol/topics/topic_directory.ts";
 import { UNCHANGED_SETTINGS, type WorkSettings } from "../../protocol/jobs/work.ts";
-import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import type { Marks } from "../../../base/marks.ts";
 

@@ -7,7 +7,7 @@
 import type { BatchRecord } from "../../batch/batch_reader.ts";
 import type { DeliveredMessage } from "../../protocol/sqs/sqs.ts";
 import type { SharePartition } from "../machine.ts";
-import { QueueMessages } from "../service/queue_messages.ts";
+import { QueueMessages } from "../work_groups/service/queue_messages.ts";
 import type { PollRequest } from "./sqs_dispatcher.ts";
 import type { HiddenMessage, PickedMessage } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";

@@ -27,7 +27,7 @@ import {
 } from "../../protocol/sqs/sqs.ts";
 import { requireClusterLevel } from "../../replica/cluster_level.ts";
 import type { SharePartition } from "../machine.ts";
-import type { CoordinatorPartition } from "../service/coordinator_partition.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
 import { MessageMover } from "./message_mover.ts";
 import { countMessages, countReceivable, purgeMessages } from "./queue_contents.ts";

@@ -40,7 +40,7 @@ const stored = t.record({
    */
   former: t.nullable(identity),
   /**
-   * The user who owns the id (see `../service/transaction_owners.ts`), or "" for a caller without a
+   * The user who owns the id (see `./transaction_owners.ts`), or "" for a caller without a
    * login.
    */
   user: t.label,

@@ -9,7 +9,7 @@ import type { Prng } from "../../../base/prng.ts";
 import type { Broker } from "../../../queue/broker/broker.ts";
 import { ServedPartition } from "../../../queue/broker/served_partition.ts";
 import { coordinatorPartitionOf } from "../../../queue/client/connection/coordinators.ts";
-import { CoordinatorPartition } from "../../../queue/coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../../queue/coordinator/coordinator_partition.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";

@@ -11,7 +11,7 @@ import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { CoordinatorLink } from "../../../queue/broker/links/coordinator_link.ts";
 import { BatchReader, FetchService } from "../../../queue/broker/fetch/fetching.ts";
-import { claim, commit } from "../../../queue/coordinator/service/offset_service.ts";
+import { claim, commit } from "../../../queue/coordinator/consumer_groups/offset_service.ts";
 import { PartitionMachine } from "../../../queue/partition/machine.ts";
 import { CommittedOffsets } from "../../../queue/broker/links/committed_offsets.ts";
 import { produce } from "../../../queue/broker/produce/producing.ts";

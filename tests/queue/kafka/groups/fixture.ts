@@ -10,7 +10,7 @@ import {
   commitKafkaOffset,
   fetchKafkaOffset,
   type GroupOffsets,
-} from "../../../../lib/queue/coordinator/service/offset_service.ts";
+} from "../../../../lib/queue/coordinator/consumer_groups/offset_service.ts";
 import { CommittedOffsets } from "../../../../lib/queue/broker/links/committed_offsets.ts";
 import type { ServedPartition } from "../../../../lib/queue/broker/served_partition.ts";
 import { Dispatcher } from "../../../../lib/queue/kafka/dispatcher.ts";

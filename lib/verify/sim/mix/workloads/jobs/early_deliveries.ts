@@ -5,7 +5,7 @@
 
 import { raftGroupName } from "../../../../../queue/broker/replicas/replica_manifest.ts";
 import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
-import { CoordinatorPartition } from "../../../../../queue/coordinator/service/coordinator_partition.ts";
+import { CoordinatorPartition } from "../../../../../queue/coordinator/coordinator_partition.ts";
 import {
   COORDINATOR_TOPIC,
   type WorkJob,

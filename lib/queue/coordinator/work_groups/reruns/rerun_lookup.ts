@@ -1,12 +1,12 @@
 /** This module finds the rerun that has taken the place of a job, and the jobs that a retry skips. */
 
-import { formatJobAddress } from "../../client/jobs/job_address.ts";
-import { rerunsOfId, stemsFor } from "../../client/rerun/rerun_ids.ts";
-import { type ExpectedJobs, hasEnded, type PinnedAddress } from "../../protocol/mod.ts";
-import type { GroupMachine, SharePartition } from "../machine.ts";
-import { type IdentifiedJob, newestOf } from "../work_groups/results/job_index.ts";
-import { isExpired, type StatusContext, statusOf } from "../work_groups/results/job_status.ts";
-import { isReportedChild } from "../work_groups/steps/children.ts";
+import { formatJobAddress } from "../../../client/jobs/job_address.ts";
+import { rerunsOfId, stemsFor } from "../../../client/rerun/rerun_ids.ts";
+import { type ExpectedJobs, hasEnded, type PinnedAddress } from "../../../protocol/mod.ts";
+import type { GroupMachine, SharePartition } from "../../machine.ts";
+import { type IdentifiedJob, newestOf } from "../results/job_index.ts";
+import { isExpired, type StatusContext, statusOf } from "../results/job_status.ts";
+import { isReportedChild } from "../steps/children.ts";
 
 /**
  * Returns the newest rerun of an id if `holder`, the newest job with exactly that id, is cancelled or

@@ -1,10 +1,10 @@
 /** This module finds a job by its address or its id, and waits until its status changes. */
 
-import { type Clock, sleep } from "../../../base/time/clock.ts";
-import { TrilogError } from "../../../base/errors.ts";
-import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import { findJobIdHolders } from "../../client/jobs/job_ids.ts";
-import { validJobId } from "../../client/jobs/job_message.ts";
+import { type Clock, sleep } from "../../../../base/time/clock.ts";
+import { TrilogError } from "../../../../base/errors.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../../client/client.ts";
+import { findJobIdHolders } from "../../../client/jobs/job_ids.ts";
+import { validJobId } from "../../../client/jobs/job_message.ts";
 import {
   hasEnded,
   highWatermarkMethod,
@@ -14,18 +14,13 @@ import {
   type PinnedAddress,
   type ResponseOf,
   type WireJobStatus,
-} from "../../protocol/mod.ts";
-import { isTopicDeletedError } from "../leadership.ts";
-import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
-import type { StoredResult } from "../work_groups/results/group_results.ts";
-import {
-  isExpired,
-  type StatusContext,
-  statusOf,
-  statusWith,
-} from "../work_groups/results/job_status.ts";
-import type { JobState } from "../work_groups/table/job_states.ts";
-import { rerunInPlaceOf } from "./rerun_lookup.ts";
+} from "../../../protocol/mod.ts";
+import { isTopicDeletedError } from "../../leadership.ts";
+import type { WorkGroupCoordinator } from "../coordinator.ts";
+import type { StoredResult } from "./group_results.ts";
+import { isExpired, type StatusContext, statusOf, statusWith } from "./job_status.ts";
+import type { JobState } from "../table/job_states.ts";
+import { rerunInPlaceOf } from "../reruns/rerun_lookup.ts";
 
 export interface StatusLookup {
   readonly clock: Clock;

@@ -1,6 +1,6 @@
 /** This module converts the results of a group between the coordinator's form and that of a backup. */
 
-import { TrilogError } from "../../../base/errors.ts";
+import { TrilogError } from "../../../../base/errors.ts";
 import {
   MAX_ID_BYTES,
   MAX_RESULT_BYTES,
@@ -9,11 +9,11 @@ import {
   type ResultPage,
   type saveIdsMethod,
   type saveResultsMethod,
-} from "../../protocol/mod.ts";
-import { currentSharePartitions } from "../work_groups/job_search.ts";
-import { idPage, type RestoredResults, resultPage } from "../work_groups/results/result_backups.ts";
-import { problemOfJson } from "../work_groups/results/result_batch.ts";
-import { datesOf, isExpired, type StatusContext } from "../work_groups/results/job_status.ts";
+} from "../../../protocol/mod.ts";
+import { currentSharePartitions } from "../job_search.ts";
+import { idPage, type RestoredResults, resultPage } from "./result_backups.ts";
+import { problemOfJson } from "./result_batch.ts";
+import { datesOf, isExpired, type StatusContext } from "./job_status.ts";
 
 export function savedResults(
   context: StatusContext,

@@ -3,24 +3,24 @@
  * retry and no signal can arrive between a check and its cancellation.
  */
 
-import { TrilogError } from "../../../base/errors.ts";
+import { TrilogError } from "../../../../base/errors.ts";
 import {
   type DeadJob,
   MAX_RETIRED_JOBS,
   retireJobsMethod,
   type Retirement,
-} from "../../protocol/jobs/reruns.ts";
-import type { GroupMachine, SharePartition } from "../machine.ts";
-import { noticesForChildren } from "../work_groups/steps/children.ts";
-import { bytesOfSignal, openChildSteps } from "../work_groups/steps/job_record.ts";
-import { groupJobOf, isUnfinished } from "../work_groups/steps/step_context.ts";
-import type { JobChanges } from "../work_groups/table/changes.ts";
-import { readChildStates } from "./child_states.ts";
-import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
-import { WORKFLOWS_LEVEL } from "../../../base/levels.ts";
+} from "../../../protocol/jobs/reruns.ts";
+import type { GroupMachine, SharePartition } from "../../machine.ts";
+import { noticesForChildren } from "../steps/children.ts";
+import { bytesOfSignal, openChildSteps } from "../steps/job_record.ts";
+import { groupJobOf, isUnfinished } from "../steps/step_context.ts";
+import type { JobChanges } from "../table/changes.ts";
+import { readChildStates } from "../steps/service/child_states.ts";
+import { type GroupCall, groupHandler, type JobServiceOptions } from "../service/group_call.ts";
+import { WORKFLOWS_LEVEL } from "../../../../base/levels.ts";
 import { forgetHorizon } from "./rerun_horizons.ts";
 import { rerunOf } from "./rerun_lookup.ts";
-import { requireClusterLevel } from "../../replica/cluster_level.ts";
+import { requireClusterLevel } from "../../../replica/cluster_level.ts";
 
 export function serveRetirements(options: JobServiceOptions): void {
   groupHandler(options)(retireJobsMethod, async (group, { jobs, always }) => {

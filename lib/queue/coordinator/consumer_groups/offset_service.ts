@@ -23,7 +23,7 @@ import {
   storeOffsetMethod,
 } from "../../protocol/mod.ts";
 import { groupResponse, type GroupResult, type OffsetCommand } from "../../partition/commands.ts";
-import { CLASSIC_GROUP_MEMBER } from "../consumer_groups/membership_state.ts";
+import { CLASSIC_GROUP_MEMBER } from "./membership_state.ts";
 import type { CommittedOffset } from "../../partition/offsets/committed_offsets.ts";
 
 /**

@@ -1,13 +1,13 @@
 /** This module serves the methods that find the jobs of a work group by their key. */
 
-import { type KeyQuery, listJobsByKeyMethod, selectJobsByKeyMethod } from "../../protocol/mod.ts";
-import { QueueMessages } from "./queue_messages.ts";
 import {
-  type KeySearchOptions,
-  listJobsByKey,
-  selectJobsByKey,
-} from "../work_groups/key_search.ts";
-import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
+  type KeyQuery,
+  listJobsByKeyMethod,
+  selectJobsByKeyMethod,
+} from "../../../protocol/mod.ts";
+import { QueueMessages } from "../service/queue_messages.ts";
+import { type KeySearchOptions, listJobsByKey, selectJobsByKey } from "../key_search.ts";
+import { type GroupCall, groupHandler, type JobServiceOptions } from "../service/group_call.ts";
 
 export function serveKeySearch(options: JobServiceOptions): void {
   const handle = groupHandler(options);

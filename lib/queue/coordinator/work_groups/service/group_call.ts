@@ -1,11 +1,11 @@
 /** This module gives the handlers of requests about a work group their context and their checks. */
 
-import type { Clock } from "../../../base/time/clock.ts";
-import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
-import type { Call } from "../../../consensus/net/rpc.ts";
-import type { PartitionRequest } from "../../client/connection/access.ts";
-import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
-import { requireLogin } from "../../protocol/calls.ts";
+import type { Clock } from "../../../../base/time/clock.ts";
+import { COORDINATOR_LEVEL } from "../../../../base/levels.ts";
+import type { Call } from "../../../../consensus/net/rpc.ts";
+import type { PartitionRequest } from "../../../client/connection/access.ts";
+import type { TopicDirectory } from "../../../client/connection/topic_directory.ts";
+import { requireLogin } from "../../../protocol/calls.ts";
 import {
   type JobPosition,
   type JobQuery,
@@ -14,20 +14,20 @@ import {
   SQS_GROUP_PREFIX,
   SQS_OPTION_PREFIX,
   type WorkRequest,
-} from "../../protocol/mod.ts";
-import { requireClusterLevel } from "../../replica/cluster_level.ts";
-import type { SharePartition } from "../machine.ts";
-import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
-import { MAX_AWAITED_OFFSETS } from "../work_groups/dispatch/job_supply.ts";
-import { currentSharePartitions, matchesNewJobs } from "../work_groups/job_search.ts";
-import type { StatusContext } from "../work_groups/results/job_status.ts";
+} from "../../../protocol/mod.ts";
+import { requireClusterLevel } from "../../../replica/cluster_level.ts";
+import type { SharePartition } from "../../machine.ts";
+import type { WorkGroupCoordinator } from "../coordinator.ts";
+import { MAX_AWAITED_OFFSETS } from "../dispatch/job_supply.ts";
+import { currentSharePartitions, matchesNewJobs } from "../job_search.ts";
+import type { StatusContext } from "../results/job_status.ts";
 import { followLatestTopics } from "./added_partitions.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import type { TransactionOptions } from "./transaction_service.ts";
+import type { CoordinatorPartition } from "../../coordinator_partition.ts";
+import type { TransactionOptions } from "../../transactions/transaction_service.ts";
 import { changesSettings, WorkPermissions } from "./work_permissions.ts";
-import type { ServerLimits } from "../../../base/server_limits.ts";
-import type { PollSignal } from "../../access/poll_signal.ts";
-import type { Authorize } from "../work_groups/group_changes.ts";
+import type { ServerLimits } from "../../../../base/server_limits.ts";
+import type { PollSignal } from "../../../access/poll_signal.ts";
+import type { Authorize } from "../group_changes.ts";
 
 export interface JobServiceOptions
   extends Pick<TransactionOptions, "access" | "client" | "handle"> {

@@ -3,8 +3,8 @@
  * cancelled. Until then, nothing shows that the ids of those originals must stay held.
  */
 
-import type { GroupMachine } from "../machine.ts";
-import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { WorkGroupCoordinator } from "../coordinator.ts";
 
 /** The offsets below which all those reruns lie, by share partition, or null while they are read. */
 type Horizon = { ends: Map<number, number> | null };

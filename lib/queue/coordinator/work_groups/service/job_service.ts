@@ -3,7 +3,7 @@
  * settings, and read and back up the errors and results of its jobs.
  */
 
-import { TrilogError } from "../../../base/errors.ts";
+import { TrilogError } from "../../../../base/errors.ts";
 import {
   DEBOUNCE_LEVEL,
   EARLY_DELIVERY_LEVEL,
@@ -13,8 +13,8 @@ import {
   JOB_STEPS_LEVEL,
   PER_KEY_LEVEL,
   WORKFLOWS_LEVEL,
-} from "../../../base/levels.ts";
-import { formatJobAddress } from "../../client/jobs/job_address.ts";
+} from "../../../../base/levels.ts";
+import { formatJobAddress } from "../../../client/jobs/job_address.ts";
 import {
   changeJobsMethod,
   compactionOf,
@@ -38,9 +38,9 @@ import {
   selectJobsMethod,
   selectJobsWithoutErrorsMethod,
   topicsOfHistory,
-} from "../../protocol/mod.ts";
-import { requireClusterLevel } from "../../replica/cluster_level.ts";
-import { failurePage, requireValidPage } from "../work_groups/failures/failure_records.ts";
+} from "../../../protocol/mod.ts";
+import { requireClusterLevel } from "../../../replica/cluster_level.ts";
+import { failurePage, requireValidPage } from "../failures/failure_records.ts";
 import {
   applyAction,
   comparePartitions,
@@ -48,15 +48,15 @@ import {
   listJobs,
   selectJobs,
   selectJobsWithoutErrors,
-} from "../work_groups/job_search.ts";
-import { listResults } from "../work_groups/results/job_status.ts";
-import { awaitStatus } from "./job_status_service.ts";
-import { restorableResults, savedIds, savedResults } from "./result_backup_service.ts";
+} from "../job_search.ts";
+import { listResults } from "../results/job_status.ts";
+import { awaitStatus } from "../results/job_status_service.ts";
+import { restorableResults, savedIds, savedResults } from "../results/result_backup_service.ts";
 import { followTopic, tryToRefreshTopics } from "./added_partitions.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
-import { serveKeySearch } from "./key_search_service.ts";
-import { withoutOriginals, withoutReported } from "./rerun_lookup.ts";
-import { serveRetirements } from "./retirement_service.ts";
+import { serveKeySearch } from "../keys/key_search_service.ts";
+import { withoutOriginals, withoutReported } from "../reruns/rerun_lookup.ts";
+import { serveRetirements } from "../reruns/retirement_service.ts";
 import { noSuchPartition } from "./work_service.ts";
 import { followWorkflowSetting, serveHeldIds } from "./held_id_service.ts";
 

@@ -13,7 +13,7 @@ import { isOwner, mayActAs, storedOwnerOf } from "../../access/stored_owners.ts"
 import type { Client } from "../../client/client.ts";
 import { encodeCommand } from "../commands.ts";
 import { listUsersMethod, type ProducerIdentity, type UserRecord } from "../../protocol/mod.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import { verifyPartition } from "./transaction_status.ts";
 
 type User = Pick<UserRecord, "name" | "createdAtMs">;

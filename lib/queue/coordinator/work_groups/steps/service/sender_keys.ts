@@ -1,18 +1,18 @@
 /** This module finds the idempotency key of a job that sends messages, and gives them their origins. */
 
-import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
-import { sleep } from "../../../base/time/clock.ts";
-import { SENT_ORIGINS_LEVEL, STABLE_SENT_KEYS_LEVEL } from "../../../base/levels.ts";
-import type { BatchRecord } from "../../batch/batch_reader.ts";
-import type { Client } from "../../client/client.ts";
-import { idempotencyKeyOf, stepKeyOf } from "../../client/workers/idempotency_key.ts";
-import type { Delivery, SentMessage, StepRequest } from "../../protocol/mod.ts";
-import type { SharePartition } from "../machine.ts";
-import { stepNamed } from "../work_groups/steps/job_record.ts";
-import { asDelivered, isStableKeyRequest, withOrigins } from "../work_groups/steps/sent_origin.ts";
-import { isUnfinished } from "../work_groups/steps/step_context.ts";
-import type { GroupCall } from "./group_call.ts";
-import { QueueMessages } from "./queue_messages.ts";
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
+import { sleep } from "../../../../../base/time/clock.ts";
+import { SENT_ORIGINS_LEVEL, STABLE_SENT_KEYS_LEVEL } from "../../../../../base/levels.ts";
+import type { BatchRecord } from "../../../../batch/batch_reader.ts";
+import type { Client } from "../../../../client/client.ts";
+import { idempotencyKeyOf, stepKeyOf } from "../../../../client/workers/idempotency_key.ts";
+import type { Delivery, SentMessage, StepRequest } from "../../../../protocol/mod.ts";
+import type { SharePartition } from "../../../machine.ts";
+import { stepNamed } from "../job_record.ts";
+import { asDelivered, isStableKeyRequest, withOrigins } from "../sent_origin.ts";
+import { isUnfinished } from "../step_context.ts";
+import type { GroupCall } from "../../service/group_call.ts";
+import { QueueMessages } from "../../service/queue_messages.ts";
 
 /** The request also renews leases and reports other jobs, so it must not wait long for a partition. */
 const READ_TIMEOUT_MS = 1_000;

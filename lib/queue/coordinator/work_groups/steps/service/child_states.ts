@@ -3,22 +3,22 @@
  * it knows neither that a repairable child is dead, nor what has become of a child after its death.
  */
 
-import { batched } from "../../../base/collections/batched.ts";
-import { utf8Length } from "../../../base/encoding/bytes.ts";
-import type { Client } from "../../client/client.ts";
-import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
+import { batched } from "../../../../../base/collections/batched.ts";
+import { utf8Length } from "../../../../../base/encoding/bytes.ts";
+import type { Client } from "../../../../client/client.ts";
+import { callCoordinatorOf } from "../../../../client/connection/coordinators.ts";
 import {
   type ChildState,
   childStatesMethod,
   type Notice,
   type WireTimeline,
-} from "../../protocol/jobs/job_steps.ts";
-import { type GroupJob, isRepairable } from "../../protocol/jobs/parent_link.ts";
-import { noticesForChildren } from "../work_groups/steps/children.ts";
-import { errorOfChild } from "../work_groups/steps/endings.ts";
-import { type JobRecord, stepNamed } from "../work_groups/steps/job_record.ts";
-import { ownerOf, type StepState } from "../work_groups/steps/step_context.ts";
-import type { JobServiceOptions } from "./group_call.ts";
+} from "../../../../protocol/jobs/job_steps.ts";
+import { type GroupJob, isRepairable } from "../../../../protocol/jobs/parent_link.ts";
+import { noticesForChildren } from "../children.ts";
+import { errorOfChild } from "../endings.ts";
+import { type JobRecord, stepNamed } from "../job_record.ts";
+import { ownerOf, type StepState } from "../step_context.ts";
+import type { JobServiceOptions } from "../../service/group_call.ts";
 
 type Child = Pick<Notice, "link" | "child">;
 

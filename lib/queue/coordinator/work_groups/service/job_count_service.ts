@@ -1,19 +1,19 @@
 /** This module serves the counts of jobs for the work groups that this broker coordinates. */
 
-import { TrilogError } from "../../../base/errors.ts";
-import { JOB_COUNTS_LEVEL, PER_KEY_LEVEL } from "../../../base/levels.ts";
-import { groupedNumber } from "../../../base/text/units.ts";
-import { type ListedKeys, MAX_LISTED_KEYS } from "../../protocol/jobs/job_keys.ts";
+import { TrilogError } from "../../../../base/errors.ts";
+import { JOB_COUNTS_LEVEL, PER_KEY_LEVEL } from "../../../../base/levels.ts";
+import { groupedNumber } from "../../../../base/text/units.ts";
+import { type ListedKeys, MAX_LISTED_KEYS } from "../../../protocol/jobs/job_keys.ts";
 import {
   type GroupJobCounts,
   type JobCountsSummary,
   noSuchWorkGroup,
-} from "../../protocol/jobs/work.ts";
-import { requireClusterLevel } from "../../replica/cluster_level.ts";
-import type { WorkGroup } from "../machine.ts";
-import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
-import { busiestKeys } from "../work_groups/keys/key_list.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
+} from "../../../protocol/jobs/work.ts";
+import { requireClusterLevel } from "../../../replica/cluster_level.ts";
+import type { WorkGroup } from "../../machine.ts";
+import type { WorkGroupCoordinator } from "../coordinator.ts";
+import { busiestKeys } from "../keys/key_list.ts";
+import type { CoordinatorPartition } from "../../coordinator_partition.ts";
 
 export interface JobCountContext {
   readonly partition: CoordinatorPartition;

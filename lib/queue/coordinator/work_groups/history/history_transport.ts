@@ -1,10 +1,10 @@
 /** This module makes a coordinator's requests to the topics of histories, with the authority of a server. */
 
-import { toTrilogError } from "../../../base/errors.ts";
-import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import { produceMethod } from "../../protocol/mod.ts";
-import type { HistoryTransport } from "../work_groups/history/history_writer.ts";
-import { endOf, type MessageSource } from "../work_groups/message_source.ts";
+import { toTrilogError } from "../../../../base/errors.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../../client/client.ts";
+import { produceMethod } from "../../../protocol/mod.ts";
+import type { HistoryTransport } from "./history_writer.ts";
+import { endOf, type MessageSource } from "../message_source.ts";
 
 export function historyTransport(client: Client, messages: MessageSource): HistoryTransport {
   return {

@@ -3,14 +3,14 @@
  * of the cluster, because the partitions may be on other brokers.
  */
 
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { FIRST_SINGLE_BATCH_PRODUCER_ID, producerOf } from "../../batch/batch_header.ts";
-import { type BatchRecord, endOffsetOf } from "../../batch/batch_reader.ts";
-import { RangeSelection } from "../../batch/range_selection.ts";
-import type { OffsetRange } from "../../batch/record_selection.ts";
-import type { Client } from "../../client/client.ts";
-import { sendOneMessage } from "../../client/producer/one_message.ts";
-import { recordsFrom } from "../../client/consumer/partition_reads.ts";
+import { toTrilogError, TrilogError } from "../../../../base/errors.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID, producerOf } from "../../../batch/batch_header.ts";
+import { type BatchRecord, endOffsetOf } from "../../../batch/batch_reader.ts";
+import { RangeSelection } from "../../../batch/range_selection.ts";
+import type { OffsetRange } from "../../../batch/record_selection.ts";
+import type { Client } from "../../../client/client.ts";
+import { sendOneMessage } from "../../../client/producer/one_message.ts";
+import { recordsFrom } from "../../../client/consumer/partition_reads.ts";
 import {
   COORDINATOR_TOPIC,
   fetchMethod,
@@ -20,16 +20,12 @@ import {
   lostOffsetsMethod,
   MAX_FETCHED_RANGES,
   type PartitionRef,
-} from "../../protocol/mod.ts";
-import { deadLetterOf, type Death } from "../work_groups/failures/dead_letter_message.ts";
-import type {
-  FetchedRanges,
-  FetchedRecords,
-  MessageSource,
-} from "../work_groups/message_source.ts";
-import type { SharePartition } from "../machine.ts";
-import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
-import type { LostRange } from "../../protocol/topics/epoch_offsets.ts";
+} from "../../../protocol/mod.ts";
+import { deadLetterOf, type Death } from "../failures/dead_letter_message.ts";
+import type { FetchedRanges, FetchedRecords, MessageSource } from "../message_source.ts";
+import type { SharePartition } from "../../machine.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../../../base/server_limits.ts";
+import type { LostRange } from "../../../protocol/topics/epoch_offsets.ts";
 
 /**
  * The time for which a read waits for messages. After it, the coordinator checks whether any worker

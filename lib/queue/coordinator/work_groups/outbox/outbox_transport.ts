@@ -1,14 +1,14 @@
 /** This module makes the requests of a coordinator's outbox, with the authority of a server. */
 
-import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../../client/client.ts";
+import { callCoordinatorOf } from "../../../client/connection/coordinators.ts";
 import {
   appendOutboxMethod,
   deliverNoticesMethod,
   restoredTopicsMethod,
-} from "../../protocol/mod.ts";
-import type { OutboxTransport } from "../work_groups/outbox/outbox_sender.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
+} from "../../../protocol/mod.ts";
+import type { OutboxTransport } from "./outbox_sender.ts";
+import type { CoordinatorPartition } from "../../coordinator_partition.ts";
 
 export function outboxTransport(
   client: Client,

@@ -14,8 +14,8 @@ import { effectiveCall } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { Client } from "../../client/client.ts";
 import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
-import type { TransactionCoordinator } from "../transactions/coordinator.ts";
-import { ticketOf, type Transaction } from "../transactions/machine.ts";
+import type { TransactionCoordinator } from "./coordinator.ts";
+import { ticketOf, type Transaction } from "./machine.ts";
 import type { AllowedCallers } from "../../protocol/calls.ts";
 import {
   addParticipantsMethod,
@@ -32,7 +32,7 @@ import {
   transactionOffsetsMethod,
   verifyParticipantMethod,
 } from "../../protocol/mod.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import { TransactionOwners } from "./transaction_owners.ts";
 
 export interface TransactionOptions {

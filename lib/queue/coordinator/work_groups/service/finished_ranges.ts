@@ -1,15 +1,15 @@
 /**
  * PURE. This module lists the offsets of a partition that all groups of one coordinator partition
  * have finished, so that the partition's leader can remove their messages (see
- * `../../broker/retention/open_job_compaction.ts`). The list names finished offsets rather than open ones, so
+ * `../../../broker/retention/open_job_compaction.ts`). The list names finished offsets rather than open ones, so
  * that an offset about which nothing is known is kept.
  */
 
-import { OffsetRanges } from "../../partition/offset_ranges.ts";
-import type { finishedRangesMethod, ResponseOf } from "../../protocol/mod.ts";
-import type { PartitionReaders } from "../machine.ts";
-import type { WorkTable } from "../work_groups/table/work_table.ts";
-import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+import { OffsetRanges } from "../../../partition/offset_ranges.ts";
+import type { finishedRangesMethod, ResponseOf } from "../../../protocol/mod.ts";
+import type { PartitionReaders } from "../../machine.ts";
+import type { WorkTable } from "../table/work_table.ts";
+import { DEFAULT_LIMITS } from "../../../../base/server_limits.ts";
 
 /**
  * Returns the first page of the finished offsets in [from, to). It ends after `pageSpans` spans of

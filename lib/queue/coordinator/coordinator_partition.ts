@@ -3,13 +3,13 @@
  * partitions that store the state of consumer groups, work groups and transactions.
  */
 
-import type { Clock } from "../../../base/time/clock.ts";
-import type { Replica } from "../../../consensus/multiraft/replica.ts";
-import { type PartitionIdentity, ServedReplica } from "../../replica/served_replica.ts";
-import type { CoordinatorCommand } from "../commands.ts";
-import { replicate } from "../leadership.ts";
-import type { GroupMachine } from "../machine.ts";
-import type { TableBytes, TableReport } from "../../../base/load/memory_budget.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Replica } from "../../consensus/multiraft/replica.ts";
+import { type PartitionIdentity, ServedReplica } from "../replica/served_replica.ts";
+import type { CoordinatorCommand } from "./commands.ts";
+import { replicate } from "./leadership.ts";
+import type { GroupMachine } from "./machine.ts";
+import type { TableBytes, TableReport } from "../../base/load/memory_budget.ts";
 import { reportedSizes } from "./table_reports.ts";
 
 /** A span takes 24 bytes, in a chunk that is between half full and full. */

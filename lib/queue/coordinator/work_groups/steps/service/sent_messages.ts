@@ -3,14 +3,14 @@
  * sends with the authority of a server and cannot report an error, so all checks come first.
  */
 
-import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
-import type { Clock } from "../../../base/time/clock.ts";
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { errorReason } from "../../../base/async/failures.ts";
-import type { Access, Principal } from "../../access/access.ts";
-import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import type { TopicDirectory } from "../../client/connection/topic_directory.ts";
-import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
+import type { Clock } from "../../../../../base/time/clock.ts";
+import { toTrilogError, TrilogError } from "../../../../../base/errors.ts";
+import { errorReason } from "../../../../../base/async/failures.ts";
+import type { Access, Principal } from "../../../../access/access.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../../../client/client.ts";
+import type { TopicDirectory } from "../../../../client/connection/topic_directory.ts";
+import { callCoordinatorOf } from "../../../../client/connection/coordinators.ts";
 import {
   bytesOfAllSent,
   compactionOf,
@@ -27,14 +27,14 @@ import {
   type WorkRequest,
   type WorkResponse,
   type WorkResult,
-} from "../../protocol/mod.ts";
-import { timeIn } from "../work_groups/dispatch/job_headers.ts";
-import type { ServerLimits } from "../../../base/server_limits.ts";
-import type { GroupCall } from "./group_call.ts";
+} from "../../../../protocol/mod.ts";
+import { timeIn } from "../../dispatch/job_headers.ts";
+import type { ServerLimits } from "../../../../../base/server_limits.ts";
+import type { GroupCall } from "../../service/group_call.ts";
 import { withOriginsOfSender } from "./sender_keys.ts";
-import { argumentWord } from "../../../base/text/shell_words.ts";
-import { headersOfCopy } from "../../protocol/jobs/reruns.ts";
-import { addsOnlyCopies } from "../../access/rerun_permission.ts";
+import { argumentWord } from "../../../../../base/text/shell_words.ts";
+import { headersOfCopy } from "../../../../protocol/jobs/reruns.ts";
+import { addsOnlyCopies } from "../../../../access/rerun_permission.ts";
 
 export interface SentMessagesOptions {
   readonly clock: Clock;

@@ -3,12 +3,12 @@
  * depends on the ends of partitions, which its state machine does not know.
  */
 
-import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import { highWatermarkMethod, type Notice } from "../../protocol/mod.ts";
-import { isTopicDeletedError } from "../leadership.ts";
-import { isAlive } from "../work_groups/steps/children.ts";
-import { ownerOf } from "../work_groups/steps/step_context.ts";
-import { followTopic, type TopicFollower } from "./added_partitions.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../../../client/client.ts";
+import { highWatermarkMethod, type Notice } from "../../../../protocol/mod.ts";
+import { isTopicDeletedError } from "../../../leadership.ts";
+import { isAlive } from "../children.ts";
+import { ownerOf } from "../step_context.ts";
+import { followTopic, type TopicFollower } from "../../service/added_partitions.ts";
 
 /**
  * Leaves out the checks of children that are running, waiting or yet to be scanned, and the

@@ -1,9 +1,9 @@
 /**
  * PURE. This module lets a leader learn the sizes of the coordinator partitions of which only its
- * followers have replicas. See `../../broker/memory/DESIGN.md`.
+ * followers have replicas. See `../broker/memory/DESIGN.md`.
  */
 
-import type { TableBytes, TableReport } from "../../../base/load/memory_budget.ts";
+import type { TableBytes, TableReport } from "../../base/load/memory_budget.ts";
 
 /** The shares that coordinator partitions divide. Pings have this order, so add only at the end. */
 const DIVIDED_SHARES = [

@@ -3,16 +3,16 @@
  * check is about the topics that a group consumes and about its dead-letter topic.
  */
 
-import { type Access, CLUSTER, type Principal } from "../../access/access.ts";
-import { topicsOrAny } from "../../access/group_visibility.ts";
-import type { WorkGroup } from "../machine.ts";
-import { mayChangeSettings } from "../work_groups/work_rules.ts";
+import { type Access, CLUSTER, type Principal } from "../../../access/access.ts";
+import { topicsOrAny } from "../../../access/group_visibility.ts";
+import type { WorkGroup } from "../../machine.ts";
+import { mayChangeSettings } from "../work_rules.ts";
 import {
   type ConfigureRequest,
   type HistorySetting,
   topicsOfHistory,
   type WorkRequest,
-} from "../../protocol/mod.ts";
+} from "../../../protocol/mod.ts";
 
 /**
  * Checks the permissions of one caller for a group as it is at the time of each check. Each method throws the same errors as

@@ -1,11 +1,11 @@
 /**
  * This module tells the leaders of a queue's partitions which ids must stay held, and gives the topic of
- * a workflow the option that holds them. See "Job ids" in `../work_groups/DESIGN.md`.
+ * a workflow the option that holds them. See "Job ids" in `../DESIGN.md`.
  */
 
-import { concatBytes } from "../../../base/encoding/bytes.ts";
-import { hashInStem } from "../../client/rerun/rerun_ids.ts";
-import { ADMIN_TIMEOUT_MS } from "../../client/topic_admin.ts";
+import { concatBytes } from "../../../../base/encoding/bytes.ts";
+import { hashInStem } from "../../../client/rerun/rerun_ids.ts";
+import { ADMIN_TIMEOUT_MS } from "../../../client/topic_admin.ts";
 import {
   type ConfigureRequest,
   configureTopicMethod,
@@ -13,11 +13,11 @@ import {
   HOLD_IDS,
   holdsIds,
   rerunIdsMethod,
-} from "../../protocol/mod.ts";
+} from "../../../protocol/mod.ts";
 import { finishedRangesPage } from "./finished_ranges.ts";
 import type { GroupCall, JobServiceOptions } from "./group_call.ts";
-import { isBehindReruns } from "./rerun_horizons.ts";
-import { idHashOf } from "../../client/jobs/job_ids.ts";
+import { isBehindReruns } from "../reruns/rerun_horizons.ts";
+import { idHashOf } from "../../../client/jobs/job_ids.ts";
 
 /** Hashing the ids of a page takes a few milliseconds. */
 const PAGE_STEMS = 2_000;

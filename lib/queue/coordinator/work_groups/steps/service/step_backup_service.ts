@@ -1,10 +1,10 @@
 /** This module serves the methods that back up and restore groups with steps and the outbox. */
 
-import { TrilogError } from "../../../base/errors.ts";
-import { JOB_STEPS_LEVEL, levelOf, WORKFLOWS_LEVEL } from "../../../base/levels.ts";
-import type { Call } from "../../../consensus/net/rpc.ts";
-import { CLUSTER } from "../../access/access.ts";
-import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
+import { TrilogError } from "../../../../../base/errors.ts";
+import { JOB_STEPS_LEVEL, levelOf, WORKFLOWS_LEVEL } from "../../../../../base/levels.ts";
+import type { Call } from "../../../../../consensus/net/rpc.ts";
+import { CLUSTER } from "../../../../access/access.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../../../client/client.ts";
 import {
   pauseOutboxMethod,
   readStepsViewMethod,
@@ -14,15 +14,15 @@ import {
   type StepsPage,
   type ViewPage,
   viewStepsMethod,
-} from "../../protocol/mod.ts";
-import { requireClusterLevel } from "../../replica/cluster_level.ts";
-import type { GroupMachine } from "../machine.ts";
-import type { ClosedTopic } from "../work_groups/outbox/withheld_pages.ts";
-import { problemOfPage, withTimes } from "../work_groups/steps/saved_steps.ts";
-import { hasSteps, ownerOf } from "../work_groups/steps/step_context.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import type { JobServiceOptions } from "./group_call.ts";
-import { argumentWord } from "../../../base/text/shell_words.ts";
+} from "../../../../protocol/mod.ts";
+import { requireClusterLevel } from "../../../../replica/cluster_level.ts";
+import type { GroupMachine } from "../../../machine.ts";
+import type { ClosedTopic } from "../../outbox/withheld_pages.ts";
+import { problemOfPage, withTimes } from "../saved_steps.ts";
+import { hasSteps, ownerOf } from "../step_context.ts";
+import type { CoordinatorPartition } from "../../../coordinator_partition.ts";
+import type { JobServiceOptions } from "../../service/group_call.ts";
+import { argumentWord } from "../../../../../base/text/shell_words.ts";
 
 export function serveStepBackups(options: JobServiceOptions): void {
   const { access, handle, coordinatorOf } = options;

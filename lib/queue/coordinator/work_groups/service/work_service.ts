@@ -4,16 +4,16 @@
  * and an open job is either waiting or running.
  */
 
-import type { Clock } from "../../../base/time/clock.ts";
-import { TrilogError } from "../../../base/errors.ts";
-import { JOB_SCAN_LEVEL } from "../../../base/levels.ts";
-import type { Client } from "../../client/client.ts";
-import type { WorkGroupCoordinator } from "../work_groups/coordinator.ts";
-import type { CoordinatorCommand } from "../commands.ts";
-import type { GroupMachine, SharePartition } from "../machine.ts";
-import type { MembershipState } from "../consumer_groups/membership_state.ts";
-import { topicPrefixOf } from "../consumer_groups/offset_store.ts";
-import { offsetsForMetrics } from "../../partition/offsets/offset_tables.ts";
+import type { Clock } from "../../../../base/time/clock.ts";
+import { TrilogError } from "../../../../base/errors.ts";
+import { JOB_SCAN_LEVEL } from "../../../../base/levels.ts";
+import type { Client } from "../../../client/client.ts";
+import type { WorkGroupCoordinator } from "../coordinator.ts";
+import type { CoordinatorCommand } from "../../commands.ts";
+import type { GroupMachine, SharePartition } from "../../machine.ts";
+import type { MembershipState } from "../../consumer_groups/membership_state.ts";
+import { topicPrefixOf } from "../../consumer_groups/offset_store.ts";
+import { offsetsForMetrics } from "../../../partition/offsets/offset_tables.ts";
 import type {
   PartitionProgress,
   RequestOf,
@@ -23,12 +23,12 @@ import type {
   SharePartitionStatus,
   traceJobMethod,
   WorkDescription,
-} from "../../protocol/mod.ts";
-import { withoutRetention } from "../../protocol/jobs/work_features.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
-import { hasSteps } from "../work_groups/steps/step_context.ts";
-import { abbreviatedWorkerId } from "../work_groups/worker_ids.ts";
-import type { SavedTable } from "../work_groups/table/work_table.ts";
+} from "../../../protocol/mod.ts";
+import { withoutRetention } from "../../../protocol/jobs/work_features.ts";
+import type { CoordinatorPartition } from "../../coordinator_partition.ts";
+import { hasSteps } from "../steps/step_context.ts";
+import { abbreviatedWorkerId } from "../worker_ids.ts";
+import type { SavedTable } from "../table/work_table.ts";
 
 /** The fields that identify a share partition. */
 type SharePartitionKey = Pick<SharePartition, "group" | "topic" | "partition">;

@@ -4,8 +4,8 @@
  * Other results can, but only if no other broker has room for them.
  */
 
-import { bytesOfAllSent, type WorkRequest } from "../../protocol/mod.ts";
-import type { CoordinatorPartition } from "./coordinator_partition.ts";
+import { bytesOfAllSent, type WorkRequest } from "../../../../protocol/mod.ts";
+import type { CoordinatorPartition } from "../../../coordinator_partition.ts";
 
 /** A bound for what a step, an outcome or a notice stores besides its value and its messages. */
 export const FIELD_BYTES = 400;

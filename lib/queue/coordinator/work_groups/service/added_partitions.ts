@@ -4,16 +4,16 @@
  * be counted and listed.
  */
 
-import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
-import { resolvesWithin } from "../../../base/async/retry.ts";
-import type { Clock } from "../../../base/time/clock.ts";
-import type { Logger } from "../../../base/logging/logger.ts";
-import { logFailure } from "../../../base/logging/failure_log.ts";
-import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
-import { restoredTopicsMethod } from "../../protocol/mod.ts";
-import { isTopicDeletedError } from "../leadership.ts";
-import type { GroupMachine } from "../machine.ts";
-import type { GroupRegistration } from "../work_groups/group_registration.ts";
+import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
+import { resolvesWithin } from "../../../../base/async/retry.ts";
+import type { Clock } from "../../../../base/time/clock.ts";
+import type { Logger } from "../../../../base/logging/logger.ts";
+import { logFailure } from "../../../../base/logging/failure_log.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../../client/client.ts";
+import { restoredTopicsMethod } from "../../../protocol/mod.ts";
+import { isTopicDeletedError } from "../../leadership.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { GroupRegistration } from "../group_registration.ts";
 
 export interface TopicFollower {
   readonly client: Client;

@@ -1,15 +1,15 @@
 /** This module serves the methods that store steps, send signals, deliver notices and show timelines. */
 
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import {
   CHILD_TIMEOUTS_LEVEL,
   levelTooLowError,
   REPAIRABLE_CHILDREN_LEVEL,
   WORKFLOWS_LEVEL,
-} from "../../../base/levels.ts";
-import { visible } from "../../../base/text/visible.ts";
-import { stepKeyOf } from "../../client/workers/idempotency_key.ts";
-import { formatJobAddress } from "../../client/jobs/job_address.ts";
+} from "../../../../../base/levels.ts";
+import { visible } from "../../../../../base/text/visible.ts";
+import { stepKeyOf } from "../../../../client/workers/idempotency_key.ts";
+import { formatJobAddress } from "../../../../client/jobs/job_address.ts";
 import {
   bytesOfAllSent,
   childHeaderIn,
@@ -31,18 +31,18 @@ import {
   type StepResponse,
   storeStepsMethod,
   WAKE_SIGNAL,
-} from "../../protocol/mod.ts";
-import { inQueueTerms, queueKindOf } from "../../protocol/jobs/queue_terms.ts";
-import type { GroupMachine, SharePartition } from "../machine.ts";
-import { problemOfJson } from "../work_groups/results/result_batch.ts";
-import { bytesOfEnding, stepNamed } from "../work_groups/steps/job_record.ts";
-import type { ChildOrigin } from "../work_groups/steps/step_batch.ts";
-import { isUnfinished, ownerOf } from "../work_groups/steps/step_context.ts";
-import { actionOf, FENCED, refused } from "../work_groups/steps/step_tracker.ts";
-import { timelinePage } from "../work_groups/steps/step_views.ts";
+} from "../../../../protocol/mod.ts";
+import { inQueueTerms, queueKindOf } from "../../../../protocol/jobs/queue_terms.ts";
+import type { GroupMachine, SharePartition } from "../../../machine.ts";
+import { problemOfJson } from "../../results/result_batch.ts";
+import { bytesOfEnding, stepNamed } from "../job_record.ts";
+import type { ChildOrigin } from "../step_batch.ts";
+import { isUnfinished, ownerOf } from "../step_context.ts";
+import { actionOf, FENCED, refused } from "../step_tracker.ts";
+import { timelinePage } from "../step_views.ts";
 import { serveChildStates, withDeadChildren } from "./child_states.ts";
-import { type GroupCall, groupHandler, type JobServiceOptions } from "./group_call.ts";
-import { locateJob } from "./job_status_service.ts";
+import { type GroupCall, groupHandler, type JobServiceOptions } from "../../service/group_call.ts";
+import { locateJob } from "../../results/job_status_service.ts";
 import { relevantNotices } from "./relevant_notices.ts";
 import { keyOfStoredJob, readJob, withOriginsOfSave, withOriginsOfSender } from "./sender_keys.ts";
 import { messageWith, type SentMessages, stepsDisabledError } from "./sent_messages.ts";
