@@ -1,8 +1,8 @@
 /** These tests check backups of a cluster that changes during the backup, and their restores. */
 
 import { assertEquals } from "@std/assert";
-import { allCommittedOffsets, copyTopic } from "../../lib/cli/backup/backup_direct.ts";
-import { DirectRestore } from "../../lib/cli/backup/restore_direct.ts";
+import { allCommittedOffsets, copyTopic } from "../../lib/cli/backup/compat/backup_direct.ts";
+import { DirectRestore } from "../../lib/cli/backup/compat/restore_direct.ts";
 import type { Part } from "../../lib/cli/backup/backup_file.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { patchBaseOffset } from "../../lib/queue/batch/batch_header.ts";

@@ -35,7 +35,7 @@ import { Progress } from "../../terminal/progress.ts";
 import { OutputClosed, printError, printResult } from "../../terminal/terminal.ts";
 import { counted } from "../../base/text/units.ts";
 import { ConsistentBackup } from "./backup_cut.ts";
-import { readWithoutCut } from "./backup_direct.ts";
+import { readWithoutCut } from "./compat/backup_direct.ts";
 import { type BackupOutput, BackupWriter, levelFor, type Part } from "./backup_file.ts";
 import { pagesOfResults } from "./backup_results.ts";
 import { beginRoutineBackup, intervalToSave } from "./backup_routine.ts";

@@ -18,7 +18,7 @@ import type { BackupFile } from "./backup_file.ts";
 import { readStream, STREAM_ARGUMENT } from "./backup_stream.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
-import { restoreDirectly } from "./restore_direct.ts";
+import { restoreDirectly } from "./compat/restore_direct.ts";
 import { type CheckedBackup, checkSummary } from "./restore_plan.ts";
 import {
   abandonKeys,

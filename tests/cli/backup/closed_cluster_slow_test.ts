@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { ONE_SERVER, PASSWORD, World } from "./world.ts";
+import { ONE_SERVER, PASSWORD, World } from "../../support/backup_world.ts";
 import { backupFile } from "./files.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { clusterState } from "../../../lib/monitor/explain/cluster_state.ts";

@@ -12,7 +12,13 @@ import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { dequeueMethod } from "../../../lib/queue/protocol/registrations/broker_methods.ts";
 import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { beforeRequests, EAGER_COMPACTION, type Program, tableOf, World } from "./world.ts";
+import {
+  beforeRequests,
+  EAGER_COMPACTION,
+  type Program,
+  tableOf,
+  World,
+} from "../../support/backup_world.ts";
 
 /**
  * A message with these headers fills a batch, so that the next message causes the batch to be sent.

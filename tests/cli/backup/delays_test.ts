@@ -6,7 +6,7 @@ import { BackupLeases } from "../../../lib/queue/coordinator/backup_leases.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
-import { beforeRequests, EAGER_COMPACTION, World } from "./world.ts";
+import { beforeRequests, EAGER_COMPACTION, World } from "../../support/backup_world.ts";
 
 const PROMISED_MS = 2_000;
 

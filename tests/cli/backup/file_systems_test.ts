@@ -7,7 +7,7 @@ import { BackupWriter, readBackup } from "../../../lib/cli/backup/backup_file.ts
 import { throwsWith } from "../../support/refusals.ts";
 import { stubMethods, temporaryFile } from "../../support/surroundings.ts";
 import { WindowsFiles } from "../../support/windows_files.ts";
-import { ONE_SERVER, World } from "./world.ts";
+import { ONE_SERVER, World } from "../../support/backup_world.ts";
 
 const END = { kind: "end", topics: 0, messages: 0 } as const;
 const namesBeside = (path: string) => [...Deno.readDirSync(dirname(path))].map(({ name }) => name);

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { beforeRequests, ONE_SERVER, World } from "./world.ts";
+import { beforeRequests, ONE_SERVER, World } from "../../support/backup_world.ts";
 import { backupFile, partitionPart, topicPart } from "./files.ts";
 import { drawRange } from "../../../lib/cli/backup/restore_range.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";

@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import type { Program } from "./world.ts";
+import type { Program } from "../../support/backup_world.ts";
 
 /** A `late_request` fails at once, and reaches its server after the retry. */
 export const LOSSES = ["request", "response", "late_request"] as const;

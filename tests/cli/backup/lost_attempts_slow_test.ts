@@ -7,7 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { type Part, readBackup } from "../../../lib/cli/backup/backup_file.ts";
-import { restoreDirectly } from "../../../lib/cli/backup/restore_direct.ts";
+import { restoreDirectly } from "../../../lib/cli/backup/compat/restore_direct.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonKeys, abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
@@ -20,7 +20,7 @@ import { sweepSize } from "../../runner/sweeps.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import * as files from "./files.ts";
 import { loseAttempts, LOSSES } from "./lost_attempts.ts";
-import { ONE_SERVER, PASSWORD, type Program, World } from "./world.ts";
+import { ONE_SERVER, PASSWORD, type Program, World } from "../../support/backup_world.ts";
 
 const SEEDS = Deno.env.get("TRILOG_BACKUP_SEEDS") ?? `1-${sweepSize({ sample: 1, full: 10 })}`;
 const [FIRST_SEED, LAST_SEED = FIRST_SEED] = SEEDS.split("-").map(Number);

@@ -8,7 +8,7 @@ import { omissionsOf } from "../../../lib/queue/coordinator/service/backup_servi
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
 import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { beforeRequests, World } from "./world.ts";
+import { beforeRequests, World } from "../../support/backup_world.ts";
 
 async function worldWithQueue(): Promise<World> {
   const world = await World.start(1);

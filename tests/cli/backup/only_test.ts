@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { ONE_SERVER, World } from "./world.ts";
+import { ONE_SERVER, World } from "../../support/backup_world.ts";
 import { backupFile, jobsPart, topicPart, workGroupPart } from "./files.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
 import { selectTopics } from "../../../lib/cli/backup/restore_selection.ts";

@@ -8,7 +8,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
 import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { beforeRequests, type Program, World } from "./world.ts";
+import { beforeRequests, type Program, World } from "../../support/backup_world.ts";
 
 const INPUTS = 1_000;
 /** Two values of this size do not share a page, so the copy of the store can be interrupted. */

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { rejectsWith } from "../../support/refusals.ts";
-import { World } from "./world.ts";
+import { World } from "../../support/backup_world.ts";
 
 Deno.test("a topic with a reserved name is restored at levels 2 and 3, and stays usable", async () => {
   const name = "__consumer_offsets";

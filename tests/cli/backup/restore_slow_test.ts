@@ -19,7 +19,7 @@ import {
   topicPart,
   workGroupPart,
 } from "./files.ts";
-import { World } from "./world.ts";
+import { World } from "../../support/backup_world.ts";
 
 const ONE_BATCH = { ...RESTORE_LIMITS, requestBatches: 1 };
 const VALUES = ["a", "b", "c", "d"];

@@ -15,7 +15,7 @@ import { restorableParts } from "../../../lib/cli/backup/restore_plan.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
 import { sweepSize } from "../../runner/sweeps.ts";
 import { Workload } from "./workload.ts";
-import { PASSWORD, tableOf, World } from "./world.ts";
+import { PASSWORD, tableOf, World } from "../../support/backup_world.ts";
 
 const DEFAULT_SEEDS = `1-${sweepSize({ sample: 1, full: 4 })}`;
 const [FIRST_SEED, LAST_SEED] = (Deno.env.get("TRILOG_BACKUP_SEEDS") ?? DEFAULT_SEEDS).split("-")

@@ -8,7 +8,7 @@ import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { ONE_SERVER, World } from "./world.ts";
+import { ONE_SERVER, World } from "../../support/backup_world.ts";
 
 const EVERY_MS = 3_000;
 /** The simulated clocks differ by up to a second. */

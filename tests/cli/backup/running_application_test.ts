@@ -11,7 +11,7 @@ import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { identityFrom } from "../../../lib/verify/sim/deployment/machine.ts";
 import { rejectsWith } from "../../support/refusals.ts";
-import { World } from "./world.ts";
+import { World } from "../../support/backup_world.ts";
 
 /** A cluster with routine backups, whose applications cannot reach it during a restore. */
 class Site {

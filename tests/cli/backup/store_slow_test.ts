@@ -10,7 +10,7 @@ import { StoreRestore } from "../../../lib/queue/client/store/store_backup.ts";
 import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { backupFile, keyEntry, keysParts, topicPart } from "./files.ts";
-import { PASSWORD, World } from "./world.ts";
+import { PASSWORD, World } from "../../support/backup_world.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 

@@ -8,7 +8,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
-import { EAGER_COMPACTION, World } from "./world.ts";
+import { EAGER_COMPACTION, World } from "../../support/backup_world.ts";
 
 Deno.test("a stream begins once the pins are released, and an interrupted restore of it resumes", async () => {
   const world = await World.start(1, { managers: 1 });

@@ -8,7 +8,12 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
 import { NOT_BEFORE_HEADER, UNTIL_DONE } from "../../../lib/queue/protocol/mod.ts";
-import { EAGER_COMPACTION, type Program, type TopicShape, type World } from "./world.ts";
+import {
+  EAGER_COMPACTION,
+  type Program,
+  type TopicShape,
+  type World,
+} from "../../support/backup_world.ts";
 
 export interface SentTransaction {
   /** The values of the transaction's messages, which are unique. */

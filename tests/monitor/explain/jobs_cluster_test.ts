@@ -15,7 +15,7 @@ import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coo
 import { deadLetterLagOf } from "../../../lib/queue/client/jobs/dead_letters.ts";
 import { resolveDead } from "../../../lib/queue/client/jobs/work_groups.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { type TopicShape, World } from "../../cli/backup/world.ts";
+import { type TopicShape, World } from "../../support/backup_world.ts";
 import { FINDINGS } from "../../../lib/monitor/explain/catalog/mod.ts";
 
 const DAY_MS = 86_400_000;

@@ -15,7 +15,7 @@ import { idHashOf } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { findJob } from "../../../lib/queue/client/search/find_job.ts";
 import { onlyGroupHeader } from "../../../lib/queue/protocol/jobs/only_group.ts";
 import { addUserMethod, MAX_UNIQUE_MESSAGES } from "../../../lib/queue/protocol/mod.ts";
-import { PASSWORD, World } from "../../cli/backup/world.ts";
+import { PASSWORD, World } from "../../support/backup_world.ts";
 
 const DEAD = { state: "dead" };
 const QUIET = { onError() {} };

@@ -16,7 +16,7 @@ import {
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { decodeCommand, isBatch } from "../../../lib/queue/partition/commands.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { EAGER_COMPACTION, type TopicShape, World } from "../../cli/backup/world.ts";
+import { EAGER_COMPACTION, type TopicShape, World } from "../../support/backup_world.ts";
 
 const DAY_MS = 86_400_000;
 /** The size of a segment in the simulated cluster. */

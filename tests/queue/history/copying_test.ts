@@ -9,7 +9,7 @@ import { HistoryCopier } from "../../../lib/queue/coordinator/work_groups/histor
 import { HistoryWriter } from "../../../lib/queue/coordinator/work_groups/history/history_writer.ts";
 import { gapOf } from "../../../lib/queue/protocol/jobs/job_history.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { scenario } from "../results/scenario.ts";
 import { awaitHistory, storedHistory, text } from "./stored_history.ts";
 

@@ -11,7 +11,7 @@ import { readJobLines } from "../../../lib/queue/client/logs/log_reader.ts";
 import { LogWriter, MAX_UNSENT_BYTES } from "../../../lib/queue/client/logs/log_writer.ts";
 import { runJob } from "../../../lib/queue/testing/mod.ts";
 import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { RestWorld, SEND, WORK } from "../http/rest_world.ts";
 import { smallScenario as scenario } from "../results/scenario.ts";
 

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { jsonReader, withSchedule } from "../../../lib/cli/produce/message_readers.ts";
 import { MAX_DELAY_MS } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { ask, filled, resultOf, TAKE, WorkWorld } from "../work_groups/work_world.ts";
 import { coordinatorOf } from "./job_world.ts";
 

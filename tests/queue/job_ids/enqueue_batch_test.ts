@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { type EncodedJob, encodeJob } from "../../../lib/queue/client/jobs/enqueue.ts";
 import { enqueueBatch } from "../../../lib/queue/client/jobs/enqueue_batch.ts";
 import { identityOf } from "../../../lib/queue/client/jobs/job_ids.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { jobsIn } from "./job_world.ts";
 
 /** A name in capitals stands for a job without an id. */

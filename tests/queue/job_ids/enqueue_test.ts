@@ -11,7 +11,7 @@ import {
   forgetJobIdsBefore,
 } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { MAX_DELAY_MS } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { alterTopic, deleteTopic, jobsIn, refusalOf } from "./job_world.ts";
 
 Deno.test("enqueue: invalid values and options are refused before anything is sent", () => {

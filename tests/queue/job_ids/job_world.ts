@@ -5,7 +5,7 @@ import { toTrilogError } from "../../../lib/base/errors.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { CoordinatorPartition } from "../../../lib/queue/coordinator/coordinator_partition.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import type { World } from "../../cli/backup/world.ts";
+import type { World } from "../../support/backup_world.ts";
 
 export interface ReadJob {
   readonly value: string;

@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
 import { encodeJob } from "../../../lib/queue/client/jobs/enqueue.ts";
 import { describeEntry } from "../../../lib/server/stored_commands.ts";
-import { EAGER_COMPACTION, ONE_SERVER, World } from "../../cli/backup/world.ts";
+import { EAGER_COMPACTION, ONE_SERVER, World } from "../../support/backup_world.ts";
 import { start } from "../broker/salvage_world.ts";
 import { intercept } from "../client/appends.ts";
 import { refusalOf } from "./job_world.ts";

@@ -8,7 +8,7 @@ import { restoreResults } from "../../../lib/queue/coordinator/work_groups/resul
 import { GroupResults } from "../../../lib/queue/coordinator/work_groups/results/group_results.ts";
 import { WorkTable } from "../../../lib/queue/coordinator/work_groups/table/work_table.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 
 const valueOf = (n: number) => `${n}`.padEnd(40_000, "x");
 

@@ -5,7 +5,7 @@ import { assert, assertEquals, assertMatch, assertNotEquals, assertThrows } from
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
-import { beforeRequests } from "../../cli/backup/world.ts";
+import { beforeRequests } from "../../support/backup_world.ts";
 import { SecuredCluster } from "../access/secured_cluster.ts";
 import { failure, scenario, schema, smallScenario } from "./scenario.ts";
 

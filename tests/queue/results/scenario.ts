@@ -5,7 +5,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 
 /** A cluster without replicas takes much less processor time. */
 export function smallScenario(test) {

@@ -5,7 +5,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import type { ScheduleOptions } from "../../../lib/queue/client/jobs/schedule_options.ts";
 import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { coordinatorOf, deleteTopic, jobsIn, refusalOf } from "../job_ids/job_world.ts";
 
 const EVERY_SECOND = "* * * * * *";

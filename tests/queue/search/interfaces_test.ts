@@ -7,7 +7,7 @@ import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { conditionsOf } from "../../../lib/monitor/dashboard/page/search/search_pages.js";
 import { addUserMethod } from "../../../lib/queue/protocol/mod.ts";
 import { parseCommand, resolveCommand } from "../../../lib/terminal/parse.ts";
-import { PASSWORD, World } from "../../cli/backup/world.ts";
+import { PASSWORD, World } from "../../support/backup_world.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 import { RestWorld, SEND, WORK } from "../http/rest_world.ts";
 import { failure, scenario } from "../results/scenario.ts";

@@ -15,7 +15,7 @@ import {
   configureTopicMethod,
   SQS_OPTION_PREFIX,
 } from "../../../lib/queue/protocol/topics/topic_options.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 
 export const HOUR_MS = 3_600_000;
 

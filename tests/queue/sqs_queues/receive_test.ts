@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { bodiesOf, HOUR_MS, TestQueue } from "./queue_world.ts";
 
 async function refusal({ world }: TestQueue, call: Promise<unknown>): Promise<string> {

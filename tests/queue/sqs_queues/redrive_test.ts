@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import { type MoveTask, produceMethod } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { bodiesOf, TestQueue } from "./queue_world.ts";
 
 const TASK = { id: "task", destination: null, origins: ["mail"], maxPerSecond: null };

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { sweepSize } from "../../runner/sweeps.ts";
 import { aroundRequests, leaderOf, stepPagesOf, wait } from "./backup_world.ts";
 import { messagesIn } from "./observations.ts";

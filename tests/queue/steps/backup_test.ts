@@ -13,7 +13,7 @@ import {
 import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { GroupMachine } from "../../../lib/queue/coordinator/machine.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { beforeRequests, World } from "../../cli/backup/world.ts";
+import { beforeRequests, World } from "../../support/backup_world.ts";
 import { temporaryFile } from "../../support/surroundings.ts";
 import { failure } from "../results/scenario.ts";
 import { aroundRequests, leaderOf, stepPagesOf, wait } from "./backup_world.ts";

@@ -4,7 +4,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
-import type { World } from "../../cli/backup/world.ts";
+import type { World } from "../../support/backup_world.ts";
 
 export const wait = (world: World, ms: number) => sleep(world.client.clock, ms);
 

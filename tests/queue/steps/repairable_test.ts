@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { FIFTH_LEVEL } from "../../../lib/base/levels.ts";
 import { CHILD_CHECK_MS } from "../../../lib/queue/coordinator/work_groups/steps/child_checks.ts";
 import { runJob } from "../../../lib/queue/testing/run_job.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 
 const QUIET = { onError() {} };

@@ -11,7 +11,7 @@ import {
 } from "../../../lib/queue/coordinator/work_groups/steps/sent_origin.ts";
 import { bytesOfSent, childHeaderIn, MAX_SENT_BYTES } from "../../../lib/queue/protocol/mod.ts";
 import { hasSources, LEVEL_4_RELEASE, sourcesOf } from "../../releases/builds.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { RestWorld, SEND, WORK } from "../http/rest_world.ts";
 import { scenario, smallScenario } from "../results/scenario.ts";
 

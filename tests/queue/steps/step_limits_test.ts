@@ -12,7 +12,7 @@ import { CoordinatorOutbox } from "../../../lib/queue/coordinator/work_groups/ou
 import { OutboxSender } from "../../../lib/queue/coordinator/work_groups/outbox/outbox_sender.ts";
 import { StepLimits } from "../../../lib/queue/coordinator/work_groups/steps/step_limits.ts";
 import { WAKE_SIGNAL } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { failure } from "../results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";
 import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";

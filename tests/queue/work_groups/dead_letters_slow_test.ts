@@ -21,7 +21,7 @@ import {
 } from "../../../lib/queue/coordinator/work_groups/failures/dead_letter_message.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { produceMethod } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import {
   ALL,

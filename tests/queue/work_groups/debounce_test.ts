@@ -19,7 +19,7 @@ import { resultFields, statusFields } from "../../../lib/queue/http/routes/job_f
 import { resultLines, statusObject } from "../../../lib/cli/job/job_view.ts";
 import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { failure, scenario } from "../results/scenario.ts";
 import { ask, filled, TAKE } from "./work_world.ts";
 

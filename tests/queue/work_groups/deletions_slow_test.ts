@@ -12,7 +12,7 @@ import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials
 import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { workGroups } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { addUserMethod, openRestoreMethod } from "../../../lib/queue/protocol/mod.ts";
-import { PASSWORD, World } from "../../cli/backup/world.ts";
+import { PASSWORD, World } from "../../support/backup_world.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { ALL, blockLetters, coordinatorOf, reject, rejectAll, start } from "./letters_world.ts";
 

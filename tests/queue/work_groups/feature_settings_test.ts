@@ -14,7 +14,7 @@ import {
   configureWorkMethod,
   describeWorkMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { PASSWORD, World } from "../../cli/backup/world.ts";
+import { PASSWORD, World } from "../../support/backup_world.ts";
 import { RestWorld } from "../http/rest_world.ts";
 
 const DAY_MS = 86_400_000;

@@ -4,7 +4,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/queue/client/mod.ts";
 import { callCoordinatorOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { restoreFailuresMethod } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 
 async function scenario(test) {
   const world = await World.start(1);

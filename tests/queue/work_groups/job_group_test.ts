@@ -9,7 +9,7 @@ import { jobLines, jobRow, jobTable } from "../../../lib/cli/job/job_view.ts";
 import { type JobListOptions, PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { describeWork, jobCountsOf } from "../../../lib/queue/client/jobs/work_groups.ts";
 import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -5,7 +5,7 @@ import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
 import { PermanentError, TrilogError } from "../../../lib/queue/client/mod.ts";
 import { listJobsByKey } from "../../../lib/queue/coordinator/work_groups/key_search.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { RestWorld, SEND } from "../http/rest_world.ts";
 
 Deno.test("the pages of a key equal a filtered list, in all partitions and for any producer", async () => {

@@ -7,7 +7,7 @@ import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 
 export const JOBS = 200;
 export const ALL = Array.from({ length: JOBS }, (_, number) => String(number));

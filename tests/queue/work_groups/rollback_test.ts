@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { QUEUE_SETTINGS } from "../../../lib/queue/client/queues/base_queue.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { RestWorld } from "../http/rest_world.ts";
 
 const ONE_SERVER = { managers: 1, brokers: 1 };

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
-import { World } from "../../cli/backup/world.ts";
+import { World } from "../../support/backup_world.ts";
 import { partsOf } from "../../../lib/cli/inspect/state.ts";
 import { PermanentError } from "../../../lib/queue/client/mod.ts";
 import { failure } from "../results/scenario.ts";

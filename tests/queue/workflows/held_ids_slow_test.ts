@@ -6,7 +6,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { heldExpiry, IdTable, keyOf } from "../../../lib/queue/partition/id_table.ts";
 import { idHashOf } from "../../../lib/queue/client/jobs/job_ids.ts";
 import { appendUniqueMethod, backupIdsMethod } from "../../../lib/queue/protocol/mod.ts";
-import { beforeRequests, World } from "../../cli/backup/world.ts";
+import { beforeRequests, World } from "../../support/backup_world.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 
 const LIFETIME_MS = 10_000;

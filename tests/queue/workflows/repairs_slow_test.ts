@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
-import { ONE_SERVER } from "../../cli/backup/world.ts";
+import { ONE_SERVER } from "../../support/backup_world.ts";
 import { run } from "../results/command_line.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 

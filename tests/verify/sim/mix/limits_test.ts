@@ -9,7 +9,7 @@ import { DEFAULT_LIMITS } from "../../../../lib/base/server_limits.ts";
 import { GroupMachine } from "../../../../lib/queue/coordinator/machine.ts";
 import { drawLimits } from "../../../../lib/verify/sim/mix/limits.ts";
 import { BrokenInvariant } from "../../../../lib/verify/sim/groups/oracle.ts";
-import { World } from "../../../cli/backup/world.ts";
+import { World } from "../../../support/backup_world.ts";
 
 const DRAWS = Array.from({ length: 200 }, (_, seed) => drawLimits(new Prng(seed)));
 

@@ -4,30 +4,30 @@
  * up to the end offset that the partition has when its copy begins.
  */
 
-import { sleep } from "../../base/time/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
-import { TRANSACTIONS_LEVEL } from "../../base/levels.ts";
-import { readBatchHeader } from "../../queue/batch/batch_header.ts";
-import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { groupProgress } from "../../queue/client/consumer/group_offsets.ts";
-import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
-import { type SavedWork, saveWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
+import { sleep } from "../../../base/time/clock.ts";
+import { toTrilogError } from "../../../base/errors.ts";
+import { TRANSACTIONS_LEVEL } from "../../../base/levels.ts";
+import { readBatchHeader } from "../../../queue/batch/batch_header.ts";
+import { endOffsetOf } from "../../../queue/batch/batch_reader.ts";
+import type { Client } from "../../../queue/client/client.ts";
+import { groupProgress } from "../../../queue/client/consumer/group_offsets.ts";
+import { PartitionReads } from "../../../queue/client/consumer/partition_reads.ts";
+import { type SavedWork, saveWork, workGroups } from "../../../queue/client/jobs/work_groups.ts";
 import {
   committedOffsetMethod,
   describeGroupMethod,
   listGroupsMethod,
   type TopicMetadata,
-} from "../../queue/protocol/mod.ts";
-import { clipBatch } from "./backup_batches.ts";
+} from "../../../queue/protocol/mod.ts";
+import { clipBatch } from "../backup_batches.ts";
 import {
   BACKUP_LIMITS,
   type BackupContext,
   type BackupSource,
   type SavedOffset,
   unlessDeleted,
-} from "./backup_source.ts";
-import { mapConcurrently } from "./concurrency.ts";
+} from "../backup_source.ts";
+import { mapConcurrently } from "../concurrency.ts";
 
 const REQUEST_MS = 10_000;
 const FETCH_MS = 30_000;

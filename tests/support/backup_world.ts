@@ -3,30 +3,30 @@
  * tests share.
  */
 
-import { textOf } from "../../../lib/base/encoding/bytes.ts";
-import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
-import { Client } from "../../../lib/queue/client/client.ts";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { backUp, type BackupOptions } from "../../../lib/cli/backup/backup.ts";
-import { BackupWriter } from "../../../lib/cli/backup/backup_file.ts";
-import { BACKUP_LIMITS, type BackupLimits } from "../../../lib/cli/backup/backup_source.ts";
-import { restoreDirectly } from "../../../lib/cli/backup/restore_direct.ts";
+import { textOf } from "../../lib/base/encoding/bytes.ts";
+import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
+import { Client } from "../../lib/queue/client/client.ts";
+import * as protocol from "../../lib/queue/protocol/mod.ts";
+import { backUp, type BackupOptions } from "../../lib/cli/backup/backup.ts";
+import { BackupWriter } from "../../lib/cli/backup/backup_file.ts";
+import { BACKUP_LIMITS, type BackupLimits } from "../../lib/cli/backup/backup_source.ts";
+import { restoreDirectly } from "../../lib/cli/backup/compat/restore_direct.ts";
 import {
   checkRestorable,
   checkSummary,
   RESTORE_LIMITS,
-} from "../../../lib/cli/backup/restore_plan.ts";
-import { ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
-import { ClientProcess, readAll } from "../../../lib/verify/sim/deployment/clients.ts";
-import { identityFrom } from "../../../lib/verify/sim/deployment/machine.ts";
-import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/options.ts";
-import { temporaryFile } from "../../support/surroundings.ts";
-import { VirtualCluster } from "../../support/virtual_cluster.ts";
-import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { selectForCluster } from "../../../lib/cli/backup/restore_only.ts";
-import { readSummary, type RestoreScope } from "../../../lib/cli/backup/restore_summary.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
-import { rejectsWith } from "../../support/refusals.ts";
+} from "../../lib/cli/backup/restore_plan.ts";
+import { ResumableRestore } from "../../lib/cli/backup/restore_resumable.ts";
+import { ClientProcess, readAll } from "../../lib/verify/sim/deployment/clients.ts";
+import { identityFrom } from "../../lib/verify/sim/deployment/machine.ts";
+import type { DeploymentOptions } from "../../lib/verify/sim/deployment/options.ts";
+import { temporaryFile } from "./surroundings.ts";
+import { VirtualCluster } from "./virtual_cluster.ts";
+import { ServedPartition } from "../../lib/queue/broker/served_partition.ts";
+import { selectForCluster } from "../../lib/cli/backup/restore_only.ts";
+import { readSummary, type RestoreScope } from "../../lib/cli/backup/restore_summary.ts";
+import { TrilogError } from "../../lib/base/errors.ts";
+import { rejectsWith } from "./refusals.ts";
 
 export const ONE_SERVER = { managers: 1, brokers: 1 };
 export const DEADLINE_MS = 20_000;
