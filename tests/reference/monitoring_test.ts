@@ -1,6 +1,6 @@
 /**
  * These tests check the alert rules and the dashboard against the declared metrics.
- * tests/clients/prometheus_test.ts evaluates them.
+ * tests/clients/packaging/prometheus_test.ts evaluates them.
  */
 
 import { assertEquals } from "@std/assert";

@@ -274,13 +274,13 @@ export const SUITES: Scripts = {
       "commands that trilog prints (--seed N --only EVENT,... --verbose)",
   },
   "five-replicas": {
-    script: "tests/clients/five_replicas.ts",
+    script: "tests/clients/cluster_life/five_replicas.ts",
     needsBinary: true,
     description: "run an application while its cluster goes to five replicas, loses each pair of " +
       "servers with their disks, and returns to three",
   },
   tenants: {
-    script: "tests/clients/tenants.ts",
+    script: "tests/clients/docs/tenants.ts",
     needsBinary: true,
     description: "run the example with 500 tenants, one of which sends 20,000 jobs, and kill " +
       "the coordinator meanwhile",

@@ -1,4 +1,4 @@
-/** This program of ../library_package_test.ts mixes the ES module with the CommonJS build. */
+/** This program of library_package_test.ts mixes the ES module with the CommonJS build. */
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

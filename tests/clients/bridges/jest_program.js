@@ -1,4 +1,4 @@
-/** Jest runs this file in the CommonJS project of ../library_package_test.ts. */
+/** Jest runs this file in the CommonJS project of library_package_test.ts. */
 
 const { readFile, readFileSync } = require("node:fs");
 const { promisify } = require("node:util");

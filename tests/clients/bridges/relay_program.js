@@ -1,4 +1,4 @@
-/** This is the application of ../relay_test.ts. Its arguments are a role, a database and a server. */
+/** This is the application of relay_test.ts. Its arguments are a role, a database and a server. */
 
 import assert from "node:assert/strict";
 import process from "node:process";

@@ -1,4 +1,4 @@
-/** This program of ../library_package_test.ts checks the library's spans with the real SDK. */
+/** This program of library_package_test.ts checks the library's spans with the real SDK. */
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** This is the endpoint of ../webhook_test.ts. It prints every request that it has verified. */
+/** This is the endpoint of webhook_test.ts. It prints every request that it has verified. */
 
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";

@@ -1,7 +1,7 @@
 /** This module finds the Kafka clients that are installed on this machine. */
 
 import type { Harness } from "../../e2e/harness.ts";
-import { installedClients } from "../kafka_consumers.ts";
+import { installedClients } from "./kafka_consumers.ts";
 import { type Connection, type KafkaClient, kcatClient, pythonClient } from "./client.ts";
 import { kafkaJsClient } from "./kafkajs_client.ts";
 

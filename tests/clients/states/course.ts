@@ -6,7 +6,7 @@
 import { join } from "@std/path";
 import type { Harness } from "../../e2e/harness.ts";
 import { MISSPELT, solution, VOTES_TWICE } from "../../course/grade/solution.ts";
-import { failingSeed, staleReadPage } from "../failure_pages.ts";
+import { failingSeed, staleReadPage } from "../browsers/failure_pages.ts";
 import type { Camera } from "./camera.ts";
 
 const SUBMISSIONS = {

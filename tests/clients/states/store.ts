@@ -1,7 +1,7 @@
 /** This module captures the Store page before the first use of the store, and with hostile keys. */
 
 import type { Harness } from "../../e2e/harness.ts";
-import { serverWithStore } from "../demo_store.ts";
+import { serverWithStore } from "../browsers/demo_store.ts";
 import type { Camera } from "./camera.ts";
 
 export async function store(harness: Harness, camera: Camera): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * These tests run relays on virtual time, with a real SQLite in memory. clients/relay_test.ts has
+ * These tests run relays on virtual time, with a real SQLite in memory. clients/core/relay_test.ts has
  * real processes and PostgreSQL.
  */
 

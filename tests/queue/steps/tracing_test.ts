@@ -1,5 +1,5 @@
 /**
- * These tests check that tracing never makes a job fail. tests/clients/library_package_test.ts checks
+ * These tests check that tracing never makes a job fail. tests/clients/packaging/library_package_test.ts checks
  * the spans with the real SDK.
  */
 

@@ -15,7 +15,7 @@ const SWEEPS = [
   ["cluster", ["early_loss"]],
 ] as const;
 
-/** CI meets these faults in the stored plans of the mix, or with real servers in e2e/queue_life_*. */
+/** CI meets these faults in the stored plans of the mix, or with real servers in e2e/cluster_life. */
 const MET_ELSEWHERE = ["recover", "retire", "new_manager"];
 
 for (const [system, kinds] of sweepCases(SWEEPS, ([, [kind]]) => !MET_ELSEWHERE.includes(kind))) {

@@ -26,10 +26,10 @@ interface Row {
   run(): Promise<Result>;
 }
 
-/** Returns a row that passes if the matching tests of these files in tests/clients pass. */
+/** Returns a row that passes if the matching tests of these files in tests/clients/kafka pass. */
 function tested(title: string, pattern: string, ...files: string[]): Row {
   const run = async () => {
-    const paths = files.map((file) => join("tests/clients", file));
+    const paths = files.map((file) => join("tests/clients/kafka", file));
     const words = [Deno.execPath(), "test", "-A", "--no-check", "--filter", `/${pattern}/`];
     const { success, printed } = await execute([...words, ...paths], {
       cwd: ROOT,

@@ -1,0 +1,60 @@
+/** This test reads a stored failure and repairs dead children in a real browser. */
+
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertAccessible, launch, openPage } from "../browser.ts";
+import { findChromium } from "../../support/programs.ts";
+import { type Harness, skippedIf } from "../../e2e/harness.ts";
+import { RetryingClient } from "../../e2e/http_client.ts";
+import { Servers } from "../../e2e/servers.ts";
+
+const path = findChromium();
+const ERROR = { name: "CarrierError", message: "<b>no</b> carrier", may_have_succeeded: true };
+const CONFIRM = "dialog .buttons button:last-child";
+
+/** The job `orders/0/0` has a stored failure and two dead children. It knows of the first one's death. */
+async function serverWithWorkflow(harness: Harness) {
+  const servers = new Servers(harness);
+  await servers.started(1, "--dashboard-operations");
+  const api = new RetryingClient([servers.addresses[0]]);
+  const post = (name: string, route: string, fields: object) =>
+    api.sendWithRetries(`POST /topics/${name}/groups/${name}/${route}`, fields);
+  const take = async (name: string) => (await post(name, "take", { wait_seconds: 30 })).jobs[0].job;
+  for (const name of ["orders", "parcels"]) {
+    await api.sendWithRetries("POST /topics", { name, until_done: true });
+    await api.sendWithRetries(`PUT /groups/${name}`, { topics: [name], workflow: true });
+  }
+  await api.sendWithRetries("POST /topics/orders/messages", { text: "1", id: "order-1" });
+  const job = await take("orders");
+  await post("orders", "step", { job, name: "book", error: ERROR });
+  const children = Array(2).fill({ topic: "parcels", group: "parcels", text: "1" });
+  await post("orders", "wait", { job, name: "ship", children, report_permanent: true });
+  for (const awaits_repair of [false, true]) {
+    await post("parcels", "reject", { job: await take("parcels"), error: "down", awaits_repair });
+  }
+  return `http://${servers.addresses[0]}/#`;
+}
+
+skippedIf(path === null).test(
+  "the Jobs page shows a stored failure, and its repair spares a reported child",
+  async (harness) => {
+    const url = await serverWithWorkflow(harness);
+    await using browser = await launch(path!);
+    const { page, errors } = await openPage(
+      await browser.newContext(),
+      `${url}/jobs/orders/job/orders/0/0`,
+    );
+    await page.waitForSelector("text=CarrierError");
+    assertStringIncludes(await page.innerText("main"), ERROR.message);
+    await assertAccessible(page, "a stored failure");
+
+    await page.goto(`${url}/jobs/parcels/dead`);
+    await page.click("button:text-is('Retry all')");
+    await page.click(CONFIRM);
+    await page.waitForSelector(".notice:has-text('Retried 1 job'):has-text('was not retried')");
+    await page.click("button:text-is('Retry all')");
+    await page.uncheck("dialog input[type=checkbox]");
+    await page.click(CONFIRM);
+    await page.waitForSelector(".notice:has-text('was retried, although')");
+    assertEquals(errors, []);
+  },
+);

@@ -1,0 +1,28 @@
+/** These tests run the handlers of tests/queue/steps/generated with the Python library. */
+
+import { assertEquals } from "@std/assert";
+import { inPython, judgeCases, sampleOfCases, sweep } from "../../queue/steps/generated/sweep.ts";
+import { CORES } from "../../runner/schedule.ts";
+import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
+import { findModernPython, pythonWithTools } from "./tools.ts";
+
+const ignore = findModernPython() === null;
+
+Deno.test("a sample of generated handlers does the same in Python", { ignore }, async () => {
+  const runner = inPython(await pythonWithTools());
+  assertEquals((await judgeCases(runner, sampleOfCases(80))).problems, []);
+});
+
+Deno.test("a sample of generated workflows does the same in Python", { ignore }, async () => {
+  const runner = inPython(await pythonWithTools());
+  assertEquals((await judgeCases(runner, sampleOfCases(40, true))).problems, []);
+});
+
+if (IS_FULL_SWEEP) {
+  Deno.test("5,000 generated handlers do the same in Python", { ignore }, async () => {
+    const runner = inPython(await pythonWithTools());
+    for (const isWorkflow of [false, true]) {
+      assertEquals((await sweep(runner, 1, 5_000, CORES, isWorkflow)).problems, []);
+    }
+  });
+}
