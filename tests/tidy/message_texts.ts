@@ -34,7 +34,7 @@ const EXEMPT = [
   // These only shorten a message, or avoid saying a thing twice in it.
   "lib/apps/replicated_app/repl.ts",
   "lib/consensus/node/member_service.ts",
-  "lib/monitor/explain/member_contacts.ts",
+  "lib/consensus/diagnosis/member_contacts.ts",
   "lib/queue/client/connection/partition_errors.ts",
   "lib/queue/coordinator/work_groups/steps/service/sent_messages.ts",
   "lib/verify/chaos/picture.ts",

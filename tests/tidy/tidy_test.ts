@@ -134,7 +134,7 @@ function isMarkedPure(file: SourceFile): boolean {
  * purity.
  */
 const CHECKED_WITH_PURE =
-  /^lib\/(queue\/(metadata|partition|protocol|coordinator|http\/message)|monitor\/explain|terminal\/(common_flags|width)|apps\/history)/;
+  /^lib\/(queue\/(metadata|partition|protocol|coordinator|http\/message)|monitor\/explain|consensus\/diagnosis|terminal\/(common_flags|width)|apps\/history)/;
 
 /** Reports impure imports of pure files. Imports from a file's own folder must be pure too. */
 function pureImports(files: readonly SourceFile[]): string[] {

@@ -1,9 +1,6 @@
 /** This module generates the alert rules that deploy/ ships from the catalogue of findings. */
 
-import type {
-  AlertRule,
-  FindingDefinitions,
-} from "../../lib/monitor/explain/catalog/definition.ts";
+import type { AlertRule, FindingDefinitions } from "../../lib/consensus/diagnosis/definition.ts";
 import { FINDING_GROUPS } from "../../lib/monitor/explain/catalog/mod.ts";
 import * as md from "./markdown.ts";
 

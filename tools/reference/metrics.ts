@@ -3,7 +3,7 @@
 import { METRIC_SUBJECTS, type MetricDeclaration } from "../../lib/base/metric_catalog.ts";
 import { LATENCY_BOUNDS_SECONDS } from "../../lib/base/metrics.ts";
 import { groupedNumber } from "../../lib/base/text/units.ts";
-import type { FindingDefinition } from "../../lib/monitor/explain/catalog/definition.ts";
+import type { FindingDefinition } from "../../lib/consensus/diagnosis/definition.ts";
 import { FINDINGS } from "../../lib/monitor/explain/catalog/mod.ts";
 import { MAX_GROUP_SERIES } from "../../lib/queue/broker/monitoring/broker_metrics.ts";
 import { MAX_GROUPS, MAX_QUEUES } from "../../lib/queue/coordinator/work_groups/job_metrics.ts";

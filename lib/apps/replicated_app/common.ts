@@ -15,9 +15,8 @@ import {
   statusLines,
 } from "../../consensus/node/member_commands.ts";
 import type { MemberChange, MemberState, NodeStatus } from "../../consensus/node/protocol.ts";
-import type { Finding } from "../../monitor/explain/evidence.ts";
-import { explainMembers } from "../../monitor/explain/member_contacts.ts";
-import { findingLines } from "../../monitor/explain/format_findings.ts";
+import { explainMembers } from "../../consensus/diagnosis/member_contacts.ts";
+import { findingLines } from "../../consensus/diagnosis/format_findings.ts";
 import type { ResponseView, Usage } from "./command.ts";
 import {
   heal,
@@ -25,6 +24,7 @@ import {
   type IsolationRequest,
   type IsolationResponse,
 } from "./isolation_commands.ts";
+import type { GroupFinding } from "../../consensus/diagnosis/catalog.ts";
 
 export type CommonRequest =
   | IsolationRequest
@@ -42,7 +42,7 @@ export type CommonResponse =
   | IsolationResponse
   | { readonly kind: "status"; readonly status: NodeStatus }
   | { readonly kind: "member"; readonly state: MemberState }
-  | { readonly kind: "explain"; readonly findings: readonly Finding[] }
+  | { readonly kind: "explain"; readonly findings: readonly GroupFinding[] }
   | { readonly kind: "help"; readonly commands: readonly HelpLine[] }
   | { readonly kind: "done" };
 

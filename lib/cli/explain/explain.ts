@@ -26,10 +26,11 @@ import {
 import { readStuck } from "../../monitor/explain/findings/stuck.ts";
 import { explainLoss } from "../../monitor/explain/reports/predicted_loss.ts";
 import { explainSubject } from "../../monitor/explain/subjects.ts";
-import { findingLines, withBootstrapFlag } from "../../monitor/explain/format_findings.ts";
+import { findingLines } from "../../consensus/diagnosis/format_findings.ts";
 import { type ManagerCall, serverCaller } from "../shared/managers_client.ts";
 import { outputWidth } from "../shared/cluster_view.ts";
 import { withLongestLines } from "./longest_lines.ts";
+import { withBootstrapFlag } from "../../monitor/explain/remedies/bootstrap_flag.ts";
 
 const PROGRESS_TIMEOUT_MS = 1_000;
 const GROUPS_TIMEOUT_MS = 700;

@@ -24,7 +24,7 @@ import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/findings/fit
 import { growthOf } from "../../monitor/explain/reports/growth.ts";
 import { rackToleranceOf } from "../../monitor/explain/reports/rack_tolerance.ts";
 import { storeUsageOf, usageText } from "../../monitor/explain/findings/store_findings.ts";
-import { findingLines } from "../../monitor/explain/format_findings.ts";
+import { findingLines } from "../../consensus/diagnosis/format_findings.ts";
 import { explainDeadRecords } from "../../monitor/explain/findings/job_findings.ts";
 import { allJobReports } from "../../monitor/explain/reports/job_reports.ts";
 import { right, tableLines } from "../../terminal/table.ts";

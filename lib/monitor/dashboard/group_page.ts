@@ -4,8 +4,8 @@
  */
 
 import type { CallServer } from "../explain/collect_evidence.ts";
-import { explainMembers } from "../explain/member_contacts.ts";
-import type { NodeState } from "../explain/group.ts";
+import { explainMembers } from "../../consensus/diagnosis/member_contacts.ts";
+import type { NodeState } from "../../consensus/diagnosis/group.ts";
 import { CLUSTER } from "../../queue/access/access.ts";
 import type { Route } from "../../queue/http/exchange.ts";
 import { fileRoutes } from "./files.ts";

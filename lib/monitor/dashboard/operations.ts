@@ -21,10 +21,10 @@ import { partitionRows } from "../explain/cluster_state.ts";
 import { drainRefusalOf } from "../explain/remedies/drain_obstacles.ts";
 import { evidenceOf } from "../explain/evidence.ts";
 import { explainLoss } from "../explain/reports/predicted_loss.ts";
-import { withBootstrapFlag } from "../explain/format_findings.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
 import { displayGroupName } from "../../queue/protocol/groups/group_names.ts";
+import { withBootstrapFlag } from "../explain/remedies/bootstrap_flag.ts";
 
 interface Operation {
   readonly command: string;

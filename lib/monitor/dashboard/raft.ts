@@ -11,7 +11,7 @@ import { metadataMethod } from "../../queue/protocol/mod.ts";
 import type { Json } from "../../queue/http/message.ts";
 import { raftViewMethod } from "../../consensus/node/raft_view.ts";
 import type { CallServer } from "../explain/collect_evidence.ts";
-import { contactFailure } from "../explain/member_contacts.ts";
+import { contactFailure } from "../../consensus/diagnosis/member_contacts.ts";
 import { viewRoute } from "./route.ts";
 
 export interface GroupLocation {

@@ -17,7 +17,6 @@ import type {
   WorkSummary,
 } from "../../queue/protocol/mod.ts";
 import { explainCluster, healthyFinding } from "../explain/cluster.ts";
-import { bootstrapFlagFor, withBootstrapFlag } from "../explain/format_findings.ts";
 import {
   brokerState,
   isOutOfContact,
@@ -30,6 +29,7 @@ import { healthOfTopics } from "../explain/reports/topic_health.ts";
 import { absenceOf } from "../explain/findings/outage.ts";
 import type { DashboardState } from "./changes.ts";
 import type { Counters } from "./counters.ts";
+import { bootstrapFlagFor, withBootstrapFlag } from "../explain/remedies/bootstrap_flag.ts";
 
 /** The recent metrics of one server. */
 export interface ServerMetrics extends Pick<Counters, "version" | "freeBytes" | "behind"> {

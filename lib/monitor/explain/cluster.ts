@@ -34,7 +34,7 @@ import {
   startBrokerCommand,
 } from "./remedies/commands.ts";
 import { explainServerMetrics, explainTopicMetrics } from "./findings/diagnoses.ts";
-import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
+import { type Evidence, type Finding, orHealthy } from "./evidence.ts";
 import { brokenLinksOf } from "./findings/fitness_findings.ts";
 import {
   formerServerOf,
@@ -67,6 +67,7 @@ import {
 import { explainStore, STORE_NAME } from "./findings/store_findings.ts";
 import { certificateAdvice } from "./findings/tls_findings.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
+import { bySeverity } from "../../consensus/diagnosis/finding.ts";
 
 /**
  * The advice for a server that responds to clients but cannot reach the managers. Such a server is

@@ -25,7 +25,7 @@ import { joinListIn } from "./findings/join_lists.ts";
 import { jobReportsIn } from "./reports/job_reports.ts";
 import { lagsIn } from "./findings/lagging.ts";
 import { droppedLinesIn } from "./findings/log_findings.ts";
-import { contactFailure } from "./member_contacts.ts";
+import { contactFailure } from "../../consensus/diagnosis/member_contacts.ts";
 import { groupsMissingMessagesOf } from "./findings/missed_messages.ts";
 import { loopDelaysIn } from "./findings/overload_findings.ts";
 import { storeUsageIn } from "./findings/store_findings.ts";

@@ -5,10 +5,10 @@
  */
 
 import type { ClusterStatus, RoutineStatus } from "../../queue/protocol/mod.ts";
-import type { Severity } from "./catalog/definition.ts";
 import type { FindingCode } from "./catalog/mod.ts";
 import type { DiskUsage } from "./reports/disk_reports.ts";
 import type { JobReports } from "./reports/job_reports.ts";
+import { bySeverity, type FindingOf } from "../../consensus/diagnosis/finding.ts";
 
 export interface MemoryUsage {
   readonly budgetBytes: number;
@@ -196,33 +196,9 @@ export function evidenceOf(status: ClusterStatus, observations: Partial<Evidence
   return { status, stale: false, ageMs: 0, ...emptyObservations, ...observations };
 }
 
-/** The severities in ascending order. A warning is last in a list, so it is never the headline. */
-const SEVERITIES: readonly Severity[] = ["warning", "fine", "busy", "suspect", "trouble"];
-
-/** One statement about the cluster, with the observation that supports it. */
-export interface Finding {
-  readonly code: FindingCode;
-  readonly level: Severity;
-  /** A server name, `TOPIC/PARTITION`, or `cluster`. */
-  readonly subject: string;
-  readonly text: string;
-  /** The observation that supports the statement, including which server made it. */
-  readonly fact: string;
-  /** The age of the observation, in milliseconds. */
-  readonly ageMs: number;
-  /** The recommended action, or null if none is needed. */
-  readonly advice: string | null;
-  /** A command that performs the recommended action, or null if there is none. */
-  readonly command: string | null;
+export interface Finding extends FindingOf<FindingCode> {
   /** The work group that the finding is about, and the short name of its problem. */
   readonly queue?: { readonly group: string; readonly label: string };
-}
-
-/** Sorts findings with the most severe first. Findings of equal severity keep their order. */
-export function bySeverity(findings: readonly Finding[]): Finding[] {
-  return findings.toSorted((left, right) =>
-    SEVERITIES.indexOf(right.level) - SEVERITIES.indexOf(left.level)
-  );
 }
 
 /**

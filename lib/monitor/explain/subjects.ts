@@ -26,7 +26,7 @@ import {
 } from "./cluster.ts";
 import { lowReplicationOf } from "./cluster_state.ts";
 import { explainServerMetrics, explainTopicMetrics } from "./findings/diagnoses.ts";
-import { bySeverity, type Evidence, type Finding, orHealthy } from "./evidence.ts";
+import { type Evidence, type Finding, orHealthy } from "./evidence.ts";
 import { serverOf } from "./reports/growth.ts";
 import { describeQueues, explainJobs } from "./findings/job_findings.ts";
 import { explainGroups } from "./findings/missed_messages.ts";
@@ -38,6 +38,7 @@ import {
   usageText,
 } from "./findings/store_findings.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { bySeverity } from "../../consensus/diagnosis/finding.ts";
 
 /**
  * Returns the findings about a subject, which is `cluster`, a server name, a topic, a work group,

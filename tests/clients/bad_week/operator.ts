@@ -1,7 +1,7 @@
 /** This module holds the operator, who knows one command, `trilog explain`, and has to be told all others. */
 
 import { assert } from "@std/assert";
-import { findingLines } from "../../../lib/monitor/explain/format_findings.ts";
+import { findingLines } from "../../../lib/consensus/diagnosis/format_findings.ts";
 import { jsonLines, nowMs, sleep } from "../../e2e/harness.ts";
 import { FOLDER, type Site } from "../restic/site.ts";
 import { Advice, type Instruction } from "./advice.ts";

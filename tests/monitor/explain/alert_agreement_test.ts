@@ -8,7 +8,7 @@ import { labelledMetric, METRICS } from "../../../lib/base/metric_catalog.ts";
 import { FINDINGS } from "../../../lib/monitor/explain/catalog/mod.ts";
 import { contactOutcome, reportsIn } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf, isProblem } from "../../../lib/monitor/explain/evidence.ts";
-import { findingLines } from "../../../lib/monitor/explain/format_findings.ts";
+import { findingLines } from "../../../lib/consensus/diagnosis/format_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";

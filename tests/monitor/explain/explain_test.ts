@@ -18,7 +18,7 @@ import { readStuck } from "../../../lib/monitor/explain/findings/stuck.ts";
 import { healthOfTopics } from "../../../lib/monitor/explain/reports/topic_health.ts";
 import { explainLoss } from "../../../lib/monitor/explain/reports/predicted_loss.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
-import { findingLines } from "../../../lib/monitor/explain/format_findings.ts";
+import { findingLines } from "../../../lib/consensus/diagnosis/format_findings.ts";
 import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
 
 const leader = manager("m1", { role: "leader", behind: null, lastHeardMs: null });

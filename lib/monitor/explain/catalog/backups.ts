@@ -1,6 +1,6 @@
 /** PURE. This module defines the findings about routine backups and about a closed cluster. */
 
-import type { FindingDefinitions } from "./definition.ts";
+import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 /** The last stored backup is one interval old when the next one begins, which takes time too. */
 const OVERDUE_INTERVALS = 2;

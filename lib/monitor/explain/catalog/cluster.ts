@@ -1,19 +1,18 @@
 /** PURE. This module defines the findings about servers, partitions and Raft groups. */
 
-import type { FindingDefinitions } from "./definition.ts";
+import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
+import { BEHIND_ENTRIES, GROUP_SEVERITIES } from "../../../consensus/diagnosis/catalog.ts";
 
 const SLOW_COMMIT_SECONDS = 1;
-/** This is above the lag that a normal burst of traffic causes. */
-const BEHIND_ENTRIES = 100;
 
 export const CLUSTER_FINDINGS = {
-  healthy: { level: "fine", meaning: "Nothing is wrong with the subject." },
+  healthy: { level: GROUP_SEVERITIES.healthy, meaning: "Nothing is wrong with the subject." },
   outage: {
     level: "trouble",
     meaning: "Clients cannot write to some partitions. The findings after it give the causes.",
   },
   server_down: {
-    level: "trouble",
+    level: GROUP_SEVERITIES.server_down,
     meaning: "A server is dead, or it does not answer and a majority depends on it.",
     alert: {
       name: "TrilogServerDown",
@@ -26,7 +25,7 @@ export const CLUSTER_FINDINGS = {
     },
   },
   server_unresponsive: {
-    level: "suspect",
+    level: GROUP_SEVERITIES.server_unresponsive,
     meaning: "A server does not answer or its heartbeats are late, but it does not count as dead.",
   },
   server_slow: {
@@ -63,7 +62,7 @@ export const CLUSTER_FINDINGS = {
     },
   },
   no_majority: {
-    level: "trouble",
+    level: GROUP_SEVERITIES.no_majority,
     meaning: "The managers, or the nodes of a bank or a key-value store, have no majority.",
     alert: {
       name: "TrilogManagersHaveNoLeader",
@@ -145,16 +144,16 @@ export const CLUSTER_FINDINGS = {
     threshold: BEHIND_ENTRIES,
   },
   node_behind: {
-    level: "busy",
+    level: GROUP_SEVERITIES.node_behind,
     meaning: `A bank or key-value node lacks more than ${BEHIND_ENTRIES} log entries.`,
     threshold: BEHIND_ENTRIES,
   },
   node_not_joined: {
-    level: "trouble",
+    level: GROUP_SEVERITIES.node_not_joined,
     meaning: "A bank or key-value node does not belong to a cluster yet.",
   },
   no_leader: {
-    level: "suspect",
+    level: GROUP_SEVERITIES.no_leader,
     meaning: "The nodes of a bank or a key-value store have a majority, but no leader.",
   },
   would_lose_majority: {

@@ -1,7 +1,7 @@
 /** PURE. This module defines the findings about consumer groups. */
 
 import { groupedNumber } from "../../../base/text/units.ts";
-import type { FindingDefinitions } from "./definition.ts";
+import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 const BACKLOG_MESSAGES = 1_000;
 const BEHIND_SECONDS = 60;

@@ -1,6 +1,6 @@
 /** PURE. This module defines the findings about the histories of work groups. */
 
-import type { FindingDefinitions } from "./definition.ts";
+import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 const MAX_FAILING_SECONDS = 60;
 /** A gap is reported for this long. */

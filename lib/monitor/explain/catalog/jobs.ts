@@ -4,7 +4,7 @@
  */
 
 import { JOB_ACTIVITY_MS } from "../../../queue/protocol/jobs/work.ts";
-import type { FindingDefinitions } from "./definition.ts";
+import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 /** A job may wait this long for a worker, for a group, or for an earlier job with its key. */
 const MAX_WAIT_SECONDS = 60;

@@ -6,7 +6,7 @@
 import { BACKUP_FINDINGS } from "./backups.ts";
 import { CLUSTER_FINDINGS } from "./cluster.ts";
 import { CONSUMER_GROUP_FINDINGS } from "./consumer_groups.ts";
-import type { Severity } from "./definition.ts";
+import type { Severity } from "../../../consensus/diagnosis/definition.ts";
 import { HISTORY_FINDINGS } from "./job_history.ts";
 import { JOB_FINDINGS } from "./jobs.ts";
 import { RESOURCE_FINDINGS } from "./resources.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module defines the findings about resources that run out, such as disk space. */
 
 import { limits } from "../../../base/limits.ts";
-import type { AlertRule, FindingDefinitions } from "./definition.ts";
+import type { AlertRule, FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 const LOW_DISK_GIB = 1;
 const NEARLY_FULL_DISK_RATIO = limits.nearlyFullDiskRatio;

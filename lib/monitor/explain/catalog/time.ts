@@ -1,6 +1,6 @@
 /** PURE. This module defines the findings about clocks and schedules. */
 
-import type { FindingDefinitions } from "./definition.ts";
+import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 const CLOCK_OFFSET_SECONDS = 10;
 const OVERDUE_SECONDS = 60;

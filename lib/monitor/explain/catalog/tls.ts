@@ -1,7 +1,7 @@
 /** PURE. This module defines the findings about certificates and TLS. */
 
 import { limits } from "../../../base/limits.ts";
-import type { FindingDefinitions } from "./definition.ts";
+import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 const DAY_SECONDS = 86_400;
 const WARNING_SECONDS = limits.certificateWarningMs / 1_000;

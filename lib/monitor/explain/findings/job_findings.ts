@@ -8,7 +8,7 @@ import { visible } from "../../../base/text/visible.ts";
 import { JOB_STATES } from "../../../queue/protocol/jobs/jobs.ts";
 import { sqsGroupOf } from "../../../queue/protocol/sqs/sqs.ts";
 import { eventOfGroup } from "../../../queue/protocol/groups/subscriptions.ts";
-import type { FindingDefinition } from "../catalog/definition.ts";
+import type { FindingDefinition } from "../../../consensus/diagnosis/definition.ts";
 import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
 import { clientCommand } from "../remedies/commands.ts";
 import type { Evidence, Finding } from "../evidence.ts";

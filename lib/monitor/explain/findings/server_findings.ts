@@ -8,10 +8,11 @@ import type { BrokerStatus, ManagerStatus } from "../../../queue/protocol/mod.ts
 import { codeAndLevel } from "../catalog/mod.ts";
 import { brokerState, isOutOfContact } from "../cluster_state.ts";
 import { startManagerCommand } from "../remedies/commands.ts";
-import { bySeverity, type Evidence, type Finding } from "../evidence.ts";
+import type { Evidence, Finding } from "../evidence.ts";
 import { isPartOfServer, serverOf, votingManagers } from "../reports/growth.ts";
 import { hasLostData } from "./identities.ts";
 import { hasEnded } from "./outage.ts";
+import { bySeverity } from "../../../consensus/diagnosis/finding.ts";
 
 export const SEE_REPLACEMENT = "(see docs/operations/replace-a-disk.md#replace-a-server)";
 

@@ -8,12 +8,13 @@ import { partitionLabel } from "../../../queue/protocol/topics/partition_label.t
 import { codeAndLevel, type FindingCode } from "../catalog/mod.ts";
 import { leaderName } from "../cluster.ts";
 import { brokersNeededToDrain, isUserPartition } from "../cluster_state.ts";
-import { bySeverity, type Evidence, type Finding } from "../evidence.ts";
+import type { Evidence, Finding } from "../evidence.ts";
 import { brokenLinksOf, explainLinks, largestReach } from "../findings/fitness_findings.ts";
 import { currentVoters, deadServersOf, listNames, serverOf, votingManagers } from "./growth.ts";
 import { explainRoomAfterLoss } from "../findings/room_findings.ts";
 import { STORE_NAME } from "../findings/store_findings.ts";
 import { type Unavailability, VoterAvailability } from "./voter_availability.ts";
+import { bySeverity } from "../../../consensus/diagnosis/finding.ts";
 
 const MAX_LISTED_PARTITIONS = 8;
 

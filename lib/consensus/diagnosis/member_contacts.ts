@@ -1,12 +1,9 @@
-/**
- * This module contacts the members of one Raft group. It is separate from `collect_evidence.ts`, so
- * that a client of the bank or the store starts without the protocol of queues.
- */
+/** This module contacts the members of one Raft group for a diagnosis. */
 
 import { toTrilogError } from "../../base/errors.ts";
 import { rejectionOf } from "../../base/tls_rejection.ts";
-import type { Finding } from "./evidence.ts";
 import { explainGroup, type NodeState } from "./group.ts";
+import type { GroupFinding } from "./catalog.ts";
 
 /** The time after which a bank or key-value node counts as unresponsive. */
 const NODE_TIMEOUT_MS = 1_000;
@@ -17,7 +14,7 @@ const NODE_TIMEOUT_MS = 1_000;
 export async function explainMembers(
   status: NodeState,
   statusAt: (address: string, timeoutMs: number) => Promise<NodeState>,
-): Promise<readonly Finding[]> {
+): Promise<readonly GroupFinding[]> {
   const nodes = status.members.map(({ name, address }) =>
     statusAt(address, NODE_TIMEOUT_MS).then(
       (response) => ({ name, address, answer: response, failure: null }),

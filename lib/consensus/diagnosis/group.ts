@@ -5,8 +5,8 @@
  */
 
 import { counted } from "../../base/text/units.ts";
-import { codeAndLevel, type FindingCode, FINDINGS } from "./catalog/mod.ts";
-import { bySeverity, type Finding } from "./evidence.ts";
+import { bySeverity } from "./finding.ts";
+import { BEHIND_ENTRIES, GROUP_SEVERITIES, type GroupFinding } from "./catalog.ts";
 
 /** The status that one node reported about itself and the other members. */
 export interface NodeState {
@@ -42,7 +42,10 @@ export interface ContactedNode {
  * Returns all findings, with the most severe first. The result is never empty. `firstStatus` is the
  * status of the node that supplied the list of members.
  */
-export function explainGroup(firstStatus: NodeState, nodes: readonly ContactedNode[]): Finding[] {
+export function explainGroup(
+  firstStatus: NodeState,
+  nodes: readonly ContactedNode[],
+): GroupFinding[] {
   if (nodes.length === 0) return [notBootstrappedFinding(firstStatus)];
   const voters = firstStatus.members.filter(({ role }) => role === "voter");
   const needed = Math.floor(voters.length / 2) + 1;
@@ -62,9 +65,7 @@ export function explainGroup(firstStatus: NodeState, nodes: readonly ContactedNo
     absentNodeFinding(node, availableVoters === needed, remainingText)
   );
   if (leader === undefined) findings.push(noLeaderFinding(nodes.length - absent.length));
-  const behind = (leader?.members ?? []).filter(({ lag }) =>
-    (lag ?? 0) > FINDINGS.node_behind.threshold
-  );
+  const behind = (leader?.members ?? []).filter(({ lag }) => (lag ?? 0) > BEHIND_ENTRIES);
   for (const { name, lag } of behind) {
     if (isAbsent(name)) continue;
     const text = `${name} is ${counted(lag!, "log record")} behind`;
@@ -100,7 +101,7 @@ function absentNodeFinding(
   node: ContactedNode,
   isMajorityAtRisk: boolean,
   remainingText: string,
-): Finding {
+): GroupFinding {
   const { name, address, failure } = node;
   const code = isMajorityAtRisk ? "server_down" : "server_unresponsive";
   if (hasNoData(node)) {
@@ -125,7 +126,7 @@ function noMajorityFinding(
   absent: readonly ContactedNode[],
   needed: number,
   voters: number,
-): Finding {
+): GroupFinding {
   const names = absent.map(({ name }) => name);
   const healAdvice = isolationAdvice(absent);
   return {
@@ -150,7 +151,7 @@ function describeAbsences(absent: readonly ContactedNode[]): string {
   return reasons.join("; ");
 }
 
-function noLeaderFinding(respondingCount: number): Finding {
+function noLeaderFinding(respondingCount: number): GroupFinding {
   return finding(
     "no_leader",
     "cluster",
@@ -161,7 +162,7 @@ function noLeaderFinding(respondingCount: number): Finding {
   );
 }
 
-function notBootstrappedFinding({ name }: NodeState): Finding {
+function notBootstrappedFinding({ name }: NodeState): GroupFinding {
   return finding(
     "node_not_joined",
     "cluster",
@@ -175,11 +176,20 @@ function notBootstrappedFinding({ name }: NodeState): Finding {
 
 /** Returns a finding of age 0, because all nodes are contacted anew for each diagnosis. */
 function finding(
-  code: FindingCode,
+  code: GroupFinding["code"],
   subject: string,
   text: string,
   fact: string,
   advice: string | null,
-): Finding {
-  return { ...codeAndLevel(code), subject, text, fact, ageMs: 0, advice, command: null };
+): GroupFinding {
+  return {
+    code,
+    level: GROUP_SEVERITIES[code],
+    subject,
+    text,
+    fact,
+    ageMs: 0,
+    advice,
+    command: null,
+  };
 }

@@ -7,7 +7,7 @@ import {
   type ContactedNode,
   explainGroup,
   type NodeState,
-} from "../../../lib/monitor/explain/group.ts";
+} from "../../../lib/consensus/diagnosis/group.ts";
 
 const NAMES = ["a1", "a2", "a3"];
 
