@@ -1,5 +1,5 @@
 /**
- * These tests check that the walkthroughs in lib/README.md, of a produced message and of a job, are
+ * These tests check that the walkthroughs in lib/README.md, of a frame, a message and a job, are
  * short and name existing functions.
  */
 
@@ -34,6 +34,7 @@ Deno.test("the walkthrough check distinguishes a declaration from a call", () =>
 });
 
 const STAGES = {
+  "The path of a frame": ["Port", "Frame", "Multiplexer", "Host", "Raft object", "Segment file"],
   "The life of a produced message": [
     "Client",
     "Proposal",
