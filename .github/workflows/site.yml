@@ -1,5 +1,5 @@
 # This workflow publishes the manual as a site. In the repository's settings, the source of Pages
-# must be "GitHub Actions".
+# must be "GitHub Actions". Otherwise the workflow says so, and succeeds without publishing.
 name: site
 
 on:
@@ -16,7 +16,31 @@ concurrency:
   cancel-in-progress: false
 
 jobs:
+  settings:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions:
+      pages: read
+    outputs:
+      publishes: ${{ steps.pages.outputs.publishes }}
+    steps:
+      # GitHub answers 404 if Pages is switched off. Any other error is a failure.
+      - id: pages
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          if ! answer=$(gh api "repos/$GITHUB_REPOSITORY/pages" --jq .build_type 2>&1); then
+            [[ $answer == *"HTTP 404"* ]] || { echo "$answer"; exit 1; }
+          fi
+          if [ "$answer" = workflow ]; then
+            echo "publishes=true" >> "$GITHUB_OUTPUT"
+          else
+            echo "::notice::The site is not published, because the source of Pages is not GitHub Actions."
+          fi
+
   build:
+    needs: settings
+    if: ${{ needs.settings.outputs.publishes == 'true' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:

@@ -20,8 +20,21 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # tests/runner/run.ts divides the tests by their measured durations.
-        part: [basics, 1/4, 2/4, 3/4, 4/4]
+        # A part that is named runs completely, whatever has passed before.
+        part:
+          - basics
+          - manual
+          - python
+          - kafka
+          - browsers
+          - packaging
+          - course-and-applications
+          - old-releases
+          - cluster-life
+          - core-processes
+          - core-queue
+          - core-simulations
+          - core-foundations
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:

@@ -18,9 +18,16 @@ const PACKAGE_IMPORTS: Readonly<Record<string, string>> = {
 const CONFIGURATION = ["deno.json", "deno.lock"];
 const CONFIGURATION_DISTANCE = 4;
 
-function importedBy(source: SourceFile): string[] {
+export function importedBy(source: SourceFile): string[] {
   const byName = Object.keys(PACKAGE_IMPORTS).filter((name) => source.text.includes(`"${name}"`));
   return [...importsOf(source), ...byName.map((name) => PACKAGE_IMPORTS[name])];
+}
+
+/** Returns what the strings of a module would name as paths, from the root or from its folder. */
+export function pathsNamedBy({ path, text }: SourceFile): string[] {
+  return [...text.matchAll(/["`}]([./]*\w[\w./-]*)(?=["`]|\$\{)/g)]
+    .flatMap(([, name]) => [join(".", name), join(dirname(path), name)])
+    .map((named) => named.replace(/\/$/, ""));
 }
 
 /**
@@ -30,9 +37,7 @@ function importedBy(source: SourceFile): string[] {
 function namesAny({ path, text }: SourceFile, changed: readonly string[]): boolean {
   if (!path.startsWith("tests/")) return false;
   const readsFiles = /\b(walkSync|readDirSync|readTextFileSync)\(/.test(text);
-  return [...text.matchAll(/["`]([./]*\w[\w./-]*)(?:["`]|\$\{)/g)]
-    .flatMap(([, name]) => [join(name), join(dirname(path), name)])
-    .map((named) => named.replace(/\/$/, ""))
+  return pathsNamedBy({ path, text })
     .some((named) =>
       changed.some((file) => file === named || (readsFiles && file.startsWith(`${named}/`)))
     );

@@ -2,10 +2,11 @@
 
 import { existsSync } from "@std/fs";
 import { getPriority, setPriority } from "node:os";
-import { join, resolve, toFileUrl } from "@std/path";
+import { join } from "@std/path";
 import { type Duration, ROOT } from "./durations.ts";
 import { END_OF_FILE, type FileRecord } from "./recorder.ts";
 import { Workspace } from "./workspace.ts";
+import { urlOfTest } from "./manual_pages.ts";
 
 export interface FileResult {
   readonly path: string;
@@ -53,7 +54,7 @@ const ERRORS = /^ ERRORS $(.*)^ FAILURES $/ms;
 export const SLOW_NOTICE = /(?<=^| \.\.\.)'.*' has been running for over \(\w+\)\n/gm;
 
 function moduleOf(paths: readonly string[], recordsPath: string): string {
-  const url = (path: string) => JSON.stringify(toFileUrl(resolve(ROOT, path)).href);
+  const url = (path: string) => JSON.stringify(urlOfTest(path));
   const loaders = paths.map((path) => `${JSON.stringify(path)}: () => import(${url(path)})`);
   return `import { declareFiles } from ${url("tests/runner/recorder.ts")};\n` +
     `await declareFiles({ ${loaders.join(",\n")} }, ${JSON.stringify(recordsPath)});\n`;

@@ -10,6 +10,8 @@ import { dirname, join, relative } from "@std/path";
 export const ROOT = join(import.meta.dirname!, "..", "..");
 export const COMMITTED_DURATIONS = join(ROOT, "tests", "durations.txt");
 export const MEASURED_DURATIONS = join(ROOT, "dist", "tests", "durations.txt");
+/** The files that passed in the previous run without skipping anything, one on each line. */
+export const COMPLETED = join(ROOT, "dist", "tests", "completed.txt");
 
 /** Returns a path relative to the repository, with `/` as its separator on every system. */
 export function repositoryPath(path: string): string {

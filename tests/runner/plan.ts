@@ -1,5 +1,5 @@
 /**
- * This module divides test files into batches and shards, and orders them. A batch is the files
+ * This module divides test files into batches, and orders them. A batch is the files
  * that one `deno test` process runs.
  */
 
@@ -108,14 +108,4 @@ export function batchToStart(
   }
   const hasPlace = running.filter(isBackground).length < places.background;
   return hasPlace ? waiting.find(isBackground) : undefined;
-}
-
-/** Divides the files into `count` shards that take about equally long. */
-export function shardsOf(files: readonly TestFile[], count: number): TestFile[][] {
-  const shards = Array.from({ length: count }, (): TestFile[] => []);
-  for (const batch of batchesOf(files)) {
-    const seconds = shards.map(secondsOf);
-    shards[seconds.indexOf(Math.min(...seconds))].push(...batch);
-  }
-  return shards;
 }

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { chooseTests, distancesFrom } from "./affected.ts";
 import { ROOT } from "./durations.ts";
 import { MAIN_TESTS } from "./main_tests.ts";
-import { batchesOf, batchToStart, nextBatch, placesFor, secondsOf, shardsOf } from "./plan.ts";
+import { batchesOf, batchToStart, nextBatch, placesFor } from "./plan.ts";
 import { allTestFiles, classify, FAST_BUDGET_SECONDS, type TestFile } from "./test_files.ts";
 
 /** Classifies files that compute for so many seconds. Those with null have not been measured. */
@@ -114,12 +114,6 @@ Deno.test("further tests with servers start only if no background batch can use 
   assertEquals(placesFor([a, b, first], 2, false), { foreground: 2, computing: 1, background: 2 });
   assertEquals(placesFor([b, first], 2, false).foreground, 3);
   assertEquals(placesFor([first], 2, true).foreground, 4);
-});
-
-Deno.test("shards take equally long, and hold each file once", () => {
-  const shards = shardsOf(filesOf({ a: 200, b: 1_000, c: 400, d: 600, e: 200 }), 2);
-  assertEquals(shards.map(secondsOf), [1_200, 1_200]);
-  assertEquals(pathsOf(shards.flat()).sort(), ["a", "b", "c", "d", "e"]);
 });
 
 // The keyword is inserted so that the rules on imports do not apply to these samples.

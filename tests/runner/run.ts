@@ -1,53 +1,44 @@
 /**
  * This script runs tests, and prints the slowest files, the skipped tests and a summary line. Each
- * argument is a kind of test (see README.md), a folder or a file.
+ * argument is a kind of test (see README.md), a folder, a file or a page of the manual.
  *
  *     deno run -A tests/runner/run.ts fast promises     is `deno task test`; deno.json has the others
  *
- *     --shard 2/4     runs the second of four parts that take about equally long
- *     --remaining     omits the files that passed in the previous run without skipping anything
  *     --jobs N        runs N processes at a time
- *     --hold FILE     starts only background tests for as long as this file exists
  *     --list          prints the files with their kinds and expected seconds, and runs nothing
  *     --save          copies the durations of the latest runs to durations.txt
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { existsSync } from "@std/fs";
-import { dirname, join, resolve } from "@std/path";
-import { parseShard, positiveNumber, refuse } from "./arguments.ts";
+import { dirname, resolve } from "@std/path";
+import { positiveNumber, refuse } from "./arguments.ts";
 import { passedCompletely } from "./batch.ts";
 import {
   COMMITTED_DURATIONS,
+  COMPLETED,
   MEASURED_DURATIONS,
   readDurations,
   repositoryPath,
-  ROOT,
   updateDurations,
 } from "./durations.ts";
-import { batchesOf, shardsOf } from "./plan.ts";
+import { batchesOf } from "./plan.ts";
 import { summaryOf } from "./report.ts";
 import { idleMeter, runFiles, type RunOptions } from "./schedule.ts";
 import { allTestFiles, KINDS, type TestFile } from "./test_files.ts";
 import { enterWorkspace } from "./workspace.ts";
-
-/** The files that passed in the previous run without skipping anything, one on each line. */
-const COMPLETED = join(ROOT, "dist", "tests", "completed.txt");
+import { moduleOfTest } from "./manual_pages.ts";
 
 function filesNamed(names: readonly string[]): TestFile[] {
   const all = allTestFiles();
   const selections = names.map((name) => {
     const place = `${repositoryPath(resolve(name))}/`;
-    const files = all.filter(({ path, kind }) => kind === name || `${path}/`.startsWith(place));
+    const files = all.filter(({ path, kind }) =>
+      kind === name || [path, moduleOfTest(path)].some((file) => `${file}/`.startsWith(place))
+    );
     if (files.length > 0) return files;
     refuse(`${name} is no test file, no folder with tests, and none of ${KINDS.join(", ")}`);
   });
   return [...new Set(selections.flat())];
-}
-
-function withoutCompleted(files: readonly TestFile[]): TestFile[] {
-  const completed = existsSync(COMPLETED) ? Deno.readTextFileSync(COMPLETED).split("\n") : [];
-  return files.filter(({ path }) => !completed.includes(path));
 }
 
 async function run(files: readonly TestFile[], options: RunOptions): Promise<void> {
@@ -66,24 +57,20 @@ async function run(files: readonly TestFile[], options: RunOptions): Promise<voi
 }
 
 const options = parseArgs(Deno.args, {
-  string: ["shard", "jobs", "hold"],
-  boolean: ["remaining", "list", "save"],
+  string: ["jobs"],
+  boolean: ["list", "save"],
   unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/runner/run.ts`),
 });
 if (options._.length === 0 && !options.save) {
   refuse(`name a file, a folder, or some of ${KINDS.join(", ")}`);
 }
 const jobs = positiveNumber("--jobs", options.jobs);
-const isHeld = () => options.hold !== undefined && existsSync(options.hold);
-const shard = parseShard(options.shard);
-const named = filesNamed(options._.map(String));
-const inShard = shardsOf(named, shard.count)[shard.index];
-const files = options.remaining ? withoutCompleted(inShard) : inShard;
+const files = filesNamed(options._.map(String));
 if (options.list) {
   for (const { path, kind, wallSeconds } of batchesOf(files).flat()) {
     console.log(`${path} ${kind} ${wallSeconds}`);
   }
-} else if (named.length > 0) await run(files, { jobs, isHeld });
+} else if (files.length > 0) await run(files, { jobs });
 if (options.save) {
   const measured = readDurations(MEASURED_DURATIONS);
   updateDurations(COMMITTED_DURATIONS, measured);

@@ -11,6 +11,7 @@ import {
   ROOT,
 } from "./durations.ts";
 import { MAIN_TESTS } from "./main_tests.ts";
+import { moduleOfTest, PAGES_TEST, pagesWithSteps } from "./manual_pages.ts";
 
 /** tests/README.md describes the kinds. */
 export const KINDS = ["fast", "slow", "promises", "processes"] as const;
@@ -30,7 +31,7 @@ const UNMEASURED_FAST: Duration = { wallSeconds: 1, processorSeconds: 1 };
 const UNMEASURED_SLOW: Duration = { wallSeconds: 30, processorSeconds: 20 };
 
 export interface TestFile extends Duration {
-  /** The path relative to the repository. */
+  /** The path of the file, or of a page of the manual, relative to the repository. */
   readonly path: string;
   readonly kind: Kind;
   /** Whether the file runs on virtual time, so that it can use whatever processor time is left. */
@@ -49,7 +50,7 @@ function usesVirtualTime(path: string): boolean {
 
 function kindByFolder(path: string): Kind | null {
   if (path.startsWith("tests/promises/")) return "promises";
-  return /^tests\/(chaos|clients|e2e|releases)\//.test(path) ? "processes" : null;
+  return /^tests\/(chaos|clients|e2e|releases)\//.test(moduleOfTest(path)) ? "processes" : null;
 }
 
 /** A file that has moved keeps its duration, if no other file without a successor had its name. */
@@ -87,7 +88,8 @@ export function classify(
 
 export function allTestFiles(): TestFile[] {
   const options = { match: [/_test\.ts$/], skip: [/node_modules/], includeDirs: false };
-  const paths = [...walkSync(join(ROOT, "tests"), options)].map(({ path }) => repositoryPath(path));
+  const paths = [...walkSync(join(ROOT, "tests"), options)].map(({ path }) => repositoryPath(path))
+    .flatMap((path) => path === PAGES_TEST ? pagesWithSteps() : [path]);
   return classify(paths.sort(), readDurations(COMMITTED_DURATIONS), usesVirtualTime);
 }
 

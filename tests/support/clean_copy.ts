@@ -4,12 +4,16 @@ import { dirname, join } from "@std/path";
 import { ROOT } from "../runner/durations.ts";
 import { outputOf } from "./programs.ts";
 
-/** Copies the files that a clone would contain if the working tree were committed. */
-export async function copyAsClone(copy: string): Promise<void> {
+/** Lists the files that a clone would contain if the working tree were committed. */
+export async function filesOfClone(): Promise<string[]> {
   const list = async (...flags: string[]) =>
     new Set((await outputOf(["git", "ls-files", "-z", ...flags], { cwd: ROOT })).split("\0"));
   const files = await list("--cached", "--others", "--exclude-standard");
-  for (const file of files.difference(await list("--deleted"))) {
+  return [...files.difference(await list("--deleted"))].sort();
+}
+
+export async function copyAsClone(copy: string): Promise<void> {
+  for (const file of await filesOfClone()) {
     Deno.mkdirSync(dirname(join(copy, file)), { recursive: true });
     Deno.copyFileSync(join(ROOT, file), join(copy, file));
   }

@@ -242,7 +242,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
 const COMMENT_OR_STRING = /"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|\/\/[^\n]*|\/\*[\s\S]*?\*\//g;
 
 /** Removes comments, but keeps strings because they may be module names. */
-function withoutComments(text: string): string {
+export function withoutComments(text: string): string {
   return text.replace(COMMENT_OR_STRING, (part) => part.startsWith("/") ? " " : part);
 }
 

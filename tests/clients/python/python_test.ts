@@ -1,7 +1,7 @@
 /**
- * These tests check the Python package: ruff, mypy, pytest against real servers, and the scenarios
- * that it shares with the TypeScript library. The last two use a wheel that is installed outside
- * the checkout.
+ * These tests check the Python package with pytest against real servers, and with the scenarios
+ * that it shares with the TypeScript library. They use a wheel that is installed outside the
+ * checkout.
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
@@ -9,20 +9,14 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { Client } from "../../../lib/queue/client/mod.ts";
 import { eventually, freeAddress, ROOT, skippedIf } from "../../e2e/harness.ts";
-import { execute, outputOf } from "../../support/programs.ts";
+import { outputOf } from "../../support/programs.ts";
 import { startServer } from "../bridges/project.ts";
 import { outcomeOf, startInterpreter } from "./interpreter.ts";
 import { ALL_SCENARIOS, assertOutcome, QUEUES } from "./scenarios.ts";
 import { runSelectedTest, SELECTED_TEST } from "./selection.ts";
-import { findModernPython, installedWheel, PACKAGE, pythonWithTools } from "./tools.ts";
+import { findModernPython, installedWheel, PACKAGE, pythonWithTools, runTool } from "./tools.ts";
 
 const ignore = findModernPython() === null;
-
-async function runTool(words: string[], env: Record<string, string> = {}): Promise<void> {
-  const command = [await pythonWithTools(), "-m", ...words];
-  const { success, printed } = await execute(command, { cwd: PACKAGE, env });
-  assert(success, printed);
-}
 
 Deno.test("both Python distributions have the version of the project", () => {
   const { version } = JSON.parse(Deno.readTextFileSync(join(ROOT, "deno.json")));
@@ -35,13 +29,6 @@ Deno.test("both Python distributions have the version of the project", () => {
   const { optionalDependencies } = JSON.parse(Deno.readTextFileSync(join(ROOT, "package.json")));
   const runtime = `deno==${optionalDependencies.deno}`;
   assertEquals(server.match(/deno==[\d.]+/g), [runtime, runtime]);
-});
-
-Deno.test("the Python package passes ruff and mypy", { ignore }, async () => {
-  const folders = [".", "../tools", "../docs/example", "../tests"];
-  await runTool(["ruff", "check", "--config", "pyproject.toml", ...folders]);
-  await runTool(["ruff", "format", "--check", "--config", "pyproject.toml", ...folders]);
-  await runTool(["mypy"]);
 });
 
 skippedIf(ignore).test("the Python package passes pytest against real servers", async (harness) => {

@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import { ROOT } from "../../e2e/harness.ts";
-import { findProgram, outputOf } from "../../support/programs.ts";
+import { execute, findProgram, outputOf } from "../../support/programs.ts";
 import { sharedFolder } from "../../runner/shared_folders.ts";
 import { CACHE, installOnce } from "../installation.ts";
 
@@ -56,4 +56,11 @@ export async function installedWheel(): Promise<string> {
     await outputOf([python, "-m", "pip", "install", ...flags, wheel.name], { cwd });
   });
   return join(folder, "packages");
+}
+
+/** Runs a module such as pytest in the folder of the package, and fails with its output. */
+export async function runTool(words: string[], env: Record<string, string> = {}): Promise<void> {
+  const command = [await pythonWithTools(), "-m", ...words];
+  const { success, printed } = await execute(command, { cwd: PACKAGE, env });
+  if (!success) throw new Error(printed);
 }

@@ -1,0 +1,84 @@
+/** These tests check which changes make CI repeat a test, and which results it remembers. */
+
+import { assertEquals, assertNotEquals } from "@std/assert";
+import { allTestFiles } from "../runner/test_files.ts";
+import { temporaryDirectory } from "../support/surroundings.ts";
+import { hashOf, Inputs } from "./inputs.ts";
+import { Memory } from "./memory.ts";
+import { partOf, PARTS } from "./parts.ts";
+
+const importing = (path: string) => `import ${JSON.stringify(path)};`;
+const running = (command: string) => `\`\`\`sh\n${command}\n\`\`\`\n`;
+
+const TESTS = {
+  "tests/queue/plain_test.ts": importing("../e2e/harness.ts"),
+  "tests/queue/page_test.ts": 'read("../../docs/jobs/shell.md");',
+  "tests/queue/folder_test.ts": "read(`docs/jobs/${page}`);",
+  "tests/queue/python_test.ts": importing("./helper.ts"),
+  "tests/queue/course_test.ts": importing("../../lib/course/grader.ts"),
+  "tests/tidy/all_test.ts": "",
+  "docs/jobs/shell.md": running("trilog topic list"),
+  "docs/jobs/worker.md": running("python3 -m trilog worker"),
+  "docs/grading.md": running("trilog grade raft.ts"),
+};
+const FILES = {
+  ...TESTS,
+  "tests/e2e/harness.ts": 'walk("docs/course");',
+  "tests/queue/helper.ts": 'join(ROOT, "python/src");',
+  "lib/course/grader.ts": "",
+  "docs/course/raft.go": "",
+  "python/src/queue.py": "",
+};
+
+function inputsOf(files: Record<string, string>): Inputs {
+  const hashes = new Map(Object.entries(files).map(([path, text]) => [path, hashOf(text)]));
+  return new Inputs({ hashes, read: (path) => files[path] });
+}
+
+/** Returns the short names of the tests that run again after a file is edited or added. */
+function repeatedAfter(path: string): string[] {
+  const [before, after] = [FILES, { ...FILES, [path]: `${FILES[path] ?? ""}\n` }].map(inputsOf);
+  return Object.keys(TESTS).filter((test) => before.hashOf(test) !== after.hashOf(test))
+    .map((test) => test.replace(/.*\/|(_test\.ts|\.md)$/g, ""));
+}
+
+Deno.test("every test runs again after a change that no part lists as unrelated", () => {
+  for (const path of ["lib/base/new.ts", "deno.lock", ".ci/run", "tests/e2e/harness.ts", "new/a"]) {
+    assertEquals(repeatedAfter(path).length, Object.keys(TESTS).length, path);
+  }
+});
+
+Deno.test("after an unrelated change, only the tests that use the file run again", () => {
+  assertEquals(repeatedAfter("docs/jobs/shell.md"), ["page", "folder", "all", "shell"]);
+  assertEquals(repeatedAfter("docs/new.md"), ["all"]);
+  assertEquals(repeatedAfter("python/pyproject.toml"), ["python", "all", "worker"]);
+  assertEquals(repeatedAfter("docs/course/raft.go"), ["course", "all", "grading"]);
+  assertEquals(repeatedAfter("tests/queue/plain_test.ts"), ["plain", "all"]);
+});
+
+Deno.test("two tests with the same inputs are remembered separately", () => {
+  const inputs = inputsOf(FILES);
+  assertNotEquals(inputs.hashOf("tests/tidy/all_test.ts"), inputs.hashOf("tests/tidy/b_test.ts"));
+});
+
+Deno.test("only a complete success is remembered, and a later failure erases it", () => {
+  const folder = temporaryDirectory();
+  const remembered = (...batch) => {
+    const results = batch.map((result) => ({ failed: [], skipped: [], reasons: [], ...result }));
+    new Memory(folder, hashOf).record(results);
+    return ["a", "b"].filter((test) => new Memory(folder, hashOf).hasPassed(test));
+  };
+  assertEquals(remembered({ path: "a", reasons: ["not installed: kcat"] }, { path: "b" }), []);
+  assertEquals(remembered({ path: "a", skipped: ["x"] }, { path: "b" }), ["b"]);
+  assertEquals(remembered({ path: "a" }, { path: "b", failed: ["x"] }), ["a"]);
+  Deno.utimeSync(`${folder}/${hashOf("a")}`, 1, 1);
+  assertEquals(remembered(), []);
+});
+
+Deno.test("every part has tests, and each page of the manual is a test of its own", () => {
+  const byPart = Map.groupBy(allTestFiles().map(({ path }) => path), (path) => partOf(path).name);
+  assertEquals(new Set(byPart.keys()), new Set(PARTS.map(({ name }) => name)));
+  assertEquals(byPart.get("manual")!.filter((path) => /^README|pages_test/.test(path)), [
+    "README.md",
+  ]);
+});

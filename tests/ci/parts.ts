@@ -1,0 +1,85 @@
+/** This module divides the tests into the parts of CI, and lists what is unrelated to each part. */
+
+import { moduleOfTest } from "../runner/manual_pages.ts";
+
+/** Files that most tests do not depend on. */
+export interface Area {
+  readonly paths: RegExp;
+  /** Matches the script of a page that uses the area. */
+  readonly usedByPage?: RegExp;
+  /** Whether a test that uses one of these files depends on all, as it does for a program. */
+  readonly isIndivisible: boolean;
+}
+
+const MANUAL: Area = {
+  paths: /\.md$|^(docs\/images|site|tools\/site|\.github)\/|^tests\/durations\.txt$/,
+  isIndivisible: false,
+};
+
+const PYTHON: Area = {
+  paths: /^(python|tests\/clients\/python)\//,
+  usedByPage: /python|pytest/,
+  isIndivisible: true,
+};
+
+const COURSE: Area = {
+  paths: /^((lib|docs|tests)\/course\/|tests\/scenarios\/)(?!.*\.md$)/,
+  usedByPage: /\b(grade|lab|sim|licences|scenarios)\b/,
+  isIndivisible: true,
+};
+
+const OTHER_TESTS: Area = { paths: /^tests\/.*_test\.ts$/, isIndivisible: false };
+
+export interface Part {
+  readonly name: string;
+  /** This is matched against the path of a test below `tests`. The first matching part gets it. */
+  readonly tests: RegExp;
+  /** A test still depends on those files of these areas that it imports or names. */
+  readonly unrelated: readonly Area[];
+}
+
+/** Returns all areas except those that a part depends on. */
+function allBut(...related: readonly Area[]): Area[] {
+  return [MANUAL, PYTHON, COURSE, OTHER_TESTS].filter((area) => !related.includes(area));
+}
+
+export const PARTS: readonly Part[] = [
+  { name: "manual", tests: /^clients\/docs\//, unrelated: allBut() },
+  { name: "python", tests: /^clients\/python\//, unrelated: allBut(PYTHON) },
+  { name: "kafka", tests: /^clients\/kafka\//, unrelated: allBut() },
+  { name: "browsers", tests: /^clients\/browsers\//, unrelated: allBut(COURSE) },
+  {
+    name: "packaging",
+    tests:
+      /^((clients|e2e)\/packaging\/|releases\/(compiled_form|release|shells|types)_test|(stand_in|platforms\/wine)\/run)/,
+    unrelated: allBut(COURSE),
+  },
+  {
+    name: "course-and-applications",
+    tests: /^(course|scenarios|e2e\/applications)\//,
+    unrelated: allBut(COURSE),
+  },
+  {
+    name: "old-releases",
+    tests:
+      /^releases\/(stored|upgrade|unfinished_jobs|transactions_upgrade|outcomes|downgrade|stranded|clients)_test/,
+    unrelated: allBut(),
+  },
+  { name: "cluster-life", tests: /^(clients|e2e)\/cluster_life\//, unrelated: allBut() },
+  { name: "core-processes", tests: /^(chaos|clients|e2e|promises)\//, unrelated: allBut() },
+  { name: "core-queue", tests: /^queue\//, unrelated: allBut() },
+  { name: "core-simulations", tests: /^(crashpoints|releases|verify)\//, unrelated: allBut() },
+  { name: "core-foundations", tests: /^/, unrelated: allBut() },
+];
+
+/** These tests search the repository or run other tests, so nothing is unrelated to them. */
+const READS_EVERYTHING =
+  /^tests\/(ci|mutants|reference|runner|site|tidy)\/|\/(site|without_programs|python_lint|requirements)_test\.ts$/;
+
+export function partOf(test: string): Part {
+  return PARTS.find(({ tests }) => tests.test(moduleOfTest(test).slice("tests/".length)))!;
+}
+
+export function unrelatedTo(test: string): readonly Area[] {
+  return READS_EVERYTHING.test(test) ? [] : partOf(test).unrelated;
+}

@@ -1,0 +1,27 @@
+/** This module lets the runner treat each page of the manual as a test file of its own. */
+
+import { resolve, toFileUrl } from "@std/path";
+import { allPages, readPage } from "../clients/docs/page.ts";
+import { scriptOf } from "../clients/docs/script.ts";
+import { ROOT } from "./durations.ts";
+
+export const PAGES_TEST = "tests/clients/docs/pages_test.ts";
+
+export function pagesWithSteps(): string[] {
+  return allPages().filter((page) => scriptOf(readPage(page)) !== "");
+}
+
+export function isPage(test: string): boolean {
+  return test.endsWith(".md");
+}
+
+/** Returns the path of the module that declares the tests of a file or a page. */
+export function moduleOfTest(test: string): string {
+  return isPage(test) ? PAGES_TEST : test;
+}
+
+export function urlOfTest(test: string): string {
+  const url = toFileUrl(resolve(ROOT, moduleOfTest(test)));
+  if (isPage(test)) url.searchParams.set("page", test);
+  return url.href;
+}
