@@ -1,10 +1,10 @@
 /**
- * This script lists the behaviour of commands that scripts can rely on, one item per line. The
- * items are the keys of the `--json` output and the exit statuses, which it finds by running the
- * commands on a small cluster. `SOURCE` is a checkout of any version in which `deno task compile`
- * has run. Its servers use the ports from `PORT` upwards.
+ * This script records the behaviour of commands that scripts can rely on in `COMMIT/outcomes.diff`,
+ * one item per line. The items are the keys of the `--json` output and the exit statuses, which it
+ * finds by running the commands on a small cluster. `SOURCE` is a checkout of the release in which
+ * `deno task compile` has run. Its servers use the ports from `PORT` upwards.
  *
- *     deno run -A --no-check tests/releases/outcomes.ts SOURCE PORT
+ *     deno run -A --no-check tests/releases/outcomes.ts SOURCE COMMIT PORT
  */
 
 import { assert } from "@std/assert";
@@ -19,6 +19,7 @@ import {
   type ServedQueue,
   serveQueue,
 } from "./operating.ts";
+import { readRecord, writeRecord } from "./records.ts";
 import { commandsOf, namesOf } from "./surface.ts";
 
 const NO_ANSWER = 3;
@@ -242,8 +243,7 @@ const CORRECTED: Readonly<Record<string, string>> = {
 
 /** Returns the outcomes of a release that this build no longer has. */
 export function missingOf(release: string, present: ReadonlySet<string>): string[] {
-  const path = join(import.meta.dirname!, release, "outcomes.txt");
-  const lines = Deno.readTextFileSync(path).trimEnd().split("\n");
+  const lines = readRecord(release, "outcomes");
   assert(lines.length > 350);
   return lines.filter((line) => !present.has(line) && !(line in CORRECTED))
     .map((line) => `${release}: ${line}`);
@@ -269,8 +269,8 @@ export function processes(harness: Harness): Runner {
 }
 
 if (import.meta.main) {
-  const [source, port] = [Deno.realPathSync(Deno.args[0]), Number(Deno.args[1])];
-  let next = port;
+  const [source, release] = [Deno.realPathSync(Deno.args[0]), Deno.args[1]];
+  let next = Number(Deno.args[2]);
   await withHarness(async (harness) => {
     const lines = await outcomesOf({
       runner: processes(harness),
@@ -279,7 +279,7 @@ if (import.meta.main) {
       folder: harness.temporaryDirectory(),
       freePort: () => next++,
     });
-    console.log(lines.join("\n"));
+    writeRecord(release, "outcomes", lines);
   }, join(source, "dist", "trilog"));
   Deno.exit(0);
 }

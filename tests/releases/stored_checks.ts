@@ -35,6 +35,7 @@ import {
 } from "./level_7_data.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { Program } from "./program.ts";
+import { readRecord } from "./records.ts";
 import { answersOfServer, secretFile, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
 import { metricLines } from "./service_surface.ts";
 import { unpackInto } from "./stored.ts";
@@ -92,8 +93,7 @@ function assertSame(actual: Json, expected: Json): void {
 }
 
 function metricsOf(release: string): string[] {
-  const surface = Deno.readTextFileSync(join(ROOT, "tests/releases", release, "surface.txt"));
-  const metrics = surface.split("\n").filter((line) => line.startsWith("metric "));
+  const metrics = readRecord(release, "surface").filter((line) => line.startsWith("metric "));
   assertEquals(metrics.length > 50, true);
   return metrics;
 }

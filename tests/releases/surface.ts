@@ -1,15 +1,16 @@
 /**
- * This script lists the public interface of a checkout, one item per line. The items are commands,
- * flags and their values, error codes, module exports, the course's types, and the interfaces of servers. `SOURCE` is a
- * checkout of any version. `HTTP` is the URL of a manager, such as http://127.0.0.1:9201, in a
- * cluster of that version that has already been used.
+ * This script records the public interface of a release in `COMMIT/surface.diff`, one item per line.
+ * The items are commands, flags and their values, error codes, module exports, the course's types,
+ * and the interfaces of servers. `SOURCE` is a checkout of the release. `HTTP` is the URL of a
+ * manager, such as http://127.0.0.1:9201, in a cluster of that release that has already been used.
  *
- *     deno run -A --frozen --config SOURCE/deno.json tests/releases/surface.ts SOURCE HTTP
+ *     deno run -A --frozen --config SOURCE/deno.json tests/releases/surface.ts SOURCE COMMIT HTTP
  */
 
 import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { outputOf } from "../support/programs.ts";
+import { writeRecord } from "./records.ts";
 import {
   declaredMetricLines,
   httpLines,
@@ -160,7 +161,7 @@ export async function surfaceOf(source: string): Promise<string[]> {
 }
 
 if (import.meta.main) {
-  const [source, http] = Deno.args;
+  const [source, release, http] = Deno.args;
   const lines = [...await surfaceOf(Deno.realPathSync(source)), ...await metricLines(http)];
-  console.log([...new Set(lines)].sort().join("\n"));
+  writeRecord(release, "surface", lines.sort());
 }

@@ -7,7 +7,8 @@ import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import { execute } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
-import { LEVEL_4_RELEASE, type Patch, patchedSources, RELEASES } from "./builds.ts";
+import { LEVEL_4_RELEASE, type Patch, patchedSources } from "./builds.ts";
+import { readRecord, releasesWith } from "./records.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 const CLIENT = "lib/queue/client";
@@ -43,8 +44,8 @@ async function compile(releases: readonly string[], sources: string): Promise<st
   );
   const programOf = (release: string) => join(cwd, `program_${release}.ts`);
   for (const release of releases) {
-    const program = Deno.readTextFileSync(join(import.meta.dirname!, release, "types.txt"));
-    Deno.writeTextFileSync(programOf(release), `${program}${callbackLines(program).join("\n")}\n`);
+    const program = readRecord(release, "types").join("\n");
+    Deno.writeTextFileSync(programOf(release), [program, ...callbackLines(program)].join("\n"));
   }
   const command = [Deno.execPath(), "check", "--quiet", ...releases.map(programOf)];
   const { success, printed } = await execute(command, { cwd, env: { NO_COLOR: "1" } });
@@ -61,7 +62,7 @@ function insert(file: string, find: string, text: string): Patch {
   return { file, find, put: `${find} ${text}` };
 }
 
-const releases = RELEASES.slice(RELEASES.indexOf(LEVEL_4_RELEASE));
+const releases = releasesWith("types");
 
 // One run checks all programs, because most of its time goes into the library.
 Deno.test(`strict programs that use all types of ${releases.join(", ")} still compile`, async () => {

@@ -7,6 +7,7 @@ import { outputOf } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { type Patch, RELEASES } from "../releases/builds.ts";
 import { nextRelease } from "../releases/next_build.ts";
+import { readRecord } from "../releases/records.ts";
 import { surfaceOf } from "../releases/surface.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");
@@ -22,14 +23,9 @@ function isThere(line: string): boolean {
   return present.has(line) || (kind === "module" && existsSync(join(ROOT, path)));
 }
 
-function surfaceOfRelease(release: string): string[] {
-  const path = join(ROOT, "tests/releases", release, "surface.txt");
-  return Deno.readTextFileSync(path).trimEnd().split("\n");
-}
-
 for (const release of RELEASES) {
   Deno.test(`the public interface of ${release} still exists`, () => {
-    const lines = surfaceOfRelease(release);
+    const lines = readRecord(release, "surface");
     assertEquals(lines.length > 600, true);
     assertEquals(lines.filter((line) => !isThere(line)), []);
   });
@@ -43,7 +39,8 @@ Deno.test("the module paths of 2379b67 resolve to the current modules", async ()
 
 Deno.test("a script without a deno.json or any package imports every released module path", async () => {
   const paths = new Set(
-    RELEASES.flatMap(surfaceOfRelease).flatMap((line) => /^module (.+)$/.exec(line)?.[1] ?? []),
+    RELEASES.flatMap((release) => readRecord(release, "surface"))
+      .flatMap((line) => /^module (.+)$/.exec(line)?.[1] ?? []),
   );
   assertEquals(paths.has("./lib/client/mod.ts"), true);
   const cwd = temporaryDirectory();
