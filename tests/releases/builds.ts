@@ -38,7 +38,7 @@ export const LEVEL_5_RELEASE = "055dd03b";
 export const LEVEL_6_RELEASE = "ae35e0e1";
 
 /** Release 0.8.0, whose servers support the feature levels up to 7. */
-export const LEVEL_7_RELEASE = "9af5dd8b";
+export const LEVEL_7_RELEASE = "e14d7d36";
 
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [
