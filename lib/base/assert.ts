@@ -30,6 +30,21 @@ export function assert(condition: unknown, message: string, rule?: SafetyRule): 
   if (!condition) throw new AssertionError(message, rule);
 }
 
+let isStrictProcess = false;
+
+/**
+ * Whether to check the invariants that are costly, or that a peer's input or a damaged disk could
+ * break. A server never does, because a fault of one peer or one file must not stop all its groups.
+ */
+export function hasStrictChecks(): boolean {
+  return isStrictProcess;
+}
+
+/** Switches the strict checks on for the rest of this process. They must have no side effects. */
+export function enableStrictChecks(): void {
+  isStrictProcess = true;
+}
+
 /** Marks a branch that the types make unreachable. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${JSON.stringify(value)}`);

@@ -11,7 +11,7 @@
  * conflict with the snapshot as committed.
  */
 
-import { assert } from "../../base/assert.ts";
+import { assert, hasStrictChecks } from "../../base/assert.ts";
 import type { TrilogError } from "../../base/errors.ts";
 import type { Entry, HardState, Index, Message, Ready, SnapshotMeta, Term } from "../raft/types.ts";
 import { unlessFull } from "../storage/disks/disk.ts";
@@ -99,6 +99,7 @@ export class WriteQueue {
    * messages are held here.
    */
   enqueue(ready: Ready): "nothing_unsynced" | "awaiting_sync" {
+    assert(ready.sequence > this.lastSequence, "Readies are written in order");
     this.lastSequence = ready.sequence;
     if (ready.hardState !== null) this.newest = ready.hardState;
     this.write(ready);
@@ -128,6 +129,8 @@ export class WriteQueue {
 
   /** Returns the batch of all writes so far, for the sync that the caller is about to start. */
   startSync(): SyncBatch {
+    assert(this.inFlight === null, "at most one sync is in flight");
+    if (hasStrictChecks()) this.checkInvariants();
     const batch = this.nextBatch ?? { sequence: 0, messages: [] };
     this.nextBatch = null;
     this.inFlight = batch;
@@ -135,7 +138,29 @@ export class WriteQueue {
   }
 
   finishSync(): void {
+    assert(this.inFlight !== null, "only a sync that has started finishes");
     this.inFlight = null;
+  }
+
+  /** A strict check, which holds between calls. It takes time in proportion to the backlog. */
+  checkInvariants(): void {
+    const { backlog, inFlight, nextBatch, lastSequence } = this;
+    assert(
+      this.isCommitAheadOfLog === this.adopting,
+      "the commit index is held back exactly while a snapshot waits",
+    );
+    assert(!this.blocked || this.lastRefusal !== null, "writes wait only after a refusal");
+    for (let at = 1; at < backlog.length; at += 1) {
+      assert(backlog[at].snapshot === null, "only the first waiting write has a snapshot");
+      assert(backlog[at - 1].sequence < backlog[at].sequence, "waiting writes are in order");
+    }
+    const firstUnwritten = backlog[0]?.sequence ?? lastSequence + 1;
+    for (const batch of [inFlight, nextBatch]) {
+      assert(batch === null || batch.sequence < firstUnwritten, "a sync covers no waiting write");
+    }
+    if (inFlight !== null && nextBatch !== null) {
+      assert(inFlight.sequence <= nextBatch.sequence, "a later sync covers an earlier one");
+    }
   }
 
   private recordWritten(messages: readonly Message[]): void {

@@ -10,6 +10,7 @@
 
 import { assert } from "@std/assert/assert";
 import { BinaryHeap } from "@std/data-structures/binary-heap";
+import { enableStrictChecks } from "../../base/assert.ts";
 import type { Timer } from "../../base/time/clock.ts";
 import { TraceHash } from "./trace.ts";
 
@@ -46,7 +47,10 @@ export class Scheduler {
   /**
    * `microtaskTurns` is the length of the longest chain of awaits that completes within one event.
    */
-  constructor(private readonly microtaskTurns: number = MICROTASK_TURNS) {}
+  constructor(private readonly microtaskTurns: number = MICROTASK_TURNS) {
+    // Every simulation and every test on virtual time has a scheduler, so none can omit the checks.
+    enableStrictChecks();
+  }
 
   /** The virtual milliseconds since the simulation began. */
   get nowMs(): number {

@@ -3,6 +3,7 @@
  * machine.
  */
 
+import { AssertionError } from "../../../lib/base/assert.ts";
 import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { levelOf } from "../../../lib/base/levels.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
@@ -146,7 +147,11 @@ export class TestCluster extends VirtualTime {
       transport,
       ...TIMING,
       quiesceAfterMs: this.quiesceAfterMs,
-      onFatal: (error) => node.fatal = error,
+      onFatal: (error) => {
+        node.fatal = error;
+        // The other nodes would carry on, and the test could pass.
+        if (error instanceof AssertionError) throw error;
+      },
     });
     for (const [at, group] of this.groups.entries()) this.open(node, group, `g${at}`);
   }

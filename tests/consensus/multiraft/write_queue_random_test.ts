@@ -199,6 +199,7 @@ Deno.test("a random core and a disk that is sometimes full end with the same log
       }
       if (random.chance(0.3)) queue.retry();
       queue.enqueue(core.next());
+      queue.checkInvariants();
       if (!queue.wantsSync || random.chance(0.5)) continue;
       const { messages, sequence } = queue.startSync();
       queue.finishSync();
