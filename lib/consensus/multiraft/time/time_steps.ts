@@ -4,6 +4,7 @@
  * in a file, and peers tell each other of it.
  */
 
+import { assert, hasStrictChecks } from "../../../base/assert.ts";
 import { correctedFor, precedesStep, type TimeStep } from "../../../base/time/time_step.ts";
 import type { LogMs, MonotonicMs, WallMs } from "../../../base/time/time_kinds.ts";
 import type { StepReport } from "../../net/reports/clock_readings.ts";
@@ -113,7 +114,13 @@ export class TimeSteps {
     return this.steps.filter((step) => precedesStep(lastMs, step) && !precedesStep(nextMs, step));
   }
 
-  /** Takes a reading of the followed time. Call it before the reading becomes a timestamp. */
+  /**
+   * Takes a reading of the followed time. Call it before the reading becomes a timestamp.
+   *
+   * The invariant is that the steps describe only the past, and the lag only the present: no step
+   * backdates the last checked reading. The lag and the steps are replaced and never modified, so
+   * their identity shows whether the file must be written.
+   */
   observe(timeMs: number): void {
     const { last, lag, steps, options } = this;
     // A new jump is recorded at once, because a pause may outlast its distrust before the next check.
@@ -123,19 +130,14 @@ export class TimeSteps {
     const monotonicMs = options.monotonicMs();
     this.last = { timeMs, monotonicMs };
     if (last !== null && lag !== null) {
-      const steadyMs = last.timeMs + monotonicMs - last.monotonicMs;
-      // A server that has slept alone lags only until it hears its peers, whose logs never did.
-      const isOfCluster = steadyMs - lag.fromMs > 2 * MAX_STEP_MS ||
-        options.isMajority(this.laggingServers);
-      if (isOfCluster && timeMs - steadyMs > JITTER_MS) {
-        this.add({ fromMs: lag.fromMs, toMs: timeMs, stepMs: Math.ceil(timeMs - steadyMs) });
-      }
+      this.addStepIfCaughtUp(lag, last.timeMs + monotonicMs - last.monotonicMs, timeMs);
     }
     // If the time is back in a skipped interval, the jump was a mistake and no entry was backdated.
     const undone = this.steps.findIndex((step) => correctedFor(timeMs, step) !== timeMs);
     if (undone >= 0) this.steps = this.steps.slice(0, undone);
     this.lag = this.lagAt(timeMs);
     if (this.lag === null) this.laggingServers.clear();
+    if (hasStrictChecks()) this.checkInvariants(timeMs);
     if (this.lag === lag && this.steps === steps && !this.isFileOutdated) return;
     this.isFileOutdated = false;
     options.onChanged();
@@ -153,6 +155,26 @@ export class TimeSteps {
     if (this.latest !== null && precedesStep(latest.fromMs, this.latest)) return;
     this.add(latest);
     this.options.onChanged();
+  }
+
+  /** `steadyMs` is what the followed time would be if it had only advanced with the monotonic one. */
+  private addStepIfCaughtUp(lag: Lag, steadyMs: number, timeMs: number): void {
+    // A server that has slept alone lags only until it hears its peers, whose logs never did.
+    const isOfCluster = steadyMs - lag.fromMs > 2 * MAX_STEP_MS ||
+      this.options.isMajority(this.laggingServers);
+    if (isOfCluster && timeMs - steadyMs > JITTER_MS) {
+      this.add({ fromMs: lag.fromMs, toMs: timeMs, stepMs: Math.ceil(timeMs - steadyMs) });
+    }
+  }
+
+  /** This is a strict check, because steps also come from a file and from peers. */
+  private checkInvariants(timeMs: number): void {
+    const { lag, steps } = this;
+    steps.forEach((step, at) => {
+      assert(correctedFor(timeMs, step) === timeMs, "no step backdates the present");
+      assert(at === 0 || steps[at - 1].toMs < step.toMs, "time steps are in order");
+    });
+    assert(lag !== null || this.laggingServers.size === 0, "reports of a lag end with it");
   }
 
   /** Returns the present lag, which is the same object as before if nothing has changed. */
