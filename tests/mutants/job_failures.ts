@@ -25,7 +25,7 @@ export const jobFailureMutants: readonly Mutant[] = [
   },
   {
     name: "ordered-group-cancels-a-running-job",
-    file: `${FOLDER}/job_search.ts`,
+    file: `${FOLDER}/job_actions.ts`,
     find: 'state === "running" && settings.ordered',
     put: "false",
     breaks: "Two jobs with the same key run at the same time.",

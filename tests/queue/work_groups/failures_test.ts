@@ -16,7 +16,8 @@ import {
   NO_REASON,
 } from "../../../lib/queue/coordinator/work_groups/failures/failure_batch.ts";
 import { FailureLog } from "../../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
-import { applyAction, selectJobs } from "../../../lib/queue/coordinator/work_groups/job_search.ts";
+import { applyAction } from "../../../lib/queue/coordinator/work_groups/job_actions.ts";
+import { selectJobs } from "../../../lib/queue/coordinator/work_groups/job_search.ts";
 import type { ExpectedJobs, Outcome, WorkJob } from "../../../lib/queue/protocol/mod.ts";
 import { ask, filled, resultOf, TAKE, type WorkWorld } from "./work_world.ts";
 import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";

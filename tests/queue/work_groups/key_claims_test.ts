@@ -7,7 +7,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { applyAction } from "../../../lib/queue/coordinator/work_groups/job_search.ts";
+import { applyAction } from "../../../lib/queue/coordinator/work_groups/job_actions.ts";
 import type { Outcome, WorkJob } from "../../../lib/queue/protocol/jobs/work.ts";
 import { sweepSize } from "../../runner/sweeps.ts";
 import { ask, offsetsOf, resultOf, TestWorker, WorkWorld } from "./work_world.ts";

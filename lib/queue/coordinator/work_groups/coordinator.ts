@@ -40,7 +40,7 @@ import { RecentDeliveries, type Worker, Workers } from "./dispatch/workers.ts";
 import { LeaseExpiry } from "./failures/lease_expiry.ts";
 import { RecentRequests } from "./recent_activity.ts";
 import { jobCounts } from "./job_counts.ts";
-import { blockRevived } from "./job_search.ts";
+import { blockRevived } from "./job_actions.ts";
 import {
   type JobSource,
   type JobSourceOptions,

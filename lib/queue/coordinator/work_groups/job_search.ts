@@ -1,11 +1,9 @@
 /**
  * PURE. This module finds the jobs of a group that match a query, ordered by topic, partition and
- * offset. It also turns an operator's request to retry or cancel the jobs that were found into
- * changes.
+ * offset.
  */
 
 import {
-  type changeJobsMethod,
   type ExpectedJobs,
   type FailedAttempt,
   type JOB_STATES,
@@ -19,8 +17,6 @@ import { MAX_JOB_TIME_MS } from "../../protocol/jobs/delays.ts";
 import type { SharePartition, WorkGroup } from "../machine.ts";
 import { type FailureLog, MAX_ATTEMPTS_PER_JOB, RECORD_BYTES } from "./failures/failure_log.ts";
 import { type JobRange, type JobState, spanValueOf } from "./table/job_states.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
-import type { ChangeKind, JobChanges } from "./table/changes.ts";
 import type { Dates } from "../../../base/time/dates.ts";
 import type { LogMs } from "../../../base/time/time_kinds.ts";
 
@@ -249,58 +245,4 @@ type Partition = Omit<JobPosition, "offset">;
 export function comparePartitions(left: Partition, right: Partition): number {
   if (left.topic === right.topic) return left.partition - right.partition;
   return left.topic < right.topic ? -1 : 1;
-}
-
-/** A suspended job only runs its handler again, which repeats the wait unless a deployment has removed it. */
-const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = {
-  dead: "revive",
-  delayed: "defer",
-  suspended: "wake",
-};
-
-/**
- * Adds the changes for the jobs whose state has not changed since the caller listed them, and
- * counts them. It runs at the start of a dispatch round, so the states that it checks are those to
- * which its changes apply.
- */
-export function applyAction(
-  { settings, sharePartitions }: WorkGroup,
-  { action, jobs: expectedJobs }: Pick<RequestOf<typeof changeJobsMethod>, "action" | "jobs">,
-  nowMs: LogMs,
-  changes: JobChanges,
-): Omit<ResponseOf<typeof changeJobsMethod>, "originals" | "reported"> {
-  // The numbers are looked up within the group, because the caller is authorized only for it.
-  const tables = new Map(sharePartitions.values().map(({ number, table }) => [number, table]));
-  const counts = { changed: 0, refused: 0, mayBeStale: false };
-  for (const expected of expectedJobs) {
-    const { sharePartition } = expected;
-    for (const jobs of tables.get(sharePartition)?.list(expected.from, expected.to) ?? []) {
-      const state = visibleStateOf(jobs, nowMs);
-      const isAsExpected = expected.state === null ||
-        (state === expected.state && spanValueOf(jobs) === expected.stamp);
-      if (state === null || !isAsExpected) continue;
-      const kind = action === "cancel" ? "cancel" : RETRY_KINDS[state];
-      if (kind === undefined) continue;
-      // Finishing the job would give its key to the next job while a worker still runs this one.
-      const isRefused = state === "running" && settings.ordered;
-      counts[isRefused ? "refused" : "changed"] += jobs.to - jobs.from;
-      if (!isRefused) changes.add(sharePartition, kind, jobs.from, jobs.to);
-      if (kind === "revive") blockRevived(settings, sharePartition, jobs, changes);
-      if (kind === "revive" && settings.debounce) counts.mayBeStale = true;
-    }
-  }
-  return counts;
-}
-
-/**
- * Blocks the jobs of an ordered group in the entry that revives them. They would otherwise be
- * waiting after a delivery, which is a claim to their keys. It needs feature level 3.
- */
-export function blockRevived(
-  { ordered }: WorkGroup["settings"],
-  sharePartition: number,
-  { from, to }: JobRange,
-  changes: JobChanges,
-): void {
-  if (ordered) changes.add(sharePartition, "block", from, to);
 }

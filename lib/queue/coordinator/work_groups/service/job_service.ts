@@ -41,8 +41,8 @@ import {
 } from "../../../protocol/mod.ts";
 import { requireClusterLevel } from "../../../replica/cluster_level.ts";
 import { failurePage, requireValidPage } from "../failures/failure_records.ts";
+import { applyAction } from "../job_actions.ts";
 import {
-  applyAction,
   comparePartitions,
   describeJob,
   listJobs,
