@@ -63,23 +63,40 @@ export async function refuseExisting(
     existingTopics.has(entry) && !restoreTopics.has(entry)
   );
   if (conflicts.length === 0) return;
-  const advice = conflicts.some((topic) => closedTopics.has(topic))
-    ? ", from an unfinished restore of another file or with other flags. Resume that restore, " +
-      "or delete it with --abandon"
-    : only !== undefined
-    ? `. Deleting it now would destroy ${
-      jobCountText(await countUnfinishedJobs(client, conflicts))
-    }. ` +
-      "To replace it, stop the programs that add to it, let its jobs finish or carry them over " +
-      `(see ${UNDELETE_PAGE}), stop its workers, ` +
-      `and run \`${deletionCommand(client, conflicts)}\`. ` +
-      "If the application has created it again, also delete those of its history topics that " +
-      "are new. Then restore, and start the programs again. Use a backup from before the " +
-      `first deletion; this one was taken at ${new Date(cluster.takenAtMs).toISOString()}`
-    : ". Restore into new servers that have --start-closed, or bring back a deleted queue with " +
-      "--only NAME";
-  const reason = `the cluster has ${listed(conflicts)} already${advice}`;
-  throw new TrilogError("topic_exists", `Cannot restore: ${reason}`);
+  const refusal = (advice: string) =>
+    new TrilogError(
+      "topic_exists",
+      `Cannot restore: the cluster has ${listed(conflicts)} already${advice}`,
+    );
+  if (conflicts.some((topic) => closedTopics.has(topic))) {
+    throw refusal(
+      ", from an unfinished restore of another file or with other flags. Resume that restore, " +
+        "or delete it with --abandon",
+    );
+  }
+  if (only === undefined) {
+    throw refusal(
+      ". Restore into new servers that have --start-closed, or bring back a deleted queue with " +
+        "--only NAME",
+    );
+  }
+  throw refusal(`. ${await replacementAdvice(client, conflicts, cluster.takenAtMs)}`);
+}
+
+/** Explains how to replace the topics of a queue that is in use without losing its jobs. */
+async function replacementAdvice(
+  client: Client,
+  topics: string[],
+  takenAtMs: number,
+): Promise<string> {
+  const jobs = jobCountText(await countUnfinishedJobs(client, topics));
+  return `Deleting it now would destroy ${jobs}. ` +
+    "To replace it, stop the programs that add to it, let its jobs finish or carry them over " +
+    `(see ${UNDELETE_PAGE}), stop its workers, ` +
+    `and run \`${deletionCommand(client, topics)}\`. ` +
+    "If the application has created it again, also delete those of its history topics that " +
+    "are new. Then restore, and start the programs again. Use a backup from before the " +
+    `first deletion; this one was taken at ${new Date(takenAtMs).toISOString()}`;
 }
 
 export class ResumableRestore {
