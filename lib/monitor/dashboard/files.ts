@@ -53,9 +53,11 @@ import searchStyle from "./page/search/search.css" with { type: "text" };
 import search from "./page/search/search.js" with { type: "text" };
 import searchForm from "./page/search/search_form.js" with { type: "text" };
 import searchPages from "./page/search/search_pages.js" with { type: "text" };
+import components from "./page/shared/components.js" with { type: "text" };
 import dialog from "./page/shared/dialog.js" with { type: "text" };
+import formatters from "./page/shared/formatters.js" with { type: "text" };
 import frame from "./page/shared/frame.js" with { type: "text" };
-import parts from "./page/shared/parts.js" with { type: "text" };
+import requests from "./page/shared/requests.js" with { type: "text" };
 import table from "./page/shared/table.js" with { type: "text" };
 import groups from "./page/topics/groups.js" with { type: "text" };
 import messages from "./page/topics/messages.js" with { type: "text" };
@@ -119,9 +121,11 @@ const FILES: Readonly<Record<string, string>> = {
   "search/search.js": search,
   "search/search_form.js": searchForm,
   "search/search_pages.js": searchPages,
+  "shared/components.js": components,
   "shared/dialog.js": dialog,
+  "shared/formatters.js": formatters,
   "shared/frame.js": frame,
-  "shared/parts.js": parts,
+  "shared/requests.js": requests,
   "shared/table.js": table,
   "topics/groups.js": groups,
   "topics/messages.js": messages,

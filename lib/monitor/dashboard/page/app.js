@@ -3,7 +3,8 @@
 
 import { html, render, useEffect, useState } from "./preact.js";
 import { connect, entriesOf, store, useStore } from "./store.js";
-import { ago, Note, time } from "./shared/parts.js";
+import { Note } from "./shared/components.js";
+import { ago, time } from "./shared/formatters.js";
 import { SignIn, SignOut, ThemeButton } from "./shared/frame.js";
 import { Overview } from "./cluster/overview.js";
 import { Jobs } from "./jobs/jobs.js";

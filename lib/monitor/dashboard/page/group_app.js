@@ -3,7 +3,8 @@
 
 import { html, render, useEffect } from "./preact.js";
 import { checkToken, store, useStore } from "./store.js";
-import { useResponse, Waiting } from "./shared/parts.js";
+import { Waiting } from "./shared/components.js";
+import { useResponse } from "./shared/requests.js";
 import { SignIn, SignOut, ThemeButton } from "./shared/frame.js";
 import { Findings } from "./cluster/findings.js";
 import { Keys } from "./keys/keys.js";

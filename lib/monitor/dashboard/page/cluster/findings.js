@@ -3,7 +3,8 @@
 
 import { html } from "../preact.js";
 import { store, workGroups } from "../store.js";
-import { ago, Badge, Command, linkTo } from "../shared/parts.js";
+import { Badge, Command } from "../shared/components.js";
+import { ago, linkTo } from "../shared/formatters.js";
 import { linkOfFinding } from "./finding_links.js";
 
 export const SEVERITY_LABELS = {

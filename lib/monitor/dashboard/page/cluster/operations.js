@@ -3,7 +3,7 @@
 
 import { html, useState } from "../preact.js";
 import { callApi, entriesOf, store } from "../store.js";
-import { Command, Note, options } from "../shared/parts.js";
+import { Command, Note, options } from "../shared/components.js";
 
 const FORMS = [
   { operation: "drain", title: "Drain a broker", fields: { broker: "broker" } },

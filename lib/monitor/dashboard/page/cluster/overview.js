@@ -9,18 +9,16 @@ import { needsAttention, summaryOf } from "../queues/queue_health.js";
 import { useQueues } from "../queues/queues.js";
 import { QueueSummary } from "../queues/queue_list.js";
 import { TopicBars } from "./topic_bars.js";
+import { Badge, Note, Sparkline } from "../shared/components.js";
 import {
   ago,
-  Badge,
   bytes,
   duration,
   formatCompact,
   formatInteger,
   linkTo,
   milliseconds,
-  Note,
-  Sparkline,
-} from "../shared/parts.js";
+} from "../shared/formatters.js";
 
 export function Overview() {
   const servers = entriesOf("server").sort((left, right) => left.at - right.at);

@@ -3,16 +3,9 @@
 
 import { html, useEffect, useState } from "../preact.js";
 import { callApi, entriesOf } from "../store.js";
-import {
-  Failure,
-  formatInteger,
-  formatTimestamp,
-  Note,
-  options,
-  time,
-  useResponse,
-  Waiting,
-} from "../shared/parts.js";
+import { Failure, Note, options, Waiting } from "../shared/components.js";
+import { formatInteger, formatTimestamp, time } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 
 const POLL_INTERVAL_MS = 300;
 /** The number of frames that can be replayed, which covers two minutes. */

@@ -2,7 +2,7 @@
 
 import { html } from "../preact.js";
 import { entriesOf, store } from "../store.js";
-import { Badge, Note } from "../shared/parts.js";
+import { Badge, Note } from "../shared/components.js";
 import { Reason } from "./findings.js";
 import { isNonVotingReplica, kindName, MetricList } from "./overview.js";
 import { PartitionTable } from "../topics/topics.js";

@@ -4,7 +4,7 @@
 import { html, useState } from "../preact.js";
 import { entriesOf, workGroups } from "../store.js";
 import { foldHistories } from "./history_topics.js";
-import { formatInteger, linkTo } from "../shared/parts.js";
+import { formatInteger, linkTo } from "../shared/formatters.js";
 
 /** The number of bars that are drawn until the user asks for more. */
 const INITIAL_BARS = 12;

@@ -3,18 +3,14 @@
 
 import { html, useState } from "../preact.js";
 import { store } from "../store.js";
+import { Badge, Failure, Note, options, Waiting } from "../shared/components.js";
 import {
-  Badge,
   duration,
-  Failure,
   formatCompact,
   formatInteger,
   formatTimestamp,
   linkTo,
-  Note,
-  options,
-  Waiting,
-} from "../shared/parts.js";
+} from "../shared/formatters.js";
 import { metricsAt, stateAt, useHistory } from "./past.js";
 import { Timeline } from "./timeline.js";
 import { Bars } from "../cluster/topic_bars.js";

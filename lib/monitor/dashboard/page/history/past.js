@@ -3,7 +3,7 @@
 // holds the history records (`moments`) and the audited operations (`acts`). A record's `behind`
 // holds the lag of consumer groups in milliseconds, by `GROUP TOPIC`.
 
-import { useResponse } from "../shared/parts.js";
+import { useResponse } from "../shared/requests.js";
 import { callApi } from "../store.js";
 
 const POLL_INTERVAL_MS = 10_000;

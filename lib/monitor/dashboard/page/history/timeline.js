@@ -2,7 +2,7 @@
 // administrative operations, and charts of message rate and consumer lag.
 
 import { html, useEffect, useRef, useState } from "../preact.js";
-import { duration, formatCompact, time } from "../shared/parts.js";
+import { duration, formatCompact, time } from "../shared/formatters.js";
 
 /**
  * The minimum width of the name column. `MAX_NAME_FRACTION` is its maximum fraction of the total width.

@@ -3,7 +3,8 @@
 // Text from a producer or a worker is always inserted as a DOM text node, never as HTML.
 
 import { html } from "../preact.js";
-import { Body, bodyOf, formatInteger, linkTo, previewOf, RelativeTime } from "../shared/parts.js";
+import { Body, RelativeTime } from "../shared/components.js";
+import { bodyOf, formatInteger, linkTo, previewOf } from "../shared/formatters.js";
 import { CancelDialog, RETRY_LABELS, retryJob } from "./job_forms.js";
 import { UnfinishedJobLog } from "./job_log.js";
 import { printable, progressParts } from "./job_text.js";

@@ -3,7 +3,8 @@
 
 import { html, useRef } from "../preact.js";
 import { callApi, store } from "../store.js";
-import { formatInteger, linkTo, options } from "../shared/parts.js";
+import { options } from "../shared/components.js";
+import { formatInteger, linkTo } from "../shared/formatters.js";
 import { Dialog, Field } from "../shared/dialog.js";
 import { jsonError, parseHeaders, parseSeconds, printable } from "./job_text.js";
 import { groupPath } from "../queues/queues.js";

@@ -3,7 +3,9 @@
 
 import { html } from "../preact.js";
 import { readExactly } from "../store.js";
-import { Failure, formatInteger, Note, options, useResponse, Waiting } from "../shared/parts.js";
+import { Failure, Note, options, Waiting } from "../shared/components.js";
+import { formatInteger } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { BulkDialog, RETRY_LABELS } from "./job_forms.js";
 import { findByAddress } from "./job_lookup.js";
 import {

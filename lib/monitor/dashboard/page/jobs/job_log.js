@@ -1,7 +1,9 @@
 // This module shows the lines that a job's handler has logged, by attempt. They are users' text.
 
 import { html, useMemo, useState } from "../preact.js";
-import { Failure, formatInteger, formatTimestamp, useResponse } from "../shared/parts.js";
+import { Failure } from "../shared/components.js";
+import { formatInteger, formatTimestamp } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { readHistory } from "./job_lookup.js";
 import { printable } from "./job_text.js";
 

@@ -2,7 +2,8 @@
 // and the choice of the job that is open.
 
 import { html, useEffect, useState } from "../preact.js";
-import { Failure, Note, useResponse, Waiting } from "../shared/parts.js";
+import { Failure, Note, Waiting } from "../shared/components.js";
+import { useResponse } from "../shared/requests.js";
 import { JobCard } from "./job_card.js";
 import { findJob } from "./job_lookup.js";
 import { groupPath } from "../queues/queues.js";

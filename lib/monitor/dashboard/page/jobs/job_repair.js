@@ -3,7 +3,7 @@
 
 import { html } from "../preact.js";
 import { callApi } from "../store.js";
-import { formatInteger } from "../shared/parts.js";
+import { formatInteger } from "../shared/formatters.js";
 import { Dialog } from "../shared/dialog.js";
 import { changeJobs, countJobs, queuesAndFieldsOf, SkipReportedChoice } from "./job_forms.js";
 import { Children } from "./job_timeline.js";

@@ -3,16 +3,9 @@
 
 import { html, useState } from "../preact.js";
 import { readExactly, store } from "../store.js";
-import {
-  Body,
-  Failure,
-  formatInteger,
-  formatTimestamp,
-  linkTo,
-  previewOf,
-  RelativeTime,
-  useResponse,
-} from "../shared/parts.js";
+import { Body, Failure, RelativeTime } from "../shared/components.js";
+import { formatInteger, formatTimestamp, linkTo, previewOf } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { printable } from "./job_text.js";
 import { groupPath } from "../queues/queues.js";
 import { formatLength, timelineEntries } from "./timeline_entries.js";

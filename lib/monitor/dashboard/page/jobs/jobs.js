@@ -4,15 +4,8 @@
 
 import { html, useState } from "../preact.js";
 import { callApi, store } from "../store.js";
-import {
-  duration,
-  Failure,
-  formatInteger,
-  linkTo,
-  Note,
-  Waiting,
-  withQuery,
-} from "../shared/parts.js";
+import { Failure, Note, Waiting } from "../shared/components.js";
+import { duration, formatInteger, linkTo, withQuery } from "../shared/formatters.js";
 import { Advice, ClientCommand } from "../cluster/findings.js";
 import { JobChart } from "../queues/job_chart.js";
 import { SendDialog } from "./job_forms.js";

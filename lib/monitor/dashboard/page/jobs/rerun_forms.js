@@ -3,7 +3,7 @@
 
 import { html, useState } from "../preact.js";
 import { callApi } from "../store.js";
-import { linkTo } from "../shared/parts.js";
+import { linkTo } from "../shared/formatters.js";
 import { Dialog } from "../shared/dialog.js";
 import { countJobs, queuesAndFieldsOf, SkipReportedChoice } from "./job_forms.js";
 import { groupPath } from "../queues/queues.js";

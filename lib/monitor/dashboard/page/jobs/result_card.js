@@ -2,15 +2,9 @@
 // card adds what the queue's history has: the input, the timeline, all errors and the log.
 
 import { html, useMemo } from "../preact.js";
-import {
-  Body,
-  bodyOf,
-  Failure,
-  formatInteger,
-  formatTimestamp,
-  previewOf,
-  useResponse,
-} from "../shared/parts.js";
+import { Body, Failure } from "../shared/components.js";
+import { bodyOf, formatInteger, formatTimestamp, previewOf } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { Attempts, countAttempts, Facts, Identity, KeyAndHeaders, moment } from "./job_card.js";
 import { JobLog } from "./job_log.js";
 import { asFinished, optionalHistory } from "./job_lookup.js";

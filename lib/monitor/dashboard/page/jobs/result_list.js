@@ -2,7 +2,9 @@
 
 import { html, useEffect, useRef, useState } from "../preact.js";
 import { callApi, ignoreBecause, readExactly } from "../store.js";
-import { duration, formatInteger, Note, useResponse, withQuery } from "../shared/parts.js";
+import { Note } from "../shared/components.js";
+import { duration, formatInteger, withQuery } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { argumentWord, ClientCommand } from "../cluster/findings.js";
 import { asFinished } from "./job_lookup.js";
 import { JobPage, SearchForm, useJobPages } from "./job_pages.js";

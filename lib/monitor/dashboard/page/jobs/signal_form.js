@@ -2,7 +2,7 @@
 
 import { html, useRef, useState } from "../preact.js";
 import { callApi } from "../store.js";
-import { useResponse } from "../shared/parts.js";
+import { useResponse } from "../shared/requests.js";
 import { Dialog, Field } from "../shared/dialog.js";
 import { requestIdFor } from "./job_forms.js";
 import { jsonError, parseExactly, printable } from "./job_text.js";

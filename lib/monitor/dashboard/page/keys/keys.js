@@ -3,16 +3,9 @@
 
 import { html, useEffect, useState } from "../preact.js";
 import { callApi, entriesOf, store } from "../store.js";
-import {
-  Body,
-  bytes,
-  Command,
-  Failure,
-  Note,
-  RelativeTime,
-  useResponse,
-  Waiting,
-} from "../shared/parts.js";
+import { Body, Command, Failure, Note, RelativeTime, Waiting } from "../shared/components.js";
+import { bytes } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { Pages } from "../jobs/job_pages.js";
 import {
   cursorOf,

@@ -2,7 +2,7 @@
 // come from the page's own samples, and longer ranges from the history that the managers record.
 
 import { html, useState } from "../preact.js";
-import { formatCompact, formatInteger, time } from "../shared/parts.js";
+import { formatCompact, formatInteger, time } from "../shared/formatters.js";
 import { useHistory } from "../history/past.js";
 import { SAMPLE_WINDOW_MS } from "./queues.js";
 import { useWidth } from "../history/timeline.js";

@@ -2,7 +2,8 @@
 // dialog, and the notice with the outcome of the last action.
 
 import { html, useState } from "../preact.js";
-import { Note, useResponse } from "../shared/parts.js";
+import { Note } from "../shared/components.js";
+import { useResponse } from "../shared/requests.js";
 import { refreshQueues } from "./queues.js";
 
 const ABILITIES_INTERVAL_MS = 5_000;

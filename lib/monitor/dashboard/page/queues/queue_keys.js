@@ -3,15 +3,9 @@
 
 import { html } from "../preact.js";
 import { callApi } from "../store.js";
-import {
-  Failure,
-  formatInteger,
-  linkTo,
-  Note,
-  useResponse,
-  Waiting,
-  withQuery,
-} from "../shared/parts.js";
+import { Failure, Note, Waiting } from "../shared/components.js";
+import { formatInteger, linkTo, withQuery } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { printable } from "../jobs/job_text.js";
 import { groupPath } from "./queues.js";
 import { PlainTable } from "../shared/table.js";

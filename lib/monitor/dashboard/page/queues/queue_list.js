@@ -5,7 +5,8 @@ import { html, useMemo, useState } from "../preact.js";
 import { Reason } from "../cluster/findings.js";
 import { recentCompletions } from "./job_chart.js";
 import { useHistory } from "../history/past.js";
-import { Badge, duration, formatCompact, formatInteger, linkTo, Note } from "../shared/parts.js";
+import { Badge, Note } from "../shared/components.js";
+import { duration, formatCompact, formatInteger, linkTo } from "../shared/formatters.js";
 import {
   byUrgency,
   jobsIn,

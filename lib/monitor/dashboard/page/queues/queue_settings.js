@@ -1,7 +1,9 @@
 // This module shows a queue's settings, the command that changes them, and the button that deletes it.
 
 import { html } from "../preact.js";
-import { bytes, Failure, formatInteger, linkTo, useResponse, Waiting } from "../shared/parts.js";
+import { Failure, Waiting } from "../shared/components.js";
+import { bytes, formatInteger, linkTo } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { argumentWord, ClientCommand } from "../cluster/findings.js";
 import { formatSeconds } from "../jobs/job_text.js";
 import { DeleteQueueDialog } from "./queue_forms.js";

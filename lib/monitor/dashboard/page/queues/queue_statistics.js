@@ -2,7 +2,8 @@
 
 import { html } from "../preact.js";
 import { callApi } from "../store.js";
-import { formatInteger, useResponse } from "../shared/parts.js";
+import { formatInteger } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { formatElapsed } from "../jobs/job_text.js";
 import { groupPath } from "./queues.js";
 

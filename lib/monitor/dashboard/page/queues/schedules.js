@@ -2,17 +2,9 @@
 
 import { html, useState } from "../preact.js";
 import { callApi } from "../store.js";
-import {
-  bodyOf,
-  Failure,
-  formatInteger,
-  Note,
-  options,
-  previewOf,
-  RelativeTime,
-  useResponse,
-  Waiting,
-} from "../shared/parts.js";
+import { Failure, Note, options, RelativeTime, Waiting } from "../shared/components.js";
+import { bodyOf, formatInteger, previewOf } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { Dialog, Field } from "../shared/dialog.js";
 import { MessageFields, messageOf, PriorityField, TopicField } from "../jobs/job_forms.js";
 import { Pages } from "../jobs/job_pages.js";

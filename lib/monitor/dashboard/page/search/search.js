@@ -3,15 +3,9 @@
 
 import { html, useEffect, useState } from "../preact.js";
 import { callApi, ignoreBecause, readExactly, store } from "../store.js";
-import {
-  Failure,
-  formatTimestamp,
-  linkTo,
-  Note,
-  previewOf,
-  useResponse,
-  Waiting,
-} from "../shared/parts.js";
+import { Failure, Note, Waiting } from "../shared/components.js";
+import { formatTimestamp, linkTo, previewOf } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { countAttempts, Facts, Identity, moment } from "../jobs/job_card.js";
 import { countJobs } from "../jobs/job_forms.js";
 import { BulkRetryDialog, DeadChildren } from "../jobs/job_repair.js";

@@ -2,7 +2,7 @@
 // Both put their fields into the URL, so that a search can be shared.
 
 import { html, useState } from "../preact.js";
-import { formatTimestamp, withQuery } from "../shared/parts.js";
+import { formatTimestamp, withQuery } from "../shared/formatters.js";
 import { Field } from "../shared/dialog.js";
 import { TIME_FIELDS } from "./search_pages.js";
 

@@ -1,7 +1,7 @@
 // This module shows a modal form, which stays open until its action has succeeded.
 
 import { html, useLayoutEffect, useRef, useState } from "../preact.js";
-import { Failure } from "./parts.js";
+import { Failure } from "./components.js";
 
 /**
  * Shows a form in a dialog. `submit` gets the values of the form's fields by name. If it throws, the

@@ -3,7 +3,7 @@
 
 import { html, useEffect, useState } from "../preact.js";
 import { isSignedIn, signIn, signOut } from "../store.js";
-import { Note, options } from "./parts.js";
+import { Note, options } from "./components.js";
 
 export function ThemeButton() {
   const [theme, setTheme] = useState(localStorage.getItem("theme") ?? "auto");

@@ -1,7 +1,7 @@
 // This module draws tables. They can be sorted by any column, and long ones can be searched.
 
 import { html, useState } from "../preact.js";
-import { formatInteger, linkTo } from "./parts.js";
+import { formatInteger, linkTo } from "./formatters.js";
 
 /**
  * The number of rows that are drawn until the user asks for more, because 1,000 rows are slow to

@@ -6,19 +6,9 @@
 
 import { html } from "../preact.js";
 import { entriesOf, store } from "../store.js";
-import {
-  ago,
-  Badge,
-  duration,
-  Failure,
-  formatInteger,
-  linkTo,
-  Note,
-  Sparkline,
-  time,
-  useResponse,
-  Waiting,
-} from "../shared/parts.js";
+import { Badge, Failure, Note, Sparkline, Waiting } from "../shared/components.js";
+import { ago, duration, formatInteger, linkTo, time } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { ClientCommand } from "../cluster/findings.js";
 import { PARTITION_COLUMN, partitionLabel, PlainTable, Table } from "../shared/table.js";
 import { oldestReadyAgeMs, waitingJobs } from "../queues/queue_health.js";

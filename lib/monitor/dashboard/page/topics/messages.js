@@ -3,17 +3,9 @@
 import { html, useEffect, useState } from "../preact.js";
 import { jsonTokens, printable } from "../jobs/job_text.js";
 import { callApi } from "../store.js";
-import {
-  bytes,
-  Failure,
-  formatInteger,
-  formatTimestamp,
-  linkTo,
-  Note,
-  options,
-  parseTime,
-  useResponse,
-} from "../shared/parts.js";
+import { Failure, Note, options } from "../shared/components.js";
+import { bytes, formatInteger, formatTimestamp, linkTo, parseTime } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { PlainTable } from "../shared/table.js";
 
 export function Messages({ topic, partition }) {

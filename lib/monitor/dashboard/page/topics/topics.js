@@ -2,15 +2,9 @@
 
 import { html } from "../preact.js";
 import { entriesOf } from "../store.js";
-import {
-  Badge,
-  bytes,
-  durationSince,
-  formatInteger,
-  linkTo,
-  Note,
-  useResponse,
-} from "../shared/parts.js";
+import { Badge, Note } from "../shared/components.js";
+import { bytes, durationSince, formatInteger, linkTo } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { ClientCommand } from "../cluster/findings.js";
 import { Messages, Search } from "./messages.js";
 import { partitionLabel, Table } from "../shared/table.js";

@@ -1,15 +1,9 @@
 // This module shows a work group: its workers, and the number of jobs in each state by partition.
 
 import { html } from "../preact.js";
-import {
-  ago,
-  Failure,
-  formatInteger,
-  linkTo,
-  Note,
-  useResponse,
-  Waiting,
-} from "../shared/parts.js";
+import { Failure, Note, Waiting } from "../shared/components.js";
+import { ago, formatInteger, linkTo } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
 import { PARTITION_COLUMN, partitionLabel, PlainTable } from "../shared/table.js";
 
 /**
