@@ -1,36 +1,44 @@
 """Decides whether work groups are idle, as lib/queue/testing/DESIGN.md explains."""
 
 import math
-import re
 from collections import Counter
 
 from .._options import Fields
+from ._metrics import Sample, samples_of
 
-_SAMPLE = re.compile(
-    r"^trilog_(jobs|jobs_(?:outbox_bytes|history_lag_seconds|unsent_dead_letters"
-    r"|(?:completed|cancelled|expired|lost)_total))\{(.*)\} (\S+)$",
-    re.MULTILINE,
+#: The number of jobs in each state, which the label `state` names.
+_JOBS = "trilog_jobs"
+_HISTORY_LAG = "trilog_jobs_history_lag_seconds"
+_UNSENT = ("trilog_jobs_outbox_bytes", "trilog_jobs_unsent_dead_letters")
+#: These reveal a job that has come and gone between two scrapes.
+_FINISHED = (
+    "trilog_jobs_completed_total",
+    "trilog_jobs_cancelled_total",
+    "trilog_jobs_expired_total",
+    "trilog_jobs_lost_total",
 )
+#: All metrics on which idleness depends. One that an older server lacks counts as 0.
+SIGNALS = frozenset({_JOBS, _HISTORY_LAG, *_UNSENT, *_FINISHED})
 
 
 def activities_of(before: str, groups: list[Fields], after: str) -> list[str]:
     """Returns what keeps each group from being idle, from its summary between two scrapes."""
+    scrapes = [samples_of(text, SIGNALS) for text in (before, after)]
     activities = []
     for group in groups:
-        first, second = (_counts_of(metrics, group["group"]) for metrics in (before, after))
+        first, second = (_counts_of(samples, group["group"]) for samples in scrapes)
         is_settled = not group["topics"] or (len(first) > 0 and first == second)
         if activity := _activity_of(group, second) or (not is_settled and "is still changing"):
             activities.append(f"{group['group']} {activity}")
     return activities
 
 
-def _counts_of(metrics: str, group: str) -> Counter[str]:
+def _counts_of(samples: list[Sample], group: str) -> Counter[str]:
     """Returns the sums by the state of the counted jobs, or else by the name of the metric."""
     counts: Counter[str] = Counter()
-    for metric, labels, value in _SAMPLE.findall(metrics):
-        if f'group="{group}"' in labels:
-            state = re.search(r'\bstate="(\w+)"', labels)
-            counts[state[1] if state else metric] += math.ceil(float(value))
+    for name, labels, value in samples:
+        if labels.get("group") == group:
+            counts[labels.get("state", name)] += math.ceil(value)
     return counts
 
 
@@ -45,9 +53,9 @@ def _activity_of(group: Fields, counts: Counter[str]) -> str | None:
             " and is paused" if group["paused"] else "" if group["workers"] else " and no worker"
         )
         return f"has {_jobs(ready, 'ready')}{cause}"
-    if counts["jobs_history_lag_seconds"]:
+    if counts[_HISTORY_LAG]:
         return "has jobs that are not in its history yet"
-    is_sending = counts["jobs_outbox_bytes"] or counts["jobs_unsent_dead_letters"]
+    is_sending = any(counts[name] for name in _UNSENT)
     return "has unsent messages" if is_sending else None
 
 
