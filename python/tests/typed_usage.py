@@ -50,7 +50,7 @@ def timed(job: trilog.Job[Order]) -> Iterator[None]:
 @orders.on_dead
 def open_ticket(error: BaseException, job: trilog.Job[Order | None]) -> None:
     assert_type(orders.results(state="dead"), list[trilog.JobResult])
-    assert_type(orders.get(job.address), dict[str, Any] | None)
+    assert_type(orders.get(job.address), trilog.JobDict | None)
 
 
 union = trilog.Client().queue("union", input=int | str, output=str | None)
@@ -94,3 +94,14 @@ def forward(job: trilog.Job[Order]) -> None:
     job.send("stream", b"bytes")
     job.save("page", 1, messages=[trilog.NewMessage(packing, "tea")])
     job.send(packing, 1)  # type: ignore[misc]
+
+
+async def inspect(queue: trilog.AsyncQueue[Order, int]) -> None:
+    assert_type(receipt.describe()["settings"]["retries"], int)
+    assert_type(receipt.list(), list[trilog.JobDict])
+    assert_type(receipt.get(id="a"), trilog.JobDict | None)
+    assert_type(receipt.job(id="a").timeline(), trilog.TimelineDict)
+    assert_type(await queue.describe(), trilog.QueueDict)
+    assert_type(await queue.list(), list[trilog.JobDict])
+    assert_type(await queue.get(id="a"), trilog.JobDict | None)
+    assert_type(await queue.job(id="a").timeline(), trilog.TimelineDict)

@@ -22,8 +22,11 @@ interface Attribute {
 }
 
 interface Declaration extends Callable {
-  /** `options` is a `TypedDict`, whose keys are passed as keyword arguments. */
-  readonly kind: "class" | "options" | "function" | "alias";
+  /**
+   * `options` is a `TypedDict`, whose keys are passed as keyword arguments, and
+   * `dictionary` is one that a method returns.
+   */
+  readonly kind: "class" | "options" | "dictionary" | "function" | "alias";
   readonly module?: string;
   /** The statements, `with` and `async with`, that accept an object of the class. */
   readonly contexts?: readonly string[];
@@ -134,7 +137,11 @@ function namesIn(texts: readonly string[]): string[] {
 
 function declarationBlocks(declaration: Declaration, shown: Shown): string[] {
   const { name: owner, kind, parents = [], attributes = [], methods = [] } = declaration;
-  const [member, members] = kind === "options" ? ["option", "options"] : ["attribute", "members"];
+  const [member, members] = kind === "options"
+    ? ["option", "options"]
+    : kind === "dictionary"
+    ? ["key", "keys"]
+    : ["attribute", "members"];
   const rows = attributes.map(({ name, type, doc }) => [
     md.code(name),
     linked(md.described(type ?? "", `the type of ${owner}.${name}`, "an annotation"), shown),

@@ -219,7 +219,9 @@ def describe_class(declaration: Declaration, exported: set[str]) -> Json:
 
 def kind_of(lineage: list[Declaration]) -> str:
     bases = [ast.unparse(base) for owner in lineage for base in owner.node.bases]
-    return "options" if "TypedDict" in bases else "class"
+    if "TypedDict" not in bases:
+        return "class"
+    return "dictionary" if lineage[0].name.endswith("Dict") else "options"
 
 
 def describe(declaration: Declaration, exported: set[str]) -> Json:

@@ -20,6 +20,9 @@ export const PYTHON_MODULES: readonly Library[] = [
       "Searching for jobs": "SearchFilter SearchPage FoundJob SearchOmission JobHistory LogLine " +
         "Timeline TimelineStep TimelineChild StepFailure PendingSignal RerunReport LeftOutJobs " +
         "StillDeadJobs",
+      "Returned dictionaries": "QueueDict CountsDict SettingsDict RateDict PerKeyDict " +
+        "DebounceDict HistoryDict WorkerDict JobDict FailedAttemptDict TimelineDict ParentDict " +
+        "TimelineStepDict TimelineChildDict StepFailureDict PendingSignalDict",
       "Producers and consumers": "Producer Consumer Message",
       "Errors": "TrilogError",
       "asyncio and ASGI": "AsyncClient AsyncQueue AsyncJob AsyncJobHandle AsyncAddedJob " +

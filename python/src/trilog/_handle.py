@@ -10,6 +10,7 @@ from typing import Any, Generic
 from ._async_transport import AsyncTransport
 from ._cluster import ClusterRestoredError, cluster_of
 from ._definition import Definition, topic_exists
+from ._dictionaries import TimelineDict
 from ._errors import TrilogError, invalid
 from ._history import JobHistory, history_of
 from ._json import convert
@@ -238,10 +239,12 @@ class _Handle:
         request = Request("POST", path, fields, is_inconclusive=is_inconclusive)
         return bool((yield from self._send(request))["stored"])
 
-    def _timeline(self) -> Operation[dict[str, Any]]:
+    def _timeline(self) -> Operation[TimelineDict]:
         request = Request("GET", self._queue.group_path("job", "timeline"), self._reference)
         response = yield from self._send(request)
-        return {name: response[name] for name in ("parent", "steps", "signals")}
+        return TimelineDict(
+            parent=response["parent"], steps=response["steps"], signals=response["signals"]
+        )
 
     def _history(self) -> Operation[JobHistory]:
         path = self._queue.group_path("job", "history")
@@ -281,10 +284,10 @@ class JobHandle(_Handle, Generic[Output]):
         """Sends a signal. Returns False if the job has one of this name that it has not used."""
         return self._run(self._signal(name, value))
 
-    def timeline(self) -> dict[str, Any]:
+    def timeline(self) -> TimelineDict:
         """Returns the `parent`, `steps` and `signals` of an unfinished job, as the API does.
 
-        `history().timeline` has the same with types.
+        `history().timeline` has the same as records, with `datetime` for times.
         """
         return self._run(self._timeline())
 
@@ -324,7 +327,7 @@ class AsyncJobHandle(_Handle, Generic[Output]):
         """See `JobHandle.signal`."""
         return await self._run(self._signal(name, value))
 
-    async def timeline(self) -> dict[str, Any]:
+    async def timeline(self) -> TimelineDict:
         """See `JobHandle.timeline`."""
         return await self._run(self._timeline())
 

@@ -1,6 +1,7 @@
 """Builds the `TaskResult` of a row in the outbox, or of a job in the cluster."""
 
 import time
+from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
@@ -10,7 +11,6 @@ from django.utils import timezone
 
 from .._errors import TrilogError
 from .._json import convert, time_of
-from .._options import Fields
 from .._queue import Queue
 from .._records import FailedAttempt, JobStatus
 from ..outbox._rows import Row
@@ -84,7 +84,7 @@ def result_of_job(alias: str, id: ResultId, queue: Queue[Any, Any]) -> Any:
     return result
 
 
-def _read(id: ResultId, queue: Queue[Any, Any]) -> tuple[JobStatus[Any], Fields]:
+def _read(id: ResultId, queue: Queue[Any, Any]) -> tuple[JobStatus[Any], Mapping[str, Any]]:
     """Returns the status, and the job with its input if that can be read."""
     for pause in _PAUSES_SECONDS:
         time.sleep(pause)

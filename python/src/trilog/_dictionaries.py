@@ -1,0 +1,306 @@
+"""The types of the responses that the package returns as the dictionaries of the HTTP API."""
+
+from typing import Any, Literal
+
+from typing_extensions import NotRequired, TypedDict
+
+from ._options import Priority
+from ._records import Ending
+
+
+class CountsDict(TypedDict):
+    """The number of jobs in each state, and the totals of a queue."""
+
+    #: The number of jobs that a worker could start now.
+    ready: int
+    #: The number of jobs that are due later or wait for a retry.
+    delayed: int
+    #: The number of jobs that wait for an earlier job with their key.
+    blocked: int
+    #: The number of jobs that workers hold.
+    running: int
+    #: The number of jobs that wait for a time, a signal or their children.
+    suspended: int
+    #: The number of jobs that have failed permanently.
+    dead: int
+    #: The number of messages that the group has not read yet.
+    unscanned: int
+    #: The wait of the oldest ready job.
+    oldest_ready_age_seconds: float | None
+    #: The total number of completed jobs.
+    completed: int
+    #: The total number of failed attempts.
+    failed_attempts: int
+    #: The total number of cancelled jobs.
+    cancelled: int
+    #: The number of the cancelled jobs that newer ones have replaced.
+    superseded: int
+    #: The total number of jobs that expired before they ran.
+    expired: int
+    #: The total number of unfinished jobs that retention has deleted.
+    lost: int
+
+
+class RateDict(TypedDict):
+    """A rate limit."""
+
+    #: The number of jobs that may start in each period.
+    limit: int
+    #: The length of the period.
+    period_seconds: NotRequired[float]
+
+
+class PerKeyDict(TypedDict):
+    """The fairness and the limits for each key."""
+
+    #: Whether the keys take turns. Every limit implies it.
+    fair: NotRequired[bool]
+    #: The maximum number of running jobs of a key.
+    concurrency: NotRequired[int | None]
+    #: The rate limit of each key. Its period is at most an hour.
+    rate: NotRequired[RateDict | None]
+
+
+class DebounceDict(TypedDict):
+    """The times by which a queue debounces the jobs of a key."""
+
+    #: The time without a newer job after which a job runs.
+    quiet_seconds: float
+    #: The longest delay of a burst.
+    longest_seconds: NotRequired[float]
+
+
+class HistoryDict(TypedDict):
+    """Where finished jobs are kept, and for how long."""
+
+    #: The topic of finished jobs.
+    topic: NotRequired[str]
+    #: The topic of log lines, or None to store none.
+    log_topic: NotRequired[str | None]
+    #: Whether the inputs of jobs are kept.
+    inputs: NotRequired[bool]
+    #: The retention time of both topics, or None if they have no common one.
+    keep_seconds: NotRequired[float | None]
+    #: The retention size of both topics, or None if they have no common one.
+    keep_bytes: NotRequired[int | None]
+
+
+class SettingsDict(TypedDict):
+    """The current settings of a queue. An older server omits those that it does not have."""
+
+    #: How often a failed job is retried before it becomes dead.
+    retries: int
+    #: The delay before the first retry, which then doubles.
+    backoff_seconds: float
+    #: The maximum delay between retries.
+    longest_backoff_seconds: float
+    #: How long a silent worker keeps its jobs.
+    lease_seconds: float
+    #: The topic that gets copies of dead jobs, if any.
+    dead_letters: str | None
+    #: Whether jobs with the same key run one at a time, in order.
+    ordered: bool
+    #: How long an attempt may run. 0 means no limit.
+    timeout_seconds: float
+    #: The rate limit of all workers together, if any.
+    rate: RateDict | None
+    #: The maximum number of running jobs, if any. 0 pauses.
+    concurrency: int | None
+    #: How long a dead-lettered job stays listed.
+    keep_dead_seconds: float
+    #: How long the results of jobs are stored. 0 stores none.
+    keep_results_seconds: float
+    #: Whether jobs can store steps, wait, send messages, and be parents or children.
+    steps: bool
+    #: Whether the group is a workflow. That implies `steps`, and needs feature level 7.
+    workflow: bool
+    #: The topic that gets a message for each job that ends, if any.
+    outcomes: str | None
+    #: Whether a first attempt may start before its delivery is stored. HTTP workers always wait.
+    early_delivery: bool
+    #: The fairness and the limits for each key, if any.
+    per_key: PerKeyDict | None
+    #: Makes only the last job of a burst with one key run, if set. The group is ordered meanwhile.
+    debounce: DebounceDict | None
+    #: Where finished jobs are kept, if anywhere.
+    history: HistoryDict | None
+
+
+class WorkerDict(TypedDict):
+    """A connected worker."""
+
+    #: The random id of the worker.
+    worker: str
+    #: The name of the application.
+    client: str
+    #: The address from which the worker connects.
+    host: str
+    #: The number of jobs that the worker holds.
+    jobs: int
+    #: How long the worker has held its oldest job.
+    oldest_job_seconds: float
+    #: The time since the worker's last request.
+    last_heard_seconds: float
+
+
+class QueueDict(TypedDict):
+    """The dictionary that `describe` returns.
+
+    To pass it to a function, annotate the parameter with this type or with `Mapping[str, Any]`.
+    """
+
+    #: The name of the queue or work group.
+    group: str
+    #: The topics from which the group takes jobs.
+    topics: list[str]
+    #: Whether the delivery of jobs is paused.
+    paused: bool
+    #: The number of jobs in each state, and totals.
+    counts: CountsDict
+    #: The settings.
+    settings: SettingsDict
+    #: The connected workers.
+    workers: list[WorkerDict]
+
+
+class FailedAttemptDict(TypedDict):
+    """A failed attempt of a job."""
+
+    #: The number of the attempt.
+    attempt: int
+    #: The time of the failure.
+    time: str
+    #: The name and host of the worker, or an empty string.
+    worker: str
+    #: The reason for the failure.
+    message: str
+    #: The stack trace, if the worker reported one.
+    stack: str | None
+
+
+class JobDict(TypedDict):
+    """An unfinished job, as `list` and `get` return it. Its times are ISO 8601 strings."""
+
+    #: The address of the job, as TOPIC/PARTITION/OFFSET.
+    address: str
+    #: The id of the job, or None if it has none.
+    id: str | None
+    #: The state of the job.
+    state: Literal["ready", "delayed", "blocked", "running", "suspended", "dead"]
+    #: The priority of the job.
+    priority: Priority
+    #: The number of attempts so far, including a running one.
+    attempts: int
+    #: The time at which the job becomes or became ready.
+    ready_at: str | None
+    #: The time at which a running job's worker received it. A failover of the coordinator resets
+    #: it. It needs feature level 7.
+    started_at: NotRequired[str]
+    #: The time at which the job became dead.
+    died_at: str | None
+    #: Whether the job has been copied to the dead-letter topic.
+    dead_lettered: bool
+    #: True if the user may inspect the topic but not consume it. The job then has no id or message.
+    message_hidden: NotRequired[bool]
+    #: The timestamp of the message, or None if it is deleted or hidden.
+    time: str | None
+    #: The key of the message, or None if it has none.
+    key: str | None
+    #: The body as text. Bytes that are not UTF-8 become U+FFFD.
+    message: str
+    #: The exact body, if it is not valid UTF-8.
+    message_base64: NotRequired[str]
+    #: The headers of the message.
+    headers: dict[str, str]
+    #: What a running attempt has last reported, or None.
+    progress: Any
+    #: The first failed attempt and the last nine, oldest first.
+    errors: list[FailedAttemptDict]
+
+
+class ParentDict(TypedDict):
+    """The job that has created another one."""
+
+    #: The queue or work group that runs the parent.
+    group: str
+    #: The address of the job, as TOPIC/PARTITION/OFFSET.
+    address: str
+
+
+class TimelineChildDict(TypedDict):
+    """A child that a step has created."""
+
+    #: The queue or work group that runs the child.
+    group: str
+    #: The address of the child, or None until it is stored.
+    address: str | None
+    #: How the child has ended, or None.
+    state: Ending | None
+    #: The value of a child that is done, or None.
+    result: Any
+    #: The start of the last error of a child that is not done.
+    error: str | None
+    #: Whether the parent had no room for the result or the error.
+    omitted: bool
+    #: It is True if the child is dead and its parent still waits for it, or else absent.
+    awaits_retry: NotRequired[bool]
+
+
+class StepFailureDict(TypedDict):
+    """The stored failure of a workflow's step."""
+
+    #: The name of the error's class. At most 128 characters are stored.
+    name: str
+    #: The message of the error. At most 2,048 characters are stored.
+    message: str
+    #: Whether an earlier attempt was interrupted, so that the step may have had its effect.
+    may_have_succeeded: bool
+
+
+class TimelineStepDict(TypedDict):
+    """A stored step, cursor or wait."""
+
+    #: The name of the step or wait.
+    name: str
+    #: The kind. `signal` is a wait for signals.
+    kind: Literal["step", "cursor", "sleep", "signal", "children"]
+    #: The value of a step, a cursor or a consumed signal, or None.
+    value: Any
+    #: The time at which the step or the wait began.
+    started_at: str
+    #: The time at which it ended, or None during a wait.
+    ended_at: str | None
+    #: The number of the attempt that stored the step or began the wait.
+    attempt: int
+    #: The deadline of a wait, or None.
+    until: str | None
+    #: The signals that a wait accepts.
+    signals: list[str]
+    #: The signal that has ended a wait, or None.
+    signal: str | None
+    #: The children that the step has created.
+    children: list[TimelineChildDict]
+    #: The stored failure of a step, which then has no value. It is absent otherwise.
+    error: NotRequired[StepFailureDict]
+
+
+class PendingSignalDict(TypedDict):
+    """A signal that no wait has consumed."""
+
+    #: The name of the signal.
+    name: str
+    #: Its value, or None.
+    value: Any
+    #: The time at which it was stored.
+    time: str
+
+
+class TimelineDict(TypedDict):
+    """The dictionary that `JobHandle.timeline` returns. Its times are ISO 8601 strings."""
+
+    #: The job that has created this one, or None.
+    parent: ParentDict | None
+    #: The steps, cursors and waits, oldest first.
+    steps: list[TimelineStepDict]
+    #: The signals that no wait has consumed yet.
+    signals: list[PendingSignalDict]
