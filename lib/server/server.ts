@@ -52,7 +52,7 @@ export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"
   readonly managerSizes?: Pick<NodeOptions, "segmentBytes" | "spareBytes">;
   readonly broker:
     & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes" | "retentionEveryMs">
-    & Pick<BrokerOptions, "publicAddress" | "limits" | "memory">
+    & Pick<BrokerOptions, "publicAddress" | "limits" | "memory" | "wrapMessages">
     & Pick<BrokerOptions, "marks" | "afterRound" | "observeRounds" | "afterBackupDelay">
     & KafkaSettings;
   /**

@@ -228,6 +228,7 @@ export class Broker {
       marks: this.options.marks,
       afterRound: this.options.afterRound,
       observeRounds: this.options.observeRounds,
+      wrapMessages: this.options.wrapMessages,
       afterBackupDelay: this.options.afterBackupDelay,
       clusterLevel: () => this.knownLevel(),
       coordinatorPartitions: () => this.replicas.coordinatorPartitions(),

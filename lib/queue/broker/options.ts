@@ -47,6 +47,7 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
   /** Called after each dispatch round. Simulations use it to check the coordinator's invariants. */
   readonly afterRound?: CoordinatorServiceOptions["afterRound"];
   readonly observeRounds?: CoordinatorServiceOptions["observeRounds"];
+  readonly wrapMessages?: CoordinatorServiceOptions["wrapMessages"];
   readonly afterBackupDelay?: CoordinatorServiceOptions["afterBackupDelay"];
   /** The interval between retention checks. The default is five seconds. */
   readonly retentionEveryMs?: number;

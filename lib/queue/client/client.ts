@@ -150,6 +150,8 @@ export class Client {
   backlog!: JobBacklog;
   private appendWindows!: AppendWindows;
   private jobSender!: JobSender;
+  private sendToLeader: Client["askLeader"] = (route, method, request, deadlineMs) =>
+    askLeader(this.linked, route, method, request, deadlineMs);
 
   private constructor(options: ClientOptions, clusterId: string | null = null) {
     if (typeof options !== "object" || options === null) {
@@ -632,7 +634,16 @@ export class Client {
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
   ): Promise<Result> {
-    return askLeader(this.linked, route, method, request, deadlineMs);
+    return this.sendToLeader(route, method, request, deadlineMs);
+  }
+
+  /**
+   * Lets a simulation watch or fail the later calls of {@link askLeader}.
+   *
+   * @internal
+   */
+  interceptLeaderRequests(wrap: (send: Client["askLeader"]) => Client["askLeader"]): void {
+    this.sendToLeader = wrap(this.sendToLeader);
   }
 
   /**

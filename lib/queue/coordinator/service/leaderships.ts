@@ -33,6 +33,7 @@ import { roomForResults } from "../work_groups/steps/service/step_space.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { Marks } from "../../../base/marks.ts";
 import { TableLimits } from "./table_limits.ts";
+import type { MessageSource } from "../work_groups/message_source.ts";
 
 export interface CoordinatorServiceOptions {
   readonly clock: Clock;
@@ -48,6 +49,8 @@ export interface CoordinatorServiceOptions {
   readonly scannedPagesBytes?: number;
   readonly afterRound?: WorkGroupCoordinatorOptions["afterRound"];
   readonly observeRounds?: WorkGroupCoordinatorOptions["observeRounds"];
+  /** Lets a simulation stand between each new coordinator and the source of its messages. */
+  readonly wrapMessages?: ((source: MessageSource, clock: Clock) => MessageSource) | undefined;
   readonly afterBackupDelay?: ((delayMs: number) => void) | undefined;
   /** Returns the cluster's feature level, or null if it is not known yet. */
   readonly clusterLevel: () => number | null;
@@ -204,7 +207,8 @@ export class Leaderships {
   ): WorkGroupCoordinator {
     const { replica } = coordinatorPartition;
     const { limits, refresh } = this.tableLimits.budgetOf(coordinatorPartition);
-    const messages = new QueueMessages(this.options.client, limits, this.options.fetchLocally);
+    const source = new QueueMessages(this.options.client, limits, this.options.fetchLocally);
+    const messages = this.options.wrapMessages?.(source, this.options.clock) ?? source;
     const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
       leaderLimits: limits,

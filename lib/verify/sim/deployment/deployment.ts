@@ -49,6 +49,7 @@ export class Deployment extends World<Machine> implements DeploymentContext {
   afterBackupDelay: (machine: Machine, delayMs: number) => void = () => {};
   observeRounds: DeploymentContext["observeRounds"] = () => undefined;
   observeMessages: DeploymentContext["observeMessages"] = () => {};
+  wrapMessages: DeploymentContext["wrapMessages"] = (source) => source;
   /** The initial managers. */
   readonly managers: readonly (ManagerMachine | ServerMachine)[];
   /** The managers that are replacing, or have replaced, other managers. */

@@ -30,6 +30,8 @@ import type {
   WorkGroupCoordinator,
   WorkGroupCoordinatorOptions,
 } from "../../../queue/coordinator/work_groups/coordinator.ts";
+import type { MessageSource } from "../../../queue/coordinator/work_groups/message_source.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 
 /** The name of the managers' Raft group. */
 export const METADATA_GROUP = "metadata";
@@ -51,7 +53,9 @@ export interface DeploymentContext extends MachineWorld<Machine> {
     options: WorkGroupCoordinatorOptions,
   ): RoundObserver | undefined;
   /** Called with the source through which each new coordinator reads and sends messages. */
-  observeMessages(source: WorkGroupCoordinatorOptions["messages"]): void;
+  observeMessages(source: MessageSource): void;
+  /** Returns the source that a new coordinator uses in place of its own. */
+  wrapMessages(source: MessageSource, clock: Clock): MessageSource;
   /** The current managers, as an operator would list them on a command line. */
   readonly peers: readonly NodeInfo[];
   /**

@@ -25,6 +25,8 @@ import type {
 } from "../../../queue/coordinator/work_groups/coordinator.ts";
 import { MemoryBudget } from "../../../base/load/memory_budget.ts";
 import type { RuntimeMemory } from "../../../queue/broker/memory/process_guard.ts";
+import type { MessageSource } from "../../../queue/coordinator/work_groups/message_source.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 
 export class ManagerMachine extends Machine {
   node: Node | null = null;
@@ -98,6 +100,7 @@ export class BrokerMachine extends Machine {
         this.world.observeMessages(options.messages);
         return this.world.observeRounds(this, coordinator, options);
       },
+      wrapMessages: (source: MessageSource, clock: Clock) => this.world.wrapMessages(source, clock),
       afterBackupDelay: (delayMs: number) => this.world.afterBackupDelay(this, delayMs),
       rack: this.rack,
       publicAddress: this.publicAddress,

@@ -15,6 +15,7 @@ import type { Call } from "../history.ts";
 import type { Session } from "../session.ts";
 import { GroupJudge, type JudgeContext, type KeyCounts, type Leadership } from "./group_judge.ts";
 import { GroupView, ReadMessages } from "./group_view.ts";
+import type { Clock } from "../../../../base/time/clock.ts";
 
 const CHECK_INTERVAL_MS = 250;
 /** A read of chosen messages does not wait for new ones, so it takes longer only under a fault. */
@@ -35,6 +36,7 @@ export class KeyWatch {
   private readonly messages = new ReadMessages();
   /** The addresses of the jobs whose supersession any leader has proposed. */
   private readonly superseded = new Set<string>();
+  private readonly slowReads = new WeakMap<MessageSource, Leadership["lastSlowReadMs"]>();
   private leaderships: Watched[] = [];
 
   constructor(private readonly world: WatchContext) {}
@@ -44,6 +46,7 @@ export class KeyWatch {
     const { world } = this;
     this.groups.add(group);
     if (this.groups.size > 1) return;
+    world.deployment.wrapMessages = (source, clock) => this.tap(source, clock);
     world.deployment.observeRounds = (...given) => this.observe(...given);
     world.judge.watch(this.checkRegularly());
   }
@@ -90,7 +93,7 @@ export class KeyWatch {
       coordinator,
       options,
       inherited: options.machine.passedRates?.groups ?? [],
-      lastSlowReadMs: this.tap(options),
+      lastSlowReadMs: this.slowReads.get(options.messages)!,
     };
     const byGroup = new Map<string, GroupJudge>();
     const views = [...this.groups].map((name) =>
@@ -110,9 +113,8 @@ export class KeyWatch {
     };
   }
 
-  /** Records what a coordinator reads. Returns {@link Leadership.lastSlowReadMs}. */
-  private tap({ messages: source, clock }: WorkGroupCoordinatorOptions): () => number {
-    const [read, readRanges] = [source.read.bind(source), source.readRanges.bind(source)];
+  /** Returns a source that records what a coordinator reads, and when its reads are slow. */
+  private tap(source: MessageSource, clock: Clock): MessageSource {
     const running = new Set<{ readonly sinceMs: number }>();
     let slowMs = -Infinity;
     const record = async <
@@ -133,16 +135,25 @@ export class KeyWatch {
       if (running.values().some(({ sinceMs }) => nowMs - sinceMs > SLOW_READ_MS)) slowMs = nowMs;
       return slowMs;
     };
-    source.read = (partition, ...rest) => record(partition.raftGroupId, read(partition, ...rest));
-    source.readRanges = (partition, ...rest) => {
-      const call = { sinceMs: clock.monotonicMs() };
-      running.add(call);
-      return record(partition.raftGroupId, readRanges(partition, ...rest)).finally(() => {
-        lastSlowReadMs();
-        running.delete(call);
-      });
+    const tapped: MessageSource = {
+      read: (partition, ...rest) => record(partition.raftGroupId, source.read(partition, ...rest)),
+      readRanges(partition, ...rest) {
+        const call = { sinceMs: clock.monotonicMs() };
+        running.add(call);
+        return record(partition.raftGroupId, source.readRanges(partition, ...rest)).finally(() => {
+          lastSlowReadMs();
+          running.delete(call);
+        });
+      },
+      partitions: (...given) => source.partitions(...given),
+      refreshPartitions: (...given) => source.refreshPartitions(...given),
+      offset: (...given) => source.offset(...given),
+      lostRanges: (...given) => source.lostRanges(...given),
+      sendDeadLetter: (...given) => source.sendDeadLetter(...given),
+      identitiesSince: (...given) => source.identitiesSince(...given),
     };
-    return lastSlowReadMs;
+    this.slowReads.set(tapped, lastSlowReadMs);
+    return tapped;
   }
 
   private async checkRegularly(): Promise<void> {

@@ -75,11 +75,10 @@ export class JobAdder {
     const session = this.session();
     const { client } = session;
     const { world, settings: { topic } } = this.ledger;
-    const askLeader = client.askLeader.bind(client);
     const endMs = world.nowMs + forMs;
     let isLosing = true;
     let lastLossMs = -Infinity;
-    client.askLeader = async (route, method, request, ...rest) => {
+    client.interceptLeaderRequests((askLeader) => async (route, method, request, ...rest) => {
       const response = await askLeader(route, method, request, ...rest);
       if (!isLosing || !APPENDS.includes(method.name)) return response;
       const target = world.deployment.metadata?.topics.get(topic)?.partitions[partition];
@@ -87,7 +86,7 @@ export class JobAdder {
       lastLossMs = world.nowMs;
       await session.sleep(forMs / LOSSES_PER_CALL);
       throw new TrilogError("connection_closed", "Cannot add jobs: the connection was reset");
-    };
+    });
     await world.sleepUnlessHealed(forMs);
     while (world.nowMs < Math.min(endMs, lastLossMs + RETRY_GAP_MS)) {
       await world.sleep(Math.min(endMs - world.nowMs, RETRY_GAP_MS));

@@ -62,8 +62,7 @@ export class LibraryWorker {
   }
 
   private watch(client: Client): void {
-    const askLeader = client.askLeader.bind(client);
-    client.askLeader = async (route, method, ...rest) => {
+    client.interceptLeaderRequests((askLeader) => async (route, method, ...rest) => {
       if (method.name !== workMethod.name) return await askLeader(route, method, ...rest);
       const request = rest[0] as unknown as WorkRequest;
       const poll = this.recordRequest(request);
@@ -77,7 +76,7 @@ export class LibraryWorker {
         if (!toTrilogError(thrown).outcomeUnknown) this.resolve(poll, poll.sentMs);
         throw thrown;
       }
-    };
+    });
   }
 
   private recordRequest({ results, maxJobs, sequence }: WorkRequest): Poll {

@@ -1,6 +1,6 @@
 /** This module runs the relays of the workload `relay`, and says which rows may become two jobs. */
 
-import type { Queue } from "../../../../../queue/client/queues/queue.ts";
+import { Queue } from "../../../../../queue/client/queues/queue.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
@@ -82,26 +82,28 @@ export class RunningRelays implements RunningWorkload {
       if (fault !== undefined) throw new Error("the connection was closed");
       return rows;
     };
-    const queues = [session.client.queue(QUEUE)];
-    this.recordSends(session, queues[0], () => readMs);
+    const queues = [this.recordingQueue(session, () => readMs)];
     const onError = ({ message }: Error) =>
       world.scheduler.addTraceLine(`log ${session.name} ${message}`);
     const database = { dialect: "postgres", query } as const;
     return session.client.relay({ ...options, ...database, queues, uniqueForMs, onError });
   }
 
-  private recordSends(session: Session, queue: Queue, readMs: () => number): void {
-    const addRows = queue.addRows.bind(queue);
-    queue.addRows = async (jobs, sending) => {
-      if (jobs.length === 0) return await addRows(jobs, sending);
-      const { value, error } = await session.send(QUEUE, "library", (call) => {
-        const rows = this.table.rows.filter(({ id }) => jobs.some((job) => job.id!.endsWith(id)));
-        for (const { sends } of rows) sends.push({ call, readMs: readMs() });
-        return addRows(jobs, sending);
-      });
-      if (error !== undefined) throw error;
-      return value!;
-    };
+  private recordingQueue(session: Session, readMs: () => number): Queue {
+    const { table } = this;
+    class RecordingQueue extends Queue {
+      override async addRows(...[jobs, sending]: Parameters<Queue["addRows"]>) {
+        if (jobs.length === 0) return await super.addRows(jobs, sending);
+        const { value, error } = await session.send(QUEUE, "library", (call) => {
+          const rows = table.rows.filter(({ id }) => jobs.some((job) => job.id!.endsWith(id)));
+          for (const { sends } of rows) sends.push({ call, readMs: readMs() });
+          return super.addRows(jobs, sending);
+        });
+        if (error !== undefined) throw error;
+        return value!;
+      }
+    }
+    return new RecordingQueue(session.client, QUEUE, {});
   }
 
   private excuseForRepetition({ sends, sending }: Row): ExcuseName | null {
