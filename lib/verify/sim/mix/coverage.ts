@@ -15,13 +15,13 @@ export interface Reach {
   readonly actions: readonly string[];
   /** The rare branches of the servers (`lib/base/marks.ts`). */
   readonly marks: readonly string[];
-  /** The number of times that each excuse of `excuses.ts` was needed. */
+  /** The number of times that each excuse of `excuses.ts` has relaxed a check. */
   readonly excuses: Readonly<Record<string, number>>;
 }
 
 export class Coverage {
   private readonly pairs = new Counts();
-  /** The number of runs that needed each excuse. */
+  /** The number of runs that used each excuse. */
   readonly excuses = new Counts();
 
   private readonly marks = new Set<string>();

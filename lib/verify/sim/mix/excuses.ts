@@ -215,6 +215,68 @@ export const EXCUSES = {
     page: "operations/after-a-restore.md",
     sentence: "Everything that was written after the backup is missing afterwards.",
   },
+  late_setting: {
+    page: "guarantees.md",
+    sentence: "A setting or a schedule that you have since changed can return.",
+  },
+  late_drain: {
+    page: "guarantees.md",
+    sentence: "A drain can begin again after you have cancelled it.",
+  },
+  late_job_command: {
+    page: "guarantees.md",
+    sentence: "A call that selects jobs by an id or a filter can reach a job that was added " +
+      "later.",
+  },
+  refused_manager_change: {
+    page: "guarantees.md",
+    sentence: "If a manager loses its disk during a change of the managers, a retry can be " +
+      "refused although the change has happened.",
+  },
+  late_tick: {
+    page: "jobs/schedules.md",
+    sentence: "A tick that is being sent during a change or a deletion may still arrive.",
+  },
+  missed_ticks: {
+    page: "jobs/schedules.md",
+    sentence: "Ticks are missed only while the cluster is unavailable.",
+  },
+  dropped_log_lines: {
+    page: "jobs/history.md",
+    sentence: "Those that cannot be stored are dropped with a warning.",
+  },
+  history_gap: {
+    page: "jobs/history.md",
+    sentence: "If it cannot store the entries of some jobs, it records a **gap**",
+  },
+  dropped_details: {
+    page: "reference/limits.md",
+    sentence: "The oldest are dropped, and their entries say so.",
+  },
+  partial_filter: {
+    page: "jobs/queue-details.md",
+    sentence: "**[A filter](managing.md#select-jobs) is not atomic.**",
+  },
+  low_count: {
+    page: "jobs/queue-details.md",
+    sentence: "If a server fails during the command, the reported number can be too low.",
+  },
+  rate_after_failover: {
+    page: "jobs/rate-limits.md",
+    sentence: "around a failover can have up to twice the limit",
+  },
+  repeated_job: {
+    page: "guarantees.md",
+    sentence: "A job can run twice, for example if its worker dies after the work",
+  },
+  moved_key: {
+    page: "guarantees.md",
+    sentence: "Adding partitions can move a key to another one.",
+  },
+  login_attempts: {
+    page: "reference/errors.md",
+    sentence: "Too many wrong passwords have come from your IP address.",
+  },
 } as const satisfies Readonly<Record<string, Excuse>>;
 
 export type ExcuseName = keyof typeof EXCUSES;

@@ -12,6 +12,7 @@ import type { LostRange } from "../../../queue/protocol/topics/epoch_offsets.ts"
 import type { Permission } from "../../../queue/protocol/users.ts";
 import type { ExcuseName } from "./excuses.ts";
 import type { FrontEnd } from "./plan.ts";
+import type { Judge } from "./judge.ts";
 
 export interface CallDescription {
   /** The operation, such as `delete_topic`. The same operation has one kind in all front ends. */
@@ -111,12 +112,13 @@ export class History {
   }
 
   /** Returns those writes of one setting whose values it may still have had at `atMs` or later. */
-  currentAmong(writes: readonly Call[], atMs: number): Call[] {
+  currentAmong(writes: readonly Call[], atMs: number, judge: Judge): Call[] {
     const done = writes.filter(({ outcome, endMs }) => outcome === "done" && endMs < atMs);
     const replacedMs = Math.max(...done.map(({ startMs }) => startMs));
     // A request that the library has repeated may still be on its way while a fault lasts.
     return writes.filter(({ startMs, effectUntilMs }) =>
-      effectUntilMs >= replacedMs || this.periodsBetween(null, startMs, effectUntilMs).length > 0
+      effectUntilMs >= replacedMs ||
+      judge.accepts(this.periodsBetween(null, startMs, effectUntilMs).length > 0 && "late_setting")
     );
   }
 

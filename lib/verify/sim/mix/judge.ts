@@ -30,6 +30,15 @@ export class Judge {
     else this.excuse(excuse);
   }
 
+  /**
+   * Counts an excuse if there is one, and returns whether there is. It belongs last in a condition,
+   * so that it counts only where the strict rule does not suffice.
+   */
+  accepts(excuse: ExcuseName | false | null | undefined): boolean {
+    if (excuse) this.excuse(excuse);
+    return Boolean(excuse);
+  }
+
   excuse(name: ExcuseName): void {
     this.excuses.add(name);
   }

@@ -225,7 +225,8 @@ export class MessageLedger {
     const numberOf = ({ id }: Message) => Number(id.slice(1));
     for (const message of messages.values()) {
       if (message?.topic !== topic || message.sender === null) continue;
-      if (message.call.outcome !== "done" || this.excuseForRepetition(message) !== null) continue;
+      if (message.call.outcome !== "done") continue;
+      if (this.world.judge.accepts(this.excuseForRepetition(message))) continue;
       const earlier = latest.get(message.sender) ?? message;
       this.world.judge.require(
         numberOf(earlier) <= numberOf(message),
@@ -253,7 +254,9 @@ export class MessageLedger {
       return excuse === "retention" && isBehindStart ? null : excuse;
     };
     const isReplaced = () =>
-      this.successorsOf(message).some((other) => stored.has(other) || excuseOf(other) !== null);
+      this.successorsOf(message).some((other) =>
+        stored.has(other) || this.world.judge.accepts(excuseOf(other))
+      );
     return excuseOf(message) ?? (isReplaced() ? "retention" : null);
   }
 

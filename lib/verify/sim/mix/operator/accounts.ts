@@ -41,11 +41,16 @@ function drawChange(random: Prng, setting: Setting): AccountChange {
 }
 
 /** Returns whether the commands of this module explain an error of a user. */
-export function isAccessError({ history, nowMs }: MixWorld, user: string, code: string): boolean {
+export function isAccessError(
+  { history, judge, nowMs }: MixWorld,
+  user: string,
+  code: string,
+): boolean {
   if (code !== "too_many_attempts") return code === "unauthorized" || code === "not_authorized";
   // Programs use up the allowed attempts with a password that the operator has just changed.
-  return history.periodsBetween(["account"], nowMs - 2 * limits.loginAttemptMs, nowMs)
+  const hasChanged = history.periodsBetween(["account"], nowMs - 2 * limits.loginAttemptMs, nowMs)
     .some(({ subject }) => subject === user);
+  return judge.accepts(hasChanged && "login_attempts");
 }
 
 /** Repeats a command with one request id until the managers have acknowledged it. */

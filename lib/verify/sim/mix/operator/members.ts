@@ -84,7 +84,7 @@ const retire = sharedAction({
 
 /** Repeats a change of the managers until it has happened. `onAccepted` follows each response. */
 async function changeManagers(
-  { operator }: MixWorld,
+  { operator, judge }: MixWorld,
   change: MemberChange,
   onAccepted: () => void = () => {},
 ): Promise<void> {
@@ -106,7 +106,11 @@ async function changeManagers(
     if (status === null) continue;
     managers.update(status.managers);
     const role = status.managers.find(({ id }) => id === name)?.role;
-    if (action === "remove" ? role === undefined : role === "leader" || role === "follower") return;
+    const hasHappened = action === "remove"
+      ? role === undefined
+      : role === "leader" || role === "follower";
+    if (hasHappened && outcome === "refused") judge.excuse("refused_manager_change");
+    if (hasHappened) return;
   }
 }
 

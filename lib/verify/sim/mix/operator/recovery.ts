@@ -77,11 +77,14 @@ async function readAcrossGap(world: MixWorld, { stopped }: Recovery): Promise<vo
     for (let reads = 0; reader.offset < end && reads < 3; reads += 1) await reader.next();
   });
   const { untilDone, compact } = plan.topics.find(({ name }) => name === topic)!;
-  const mayDelete = untilDone || compact || messages.mayHaveExpired(topic, 0) ||
-    history.calls.some(({ kind, subject }) => subject === topic && /delete|purge/.test(kind)) ||
-    history.losses.some(({ excuse }) => excuse === "restore");
+  const mayDelete = untilDone || compact || messages.mayHaveExpired(topic, 0);
+  const isDeleted = history.calls.some(({ kind, subject }) =>
+    subject === topic && /delete|purge/.test(kind)
+  );
+  const restore = history.losses.find(({ excuse }) => excuse === "restore");
+  const excuse = mayDelete ? "retention" : isDeleted ? "deleted_records" : restore?.excuse;
   judge.require(
-    error?.code !== "offset_out_of_range" || mayDelete,
+    error?.code !== "offset_out_of_range" || judge.accepts(excuse),
     "A reader continues behind the gap of an unclean recovery",
     () => error!.message,
   );

@@ -100,7 +100,10 @@ export class Shop {
         () => `${id} was at ${address}, and adding it again gave ${again}`,
       );
     }
-    while (!this.saved.every(({ id }) => this.ran.has(id)) && this.lostGroups() === null) {
+    while (
+      !this.saved.every(({ id }) => this.ran.has(id)) &&
+      !this.world.judge.accepts(this.lostGroups())
+    ) {
       await this.world.sleep(POLL_MS);
     }
   }

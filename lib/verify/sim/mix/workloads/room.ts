@@ -91,7 +91,10 @@ class Room implements RunningWorkload {
     const { world } = this;
     if (!await awaitIntactCluster(world)) return false;
     // A delayed drain can take effect after its cancellation, and would make a further one illegal.
-    if (world.deployment.metadata?.draining.size !== 0) return false;
+    const { metadata } = world.deployment;
+    if (metadata === null || world.judge.accepts(metadata.draining.size > 0 && "late_drain")) {
+      return false;
+    }
     world.updateClients();
     const brokers = world.memberBrokers;
     const leaving = cause === "raise" ? null : brokers[number % brokers.length];

@@ -22,7 +22,7 @@ export function startWorker(world: MixWorld, name: string, user: string, start: 
       const { code, message } = toTrilogError(thrown);
       // A topic stays missing after its loss, until the operator creates it.
       const loss = world.history.lossSince(code === "no_such_topic" ? 0 : startMs);
-      const isExplained = loss !== null || isAccessError(world, user, code);
+      const isExplained = isAccessError(world, user, code) || world.judge.accepts(loss?.excuse);
       world.judge.require(isExplained, "A worker outlasts every fault", () => message);
       crash();
     });

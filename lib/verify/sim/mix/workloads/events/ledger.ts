@@ -64,7 +64,7 @@ export class SubscriptionLedger {
     for (const event of messages.sentTo(EVENT)) {
       const count = this.completions.get(event) ?? 0;
       judge.require(
-        count <= 1 || !isQuiet,
+        count <= 1 || judge.accepts(!isQuiet && "repeated_job"),
         "Without faults, a subscription completes an event once",
         () => `${group} has completed ${event.id} ${count} times`,
       );
@@ -87,7 +87,8 @@ export class SubscriptionLedger {
     // The cancellation of many jobs can be refused after it has changed some.
     const isCancelled = history.calls.some(({ kind, subject, details, endMs, outcome }) =>
       kind === "cancel_event" && subject === group && (details!.id ?? id) === id &&
-      (outcome === "unknown" || endMs >= call.startMs)
+      (outcome === "unknown" || endMs >= call.startMs) &&
+      (outcome !== "refused" || this.world.judge.accepts("partial_filter"))
     );
     return call.outcome === "done" && !isCancelled &&
       this.creations.some(({ startMs, endMs, event }) =>

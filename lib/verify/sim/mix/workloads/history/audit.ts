@@ -48,7 +48,11 @@ export class HistoryAudit {
     auditReruns(this.world, this.entries.values());
     for (const { reason, fromMs, toMs } of this.gaps) {
       const evidence = () => `${HISTORY} has a gap from ${fromMs} to ${toMs}, called ${reason}`;
-      judge.require(this.hasCause(reason), "A history has no gap without its cause", evidence);
+      judge.requireExcuse(
+        this.hasCause(reason) ? "history_gap" : null,
+        "A history has no gap without its cause",
+        evidence,
+      );
     }
   }
 
@@ -82,7 +86,7 @@ export class HistoryAudit {
       .filter(({ address }) => address?.partition === partition && address.offset === offset);
     if (input === "missing") {
       const mayBeGone = (message: Message) =>
-        messages.excuseForLoss(message) !== null || this.mayHaveGoneBack(message);
+        this.world.judge.accepts(messages.excuseForLoss(message)) || this.mayHaveGoneBack(message);
       const isExcused = summary.count > 1 || atAddress.length === 0 || atAddress.some(mayBeGone);
       return isExcused ? null : "has no input, although nothing may have deleted it";
     }
@@ -100,7 +104,8 @@ export class HistoryAudit {
   /** A group that returns to an earlier state copies jobs again whose messages it had released. */
   private mayHaveGoneBack({ call: { startMs } }: Message): boolean {
     const partition = coordinatorPartitionOf(QUEUE);
-    return this.world.history.lossOf(COORDINATOR_TOPIC, partition, [startMs, Infinity]) !== null;
+    const { history, judge } = this.world;
+    return judge.accepts(history.lossOf(COORDINATOR_TOPIC, partition, [startMs, Infinity])?.excuse);
   }
 
   private problemOfDetails({ summary, details }: HistoryEntry): string | null {
@@ -109,7 +114,9 @@ export class HistoryAudit {
       const isExcused = isDisturbed ||
         history.periodsBetween(["hold", "reset", "crash"], 0, Infinity).length > 0 ||
         memory !== undefined || limits?.failuresBytes !== undefined;
-      return isExcused ? null : `has ${summary.details} details without any fault`;
+      return this.world.judge.accepts(isExcused && "dropped_details")
+        ? null
+        : `has ${summary.details} details without any fault`;
     }
     if (summary.state !== "done") return null;
     const id = JSON.parse(details.result ?? "null");

@@ -127,7 +127,10 @@ export class Attempts {
     // The server that these clients use may itself lose a response, and cannot disown its jobs.
     const hasIdentity = kind === "library" || kind === "http";
     const isDisturbed = !hasIdentity && this.ledger.faultsBetween(sentMs, resolvedMs).length > 0;
-    return Math.max(leases, Number(isDisturbed));
+    return Math.max(
+      leases,
+      Number(this.ledger.world.judge.accepts(isDisturbed && "unreported_attempt")),
+    );
   }
 
   /** Returns the last time at which a poll may have leased a job. A fault may delay its request. */

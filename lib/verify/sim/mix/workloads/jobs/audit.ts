@@ -198,15 +198,17 @@ class JobAudit {
       ? 1 + ledger.commandsFor(job, "retry_job", "dead").length
       : 0;
     const spent = attempts.spentBy(job, nowMs);
-    const mayLack = !isListed || this.lostLetter(job) !== null ||
+    const mayBeLost = () => ledger.world.judge.accepts(this.lostLetter(job));
+    const mayLack = !isListed ||
       ledger.valuesOf("deadLetters", job.message.call.startMs).includes(null);
     const copies = letters.length - deaths;
     const isRepeated = deaths > 0 && copies > 0 && copies <= this.longStops(job);
     if (isRepeated) ledger.world.judge.excuse("late_letter");
     ledger.require(
       [job],
-      (letters.length > 0 || mayLack) && letters.every(({ tries }) => tries <= spent) &&
-        (copies <= 0 || isRepeated || (deaths > 0 && this.lostLetter(job) !== null)),
+      (letters.length > 0 || mayLack || mayBeLost()) &&
+        letters.every(({ tries }) => tries <= spent) &&
+        (copies <= 0 || isRepeated || (deaths > 0 && mayBeLost())),
       "Each death of a job has one dead letter",
       () => `has the letters of attempts [${letters.map(({ tries }) => tries)}]`,
     );
@@ -217,14 +219,16 @@ class JobAudit {
     const { jobs, world: { messages, plan } } = ledger;
     const { topic } = ledger.settings;
     if (plan.topics.some(({ name, isShared }) => name === topic && isShared)) return;
-    if (messages.sentTo(topic).some((message) => ledger.excuseOf(message) !== null)) return;
     const reported = jobs.filter((job) => job.deliveries.some(({ outcome }) => outcome === "done"));
     const certain = reported.filter((job) =>
       !this.deliveries.mayBeCancelled(job, Infinity) &&
       job.deliveries.some((one) => one.outcome === "done" && this.attempts.isInTime(one))
     );
     ledger.world.judge.require(
-      completed >= certain.length && completed <= reported.length,
+      (completed >= certain.length && completed <= reported.length) ||
+        messages.sentTo(topic).some((message) =>
+          ledger.world.judge.accepts(ledger.excuseOf(message))
+        ),
       "The count of completed jobs is that of the workers",
       () => `it is ${completed}, and workers completed ${certain.length} to ${reported.length}`,
     );

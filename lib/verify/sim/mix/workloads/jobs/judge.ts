@@ -59,7 +59,7 @@ export class DeliveryJudge {
   mayHaveExpired({ plan, message: { call } }: Job, atMs: number): boolean {
     if (plan?.expiresInMs === undefined) return false;
     return call.startMs + (plan.delayMs ?? 0) + plan.expiresInMs - TOLERANCE_MS <= atMs ||
-      this.hasDoubtfulTime(call.startMs, atMs);
+      this.ledger.world.judge.accepts(this.hasDoubtfulTime(call.startMs, atMs) && "wrong_clocks");
   }
 
   /** A minority of wrong clocks changes nothing only while the other servers hear each other. */
@@ -82,7 +82,7 @@ export class DeliveryJudge {
       "A job loses no attempt unless its handler was called or it may have crashed its worker",
       () => `reached ${poll.session.name} as attempt ${attempt}, after at most ${spent} failures`,
     );
-    const retries = ledger.groupLosses().length > 0
+    const retries = ledger.world.judge.accepts(ledger.groupLosses().at(0)?.excuse)
       ? Infinity
       : Math.max(...ledger.valuesOf("retries", job.message.call.startMs, receivedMs));
     // A job whose worker dies may be spared once, and an early delivery may never be recorded.
@@ -143,9 +143,10 @@ export class DeliveryJudge {
     const { outcome, startMs, endMs } = call;
     const hasSkippedRunning = warnings.some((text) => text.endsWith(" is ordered"));
     if (hasSkippedRunning) ledger.world.judge.excuse("running_in_order");
+    const mayBePartial = ledger.world.plan.cluster.limits?.tableSpans !== undefined ||
+      ledger.faultsBetween(startMs, endMs).length > 0;
     return key !== undefined && state === undefined && outcome === "done" && !hasSkippedRunning &&
-      ledger.world.plan.cluster.limits?.tableSpans === undefined &&
-      ledger.faultsBetween(startMs, endMs).length === 0;
+      !ledger.world.judge.accepts(mayBePartial && "partial_filter");
   }
 
   /** Compares a delivery with the previous one of its job. */
@@ -198,14 +199,15 @@ export class DeliveryJudge {
     const first = rate === null ? undefined : this.current[at - rate.limit];
     if (rate === null || first === undefined) return;
     const fromMs = this.attempts.requestedMs(first);
+    if (ledger.valuesOf("rate", fromMs, receivedMs).some((other) => other !== rate)) return;
     // A fault may hold a response back, and a new coordinator does not know the earlier starts.
-    const isSteady = ledger.valuesOf("rate", fromMs, receivedMs).every((other) => other === rate) &&
-      ledger.world.history.periodsBetween(null, fromMs, receivedMs).length === 0 &&
+    const isSteady = ledger.world.history.periodsBetween(null, fromMs, receivedMs).length === 0 &&
       ledger.failoversBetween(fromMs, receivedMs) === 0 &&
       ledger.world.plan.cluster.links.loss === 0;
     ledger.require(
       [job],
-      !isSteady || receivedMs - first.receivedMs > rate.periodMs - TOLERANCE_MS,
+      receivedMs - first.receivedMs > rate.periodMs - TOLERANCE_MS ||
+        ledger.world.judge.accepts(!isSteady && "rate_after_failover"),
       "A group starts no more jobs than its rate allows",
       () => `started ${receivedMs - first.receivedMs} ms after ${first.job.message.id}`,
     );

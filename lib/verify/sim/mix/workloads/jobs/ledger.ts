@@ -218,8 +218,11 @@ export class JobLedger {
     const changes = this.changes.filter(({ details, outcome, startMs }) =>
       name in details! && outcome !== "refused" && startMs <= toMs
     );
-    const isLost = this.groupLosses().some(({ cause }) => cause.startMs <= toMs);
-    const current = isLost ? changes : this.world.history.currentAmong(changes, fromMs);
+    const loss = this.groupLosses().find(({ cause }) => cause.startMs <= toMs);
+    const isLost = this.world.judge.accepts(loss?.excuse);
+    const current = isLost
+      ? changes
+      : this.world.history.currentAmong(changes, fromMs, this.world.judge);
     const values = [
       ...current.map(({ details }) => details![name]),
       // The worker of a queue applies its settings again whenever it starts.
@@ -271,8 +274,6 @@ export class JobLedger {
   ): Command[] {
     return this.commands.filter(({ call, selection }) => {
       if (call.kind !== kind) return false;
-      const isDisturbed = this.faultsBetween(call.startMs, call.effectUntilMs).length > 0;
-      if (call.effectUntilMs < message.call.startMs && !isDisturbed) return false;
       if (selection.address === undefined && selection.id === undefined) {
         if (selection.key !== undefined && selection.key !== message.key) return false;
         return (selection.state ?? state) === (state ?? selection.state);
@@ -280,16 +281,22 @@ export class JobLedger {
       const isNamed = selection.address === address ||
         selection.id !== undefined && selection.id === plan?.id;
       return isNamed && this.mayHaveChangedJob(call);
-    });
+    }).filter(({ call: { startMs, effectUntilMs } }) =>
+      effectUntilMs >= message.call.startMs ||
+      this.world.judge.accepts(
+        this.faultsBetween(startMs, effectUntilMs).length > 0 && "late_job_command",
+      )
+    );
   }
 
   private mayHaveChangedJob({ outcome, value, error, startMs, endMs }: Call<number>): boolean {
     if (outcome === "refused") return error!.message.includes("which is now finished");
     if (outcome === "unknown" || value! > 0) return true;
     // The repetition of a request whose response was lost finds the job changed already.
-    return this.faultsBetween(startMs, endMs).some(({ kind, fromMs }) =>
+    const mayBeRepeated = this.faultsBetween(startMs, endMs).some(({ kind, fromMs }) =>
       fromMs >= startMs || !["crash", "power", "restart"].includes(kind)
     );
+    return this.world.judge.accepts(mayBeRepeated && "low_count");
   }
 }
 

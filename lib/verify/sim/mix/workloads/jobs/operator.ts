@@ -107,7 +107,9 @@ export class JobOperator {
         const sinceMs = job.message.call.startMs - JUMP_FOLLOWED_AFTER_MS;
         const isHeld = job.plan.expiresInMs !== undefined &&
           history.periodsBetween(["sleep"], sinceMs, nowMs).length > 0;
-        if (isHeld) return this.act("cancel", { address }, "library");
+        if (ledger.world.judge.accepts(isHeld && "postponed_expiry")) {
+          return this.act("cancel", { address }, "library");
+        }
         const isLong = state === "delayed" && job.plan.delayMs === HOUR_MS;
         return isLong ? this.act("retry", { address }, "library") : null;
       }));

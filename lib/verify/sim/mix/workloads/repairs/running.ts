@@ -234,7 +234,7 @@ export class RunningRepairs implements RunningWorkload {
     for (this.isAssisting = true; this.isAssisting; await world.sleep(POLL_MS)) {
       if (this.pending().length === 0) continue;
       await this.repair(world.operator);
-      if (this.excuse === null || this.isProbing) continue;
+      if (this.isProbing || !this.world.judge.accepts(this.excuse)) continue;
       for (const state of ["suspended", "dead"] as const) {
         await this.queueOf(world.operator, PURCHASES).cancel({ state }).catch(
           ignoreBecause("faults make requests fail"),

@@ -93,7 +93,7 @@ export class TimeJudge {
       const { outcome, startMs } = message.call;
       // An outage adds its length to the delays of waiting jobs after a clock was ahead.
       return outcome === "done" && delayMs < HOUR_MS && startMs + expiresInMs > nowMs &&
-        messages.excuseForLoss(message) === null && this.excuseOfClocks(startMs) === null;
+        !judge.accepts(messages.excuseForLoss(message) ?? this.excuseOfClocks(startMs));
     });
     const missing = [
       ...jobs.map(([{ id }, timing]) => `job ${id} with ${JSON.stringify(timing)} has not run`),
@@ -164,10 +164,11 @@ export class TimeJudge {
         this.require(!seen.has(dateMs), promise, () => `${name} repeats the tick ${dateMs}`);
         seen.add(dateMs);
         const atMs = dateMs - clocks.dateAt(0);
-        // A tick that is being sent during a change may still arrive.
-        const isScheduled = this.definitionsOf(name, atMs - TOLERANCE_MS, Infinity)
-          .some((one) => one !== null && dateMs % one.everyMs === 0);
-        if (isScheduled) continue;
+        const isScheduled = (sinceMs: number) =>
+          this.definitionsOf(name, sinceMs, Infinity)
+            .some((one) => one !== null && dateMs % one.everyMs === 0);
+        if (isScheduled(atMs)) continue;
+        if (judge.accepts(isScheduled(atMs - TOLERANCE_MS) && "late_tick")) continue;
         judge.requireExcuse(
           this.excuseOfLosses() ?? this.excuseOfClocks(0) ?? this.excuseOfSleep(),
           "A schedule ticks only as its definition says",
@@ -183,12 +184,13 @@ export class TimeJudge {
 
   /** Checks the ticks from one call that set a schedule until the next change. */
   private auditMissedTicks(call: Call, ticks: readonly Tick[], untilMs: number): void {
-    const { history, clocks, messages, plan } = this.world;
+    const { history, clocks, judge, messages, plan } = this.world;
     const { name, definition } = call.details as { name: string; definition: Definition };
     const { everyMs, missed } = definition;
-    if (messages.mayHaveExpired(this.topic, call.startMs) || this.excuseOfClocks(0)) return;
-    const isKept = missed === "all" && plan.cluster.limits?.missedTicks === undefined &&
-      this.excuseOfSleep() === null;
+    const excuse = messages.mayHaveExpired(this.topic, call.startMs)
+      ? "retention"
+      : this.excuseOfClocks(0);
+    const isKept = missed === "all" && plan.cluster.limits?.missedTicks === undefined;
     const sent = new Set(ticks.filter((tick) => tick.name === name).map(({ dateMs }) => dateMs));
     const lastMs = Math.min(untilMs, call.endMs + 60_000) - 2 * TOLERANCE_MS;
     const firstMs = Math.ceil(clocks.dateAt(call.endMs + TOLERANCE_MS) / everyMs) * everyMs;
@@ -199,11 +201,12 @@ export class TimeJudge {
           plan.cluster.brokers > 1 ||
         history.faultsBetween(atMs - RECOVERY_MS, atMs + TOLERANCE_MS).length > 0 ||
         history.periodsBetween(["sleep"], atMs - 2 * JUMP_FOLLOWED_AFTER_MS, atMs).length > 0;
-      if (sent.has(dateMs) || (isDisturbed && !isKept)) continue;
+      if (sent.has(dateMs)) continue;
       const untilChangeMs = isDisturbed ? untilMs : atMs + TOLERANCE_MS;
       const isSame = (one: Definition | null) => one?.everyMs === everyMs && one.missed === missed;
+      if (!this.definitionsOf(name, call.endMs + 1, untilChangeMs).every(isSame)) continue;
       this.require(
-        !this.definitionsOf(name, call.endMs + 1, untilChangeMs).every(isSame),
+        judge.accepts(excuse ?? (isDisturbed && (isKept ? this.excuseOfSleep() : "missed_ticks"))),
         "Ticks are missed only while the cluster is unavailable",
         () => `${name}, with ${missed} missed ticks, has none at ${atMs} ms`,
       );
@@ -215,7 +218,7 @@ export class TimeJudge {
     const { history } = this.world;
     const calls = history.possibleCalls(["set_schedule", "delete_schedule"], this.topic, 0, toMs)
       .filter(({ details }) => details!.name === name);
-    const current = history.currentAmong(calls, fromMs);
+    const current = history.currentAmong(calls, fromMs, this.world.judge);
     const isSet = calls.some(({ outcome, endMs }) => outcome === "done" && endMs < fromMs);
     return [
       ...isSet ? [] : [null],

@@ -2,6 +2,7 @@
 
 import type { Call, History } from "../../history.ts";
 import type { Attributes } from "./records.ts";
+import type { MixWorld } from "../../world.ts";
 
 /**
  * The time within which every server follows a change, which the manual calls "within moments". A
@@ -43,7 +44,7 @@ export function writesOf(history: History, queue: string, attribute: keyof Attri
  * the earlier ones even if its call has failed, as it does when the coordinator is cut off.
  */
 export function valuesOf(
-  history: History,
+  { history, judge }: MixWorld,
   queue: string,
   attribute: keyof Attributes,
   storedMs: ReadonlyMap<number, number> = new Map(),
@@ -59,11 +60,13 @@ export function valuesOf(
     changes.push({ startMs, appliedMs });
   }
   // A restore or a recovery may bring back any earlier value.
-  const isRewound = history.losses.some(({ excuse }) => excuse !== "deleted_topic");
+  const rewind = history.losses.find(({ excuse }) => excuse !== "deleted_topic");
   return writes.map((write) => {
     const endsMs = changes.filter(({ startMs }) => startMs > write.effectUntilMs)
       .map(({ appliedMs }) => appliedMs);
-    const toMs = isRewound ? Infinity : Math.min(...endsMs);
+    const toMs = endsMs.length > 0 && judge.accepts(rewind?.excuse)
+      ? Infinity
+      : Math.min(...endsMs);
     return { value: write.details![attribute] as number, fromMs: write.startMs, toMs };
   });
 }

@@ -30,7 +30,7 @@ export class SqsJudge {
   undelivered(): Message[] {
     return this.records.sent.map(({ message }) => message).filter((message) =>
       message.call.outcome === "done" && !this.mayBeDeleted(message, Infinity) &&
-      this.excuseForAbsence(message, this.world.nowMs) === null
+      !this.world.judge.accepts(this.excuseForAbsence(message, this.world.nowMs))
     );
   }
 
@@ -105,7 +105,7 @@ export class SqsJudge {
   private checkReceiveCount(delivery: Delivery, ofCopy: readonly Delivery[]): void {
     const { world: { judge, history }, settings: { queue, deadLetters } } = this;
     const { receiveCount, receive: { startMs, endMs } } = delivery;
-    if (delivery.queue !== queue || this.mayHaveMoved(endMs)) return;
+    if (delivery.queue !== queue || judge.accepts(this.mayHaveMoved(endMs) && "sqs_move")) return;
     const counted = () =>
       `${nameOf(delivery)} has the receive count ${receiveCount} at ${endMs} ms`;
     if (receiveCount > this.possibleReceives(delivery.message, ofCopy, endMs)) {
@@ -115,33 +115,35 @@ export class SqsJudge {
         counted,
       );
     }
-    const isIntact = (name: string) => history.lossOf(name, null, [0, endMs], endMs) === null;
-    const limits = valuesBetween(valuesOf(history, queue, "maxReceiveCount"), startMs, endMs);
+    const mayBeLost = (name: string) =>
+      judge.accepts(history.lossOf(name, null, [0, endMs], endMs)?.excuse);
+    const limits = valuesBetween(valuesOf(this.world, queue, "maxReceiveCount"), startMs, endMs);
     judge.require(
       limits.some((limit) => limit === 0 || receiveCount <= limit) ||
-        ![queue, deadLetters, COORDINATOR_TOPIC].every(isIntact),
+        [queue, deadLetters, COORDINATOR_TOPIC].some(mayBeLost),
       "A message is received at most as often as its redrive policy allows",
       () => `${counted()}, but the limit is ${limits.join(" or ")}`,
     );
   }
 
   private checkDeadLetter(message: Message, deliveries: readonly Delivery[]): void {
-    const { world: { judge, history }, settings: { queue, deadLetters } } = this;
+    const { world: { judge }, settings: { queue, deadLetters } } = this;
     const letter = deliveries.find((delivery) => delivery.queue === deadLetters);
     if (letter === undefined || message.topic !== queue) return;
     const seenMs = letter.receive.endMs;
-    if (this.mayHaveMoved(seenMs)) return;
+    if (judge.accepts(this.mayHaveMoved(seenMs) && "sqs_move")) return;
     const before = deliveries.filter((one) => one.queue === queue && one.id === letter.id);
-    const possible = this.excuseForLostReceive(message, seenMs) === null
-      ? this.possibleReceives(message, before, seenMs)
-      : Infinity;
-    const receives = Math.min(letter.receiveCount - 1, possible);
+    const possible = this.possibleReceives(message, before, seenMs);
+    const counted = letter.receiveCount - 1;
+    const isCredible = counted <= possible ||
+      judge.accepts(this.excuseForLostReceive(message, seenMs));
+    const receives = isCredible ? counted : possible;
     // Only a visible message can become a dead letter.
     const sinceMs = Math.max(
       message.call.startMs,
       ...before.flatMap((one) => [one.receive.startMs, hiddenUntilMs(one, seenMs)]),
     );
-    const policies = valuesOf(history, queue, "maxReceiveCount");
+    const policies = valuesOf(this.world, queue, "maxReceiveCount");
     const limits = valuesBetween(policies, Math.min(sinceMs, seenMs), seenMs);
     if (limits.some((limit) => limit > 0 && receives >= limit)) return;
     judge.requireExcuse(
@@ -174,10 +176,10 @@ export class SqsJudge {
   private checkOrder(): void {
     const { world: { judge, history }, settings: { queue }, records } = this;
     const sent = records.sent.map(({ message }) => message).filter(({ topic }) => topic === queue);
-    if (history.possibleCalls(["add_partition"], queue).length > 0) return;
+    const hasGrown = history.possibleCalls(["add_partition"], queue).length > 0;
     for (const delivery of records.deliveries.filter((one) => one.queue === queue)) {
       const { message, receive, position } = delivery;
-      if (message?.topic !== queue || this.mayHaveMoved(receive.endMs)) continue;
+      if (message?.topic !== queue) continue;
       const overtaken = sent.find((earlier) =>
         earlier.key === message.key && earlier.call.outcome === "done" &&
         earlier.call.effectUntilMs < message.call.startMs &&
@@ -185,7 +187,8 @@ export class SqsJudge {
         !this.mayHaveLeft(earlier, receive.endMs)
       );
       judge.require(
-        overtaken === undefined,
+        overtaken === undefined || judge.accepts(hasGrown && "moved_key") ||
+          judge.accepts(this.mayHaveMoved(receive.endMs) && "sqs_move"),
         "A FIFO queue keeps the order of each message group",
         () => `${nameOf(delivery)} was received at ${receive.endMs} ms, before ${overtaken!.id}`,
       );
@@ -195,12 +198,13 @@ export class SqsJudge {
   /** Returns whether a message may no longer have been in its first queue at some time. */
   private mayHaveLeft(message: Message, atMs: number): boolean {
     const { queue } = this.settings;
-    const receives = this.excuseForLostReceive(message, atMs) === null
-      ? this.possibleReceives(message, this.records.of(message), atMs)
-      : Infinity;
-    const limits = valuesBetween(valuesOf(this.world.history, queue, "maxReceiveCount"), 0, atMs);
-    return this.mayBeDeleted(message, atMs) || this.excuseForAbsence(message, atMs) !== null ||
-      limits.some((limit) => limit > 0 && receives >= limit);
+    const { judge } = this.world;
+    const receives = this.possibleReceives(message, this.records.of(message), atMs);
+    const limits = valuesBetween(valuesOf(this.world, queue, "maxReceiveCount"), 0, atMs);
+    return this.mayBeDeleted(message, atMs) ||
+      limits.some((limit) => limit > 0 && receives >= limit) ||
+      judge.accepts(this.excuseForAbsence(message, atMs)) ||
+      judge.accepts(limits.some((limit) => limit > 0) && this.excuseForLostReceive(message, atMs));
   }
 
   private mayBeDeleted(message: Message, atMs: number): boolean {
@@ -211,14 +215,16 @@ export class SqsJudge {
 
   private excuseForAbsence({ call, topic }: Message, atMs: number): ExcuseName | null {
     const { world: { history }, settings: { queue, deadLetters } } = this;
-    const mayBeLetter = valuesOf(history, queue, "maxReceiveCount").some(({ value }) => value > 0);
+    const mayBeLetter = valuesOf(this.world, queue, "maxReceiveCount").some(({ value }) =>
+      value > 0
+    );
     const isMoved = mayBeLetter || topic === deadLetters;
     for (const name of isMoved ? [queue, deadLetters] : [queue]) {
       const loss = history.lossOf(name, null, [call.startMs, isMoved ? atMs : call.effectUntilMs]);
       if (loss !== null) return loss.excuse;
       if (history.possibleCalls(["purge"], name, call.startMs, atMs).length > 0) return "sqs_purge";
       const stored = name === queue ? this.records.storedRetentions : undefined;
-      const hasExpired = valuesOf(history, name, "retentionMs", stored).some(({ value, toMs }) =>
+      const hasExpired = valuesOf(this.world, name, "retentionMs", stored).some(({ value, toMs }) =>
         value > 0 && Math.min(toMs, atMs) - call.startMs > value - TOLERANCE_MS
       );
       const hasSizeLimit = history.possibleCalls(["set_retention"], name)
@@ -272,7 +278,7 @@ export class SqsJudge {
   private excuseForReturn({ queue, receive: { endMs } }: Delivery): ExcuseName | null {
     const { world: { history }, settings } = this;
     if (this.mayHaveMoved(endMs)) return "sqs_move";
-    const limits = valuesBetween(valuesOf(history, queue, "maxReceiveCount"), 0, endMs);
+    const limits = valuesBetween(valuesOf(this.world, queue, "maxReceiveCount"), 0, endMs);
     const isStopped = limits.includes(0) ||
       history.lossOf(settings.deadLetters, null, [0, endMs], endMs) !== null;
     return isStopped && limits.some((limit) => limit > 0) ? "sqs_returned_letter" : null;

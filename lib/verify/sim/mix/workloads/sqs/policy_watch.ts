@@ -21,14 +21,15 @@ export class PolicyWatch {
   check(): void {
     const { world: { history, judge, nowMs }, queue, last: { limit: before } } = this;
     const { limit } = this.last = this.newerSample() ?? this.last;
-    // A deleted dead-letter queue suspends the policy, and other losses may restore any earlier one.
-    if (before === null || limit === null || limit === before || history.losses.length > 0) return;
+    if (before === null || limit === null || limit === before) return;
     const writes = writesOf(history, queue, "maxReceiveCount");
     const setting = (value: number) =>
       writes.filter(({ details }) => details!.maxReceiveCount === value);
     const replacedMs = setting(before)[0]?.startMs ?? 0;
+    // A deleted dead-letter queue suspends the policy, and other losses may restore any earlier one.
     judge.require(
-      setting(limit).some(({ effectUntilMs }) => effectUntilMs >= replacedMs),
+      setting(limit).some(({ effectUntilMs }) => effectUntilMs >= replacedMs) ||
+        judge.accepts(history.losses.at(0)?.excuse),
       "A replaced redrive policy never returns",
       () => `the limit of ${queue} went back from ${before} to ${limit} at ${nowMs} ms (0 is none)`,
     );

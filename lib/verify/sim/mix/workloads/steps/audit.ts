@@ -226,12 +226,15 @@ export class StepAudit {
     const unnamed = [...this.unnamed].filter((address) => address.startsWith(`${name}/`)).length;
     const total = jobs.length + Math.min(unnamed, unseen.length);
     const done = jobs.filter(({ result }) => result !== null).length;
-    const areAllKnown = history.losses.length === 0 &&
-      jobs.every((job) => ledger.excuseOf(job) === null && this.outcomes.has(job)) &&
-      (unnamed === 0 || unseen.every((job) => ledger.excuseOf(job) === null));
+    const mayBeUnknown = () =>
+      judge.accepts(history.losses.at(0)?.excuse) ||
+      [...jobs, ...unnamed === 0 ? [] : unseen].some((job) =>
+        judge.accepts(ledger.excuseOf(job))
+      ) ||
+      jobs.some((job) => !this.outcomes.has(job));
     const agrees = counts.completed === done && counts.cancelled === total - done;
     judge.require(
-      open === 0 && (agrees || !areAllKnown),
+      open === 0 && (agrees || mayBeUnknown()),
       "The counts of a queue agree with its jobs",
       () => `${done} of the ${total} jobs of ${name} are done, but ${JSON.stringify(counts)}`,
     );

@@ -141,13 +141,16 @@ export class StepLedger {
       call.kind === kind && subject === plan.queue && call.effectUntilMs >= workflow.call.startMs &&
       (details.filter !== undefined || details.job === name || details.address === address ||
         // A delayed call by id finds the child that has taken that id.
-        (details.address === undefined && details.job === (plan.id ?? name)))
+        (details.address === undefined && details.job === (plan.id ?? name) &&
+          this.world.judge.accepts("late_job_command")))
     );
   }
 
   /** Returns whether a job may have been cancelled. A filter that has failed may have had an effect. */
   mayBeCancelled(job: JobLife): boolean {
-    const isPossible = ({ outcome, details }: Call) => outcome !== "refused" || details!.filter;
+    const isPossible = ({ outcome, details }: Call) =>
+      outcome !== "refused" ||
+      this.world.judge.accepts(Boolean(details!.filter) && "partial_filter");
     return this.callsFor(job, "cancel_job").some(isPossible) || this.mayBeSuperseded(job) ||
       (job.parent !== null && (this.mayBeCancelled(job.parent) || this.mayHaveTimedOut(job)));
   }

@@ -119,7 +119,7 @@ export class QueueOperator {
   private mustEndUnaided(job: JobLife, state: "suspended" | "dead"): boolean {
     const { ledger, world } = this;
     const { parent } = job;
-    if (ledger.excuseOf(job) !== null) return false;
+    if (this.world.judge.accepts(ledger.excuseOf(job))) return false;
     if (job.isFreed) return state === "suspended";
     if (parent === null) return false;
     const cancelsDead = firstLevelOf(world.plan.cluster) >= DEAD_CHILDREN_LEVEL;
@@ -143,7 +143,8 @@ export class QueueOperator {
     const wait = timeline?.steps.findLast(({ endedAtMs }) => endedAtMs === null);
     if (timeline === null || wait === undefined) return;
     if (wait.kind === "children") {
-      const givesUp = !ledger.settings.waitsForLostChildren && ledger.excuseOf(job) !== null;
+      const givesUp = !ledger.settings.waitsForLostChildren &&
+        this.world.judge.accepts(ledger.excuseOf(job));
       return givesUp && application.cancel(job, BY_ADDRESS);
     }
     if ((wait.untilMs ?? Infinity) - wait.startedAtMs <= SHORT_WAIT_MS) return;

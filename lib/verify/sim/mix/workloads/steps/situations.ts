@@ -109,11 +109,11 @@ export const SITUATIONS = {
       // Between partitions, the timestamps of two machines decide which job is the newest.
       const hasWrongClock =
         world.history.periodsBetween(["clock", "lasting"], 0, Infinity).length > 0;
-      if (byId === undefined || !await get(child.address!) || hasWrongClock) return true;
+      if (byId === undefined || !await get(child.address!)) return true;
       const evidence = () => `is unfinished, but its id has named ${byId?.address ?? "no job"}`;
       ledger.require(
         child,
-        byId?.address === child.address,
+        byId?.address === child.address || world.judge.accepts(hasWrongClock && "wrong_clocks"),
         "An id names its newest job",
         evidence,
       );

@@ -240,10 +240,11 @@ export class WorkflowWorker {
   /** A handler creates the queue of its children again, but not the topic of its messages. */
   private mayBeMissing(message: string, calledAtMs: number): boolean {
     const isForChildren = message.includes("create the children");
-    return this.world.history.losses.some(({ topic, cause }) =>
+    const loss = this.world.history.losses.find(({ topic, cause }) =>
       cause.outcome !== "refused" &&
       (!isForChildren || topic === this.queue || cause.effectUntilMs >= calledAtMs)
     );
+    return this.world.judge.accepts(loss?.excuse);
   }
 
   /** Returns whether a refusal fits the settings of the topic that it concerns. */

@@ -159,7 +159,8 @@ class Store implements RunningWorkload {
         isForgotten = error.code === "changes_forgotten";
         if (!isForgotten && !mayFailAnyCall(error, session.user, world)) throw thrown;
         world.judge.require(
-          !isForgotten || lossOfKeys(world.history, [watch.list.startMs, Infinity]) !== null,
+          !isForgotten ||
+            world.judge.accepts(lossOfKeys(world.history, [watch.list.startMs, Infinity])?.excuse),
           "A watch continues unless the store has lost its changes",
           () => error.message,
         );

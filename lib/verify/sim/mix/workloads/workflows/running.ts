@@ -156,7 +156,7 @@ export class RunningWorkflows implements RunningWorkload {
 
   /** Jobs with one id get one rerun, and the others stay dead. Only a forgotten id allows such twins. */
   private hasExcusedTwin(order: Order): boolean {
-    return this.excuseForTwins(order) !== null &&
+    return this.world.judge.accepts(this.excuseForTwins(order)) &&
       this.orders.some((other) => other !== order && other.id === order.id && other.isStarted);
   }
 
@@ -225,7 +225,7 @@ export class RunningWorkflows implements RunningWorkload {
     for (this.isAssisting = true; this.isAssisting; await world.sleep(POLL_MS)) {
       if (this.pending().length === 0) continue;
       await this.rerunDead(world.operator);
-      if (this.excuse === null) continue;
+      if (!this.world.judge.accepts(this.excuse)) continue;
       const { operator } = world;
       await operator.call(
         { kind: "cancel_checkouts", subject: CHECKOUTS },

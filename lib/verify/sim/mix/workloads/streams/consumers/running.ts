@@ -160,7 +160,7 @@ export class Consumers implements RunningWorkload {
       0,
       ...rewinds.filter(({ targets, call }) =>
         (targets?.some((one) => one.partition === partition && one.offset <= offset) ?? true) &&
-        world.history.lossSince(call.startMs, isUndone) === null
+        !judge.accepts(world.history.lossSince(call.startMs, isUndone)?.excuse)
       ).map(({ call }) => call.startMs),
     );
     if (this.deliveries.lastTimeOf(group, partition, offset, body) >= sinceMs) return false;

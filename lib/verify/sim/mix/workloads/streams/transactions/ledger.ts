@@ -221,7 +221,9 @@ export class TransactionLedger {
       const end = ends.get(offsetKey) ?? 0;
       this.requireOfOffsets(
         from === null || from === end ||
-          (from > end && (mayBeHidden(offsetKey, from) || messages.mayHaveExpired(INPUT, 0))),
+          (from > end &&
+            (mayBeHidden(offsetKey, from) ||
+              this.world.judge.accepts(messages.mayHaveExpired(INPUT, 0) && "retention"))),
         "Transactions process each input message exactly once",
         `${offsetKey} was processed up to ${end}, and then from ${from} on`,
       );

@@ -53,7 +53,10 @@ abstract class LibraryProcess extends TransactingProcess {
         const { code } = toTrilogError(thrown);
         if (code !== "outcome_unknown") ledger.recordAborted(recorded);
         // A delayed copy of the first request of any process fences the current owner of the id.
-        if (code === "producer_fenced" && !wasCalled && !mustFail) this.transactionsLeft = 0;
+        if (code === "producer_fenced" && !wasCalled && !mustFail) {
+          this.context.world.judge.excuse("fenced_producer");
+          this.transactionsLeft = 0;
+        }
         throw thrown;
       });
       const promise = "A fenced process commits nothing";

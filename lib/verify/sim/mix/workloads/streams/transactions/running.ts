@@ -127,11 +127,11 @@ export class Transactions implements RunningWorkload {
 
   private uncopiedInput(): string[] {
     const { world: { messages }, ledger } = this;
-    if (ledger.excuseForOffsets !== null) return [];
+    if (this.world.judge.accepts(ledger.excuseForOffsets)) return [];
     return messages.sentTo(INPUT).filter((message) => {
       const { partition = 0, offset = -1 } = message.address ?? {};
       const committed = ledger.offsets.get(offsetKeyOf("copiers", partition)) ?? 0;
-      return offset >= committed && messages.excuseForLoss(message) === null;
+      return offset >= committed && !this.world.judge.accepts(messages.excuseForLoss(message));
     }).map(({ id }) => `the input ${id} has not been copied`);
   }
 
