@@ -190,7 +190,9 @@ export class MixSimulation extends Simulation<Plan, PlannedEvent> {
     const target = workload === null ? world : this.workloads.get(workload.name);
     const effect = action.run(event, target);
     // A hold disturbs nothing until it hits a request.
-    world.isDisturbed ||= action.role !== "client" && effect !== false && !action.precedesEvent;
+    if (action.role !== "client" && effect !== false && !action.precedesEvent) {
+      world.disturbedMs = Math.min(world.disturbedMs, world.nowMs);
+    }
     if (!(effect instanceof Promise)) return this.record(event, effect);
     const restarts = () => workload === null ? world.operatorRestarts : world.sessionRestarts;
     const atStart = restarts();

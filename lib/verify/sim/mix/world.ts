@@ -57,8 +57,8 @@ export class MixWorld {
   readonly operations = new Counts();
   /** Whether the faults have healed. From then on, programs no longer misbehave on purpose. */
   isHealed = false;
-  /** Whether a fault or a command has occurred. Holds count only as periods of the history. */
-  isDisturbed = false;
+  /** The time of the first fault or command. Holds count only as periods of the history. */
+  disturbedMs = Infinity;
   lastingFault: LastingFault | null = null;
   /** Checks of shared actions, which run after the audits. */
   readonly finalChecks: (() => void)[] = [];
@@ -86,6 +86,10 @@ export class MixWorld {
 
   get nowMs(): number {
     return this.scheduler.nowMs;
+  }
+
+  get isDisturbed(): boolean {
+    return this.disturbedMs < Infinity;
   }
 
   /** The highest feature level that a running manager has seen. */

@@ -5,7 +5,9 @@ import type { QueueJob } from "../../../../../queue/client/queues/queue_job.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";
-import { QUEUE } from "./settings.ts";
+import { HISTORY, LOGS, QUEUE } from "./settings.ts";
+import type { ExcuseName } from "../../excuses.ts";
+import { finalRead } from "../../final_reads.ts";
 
 const OWN_LINES = "A job's log has only its own lines, each once";
 const ALL_LINES = "A job's log has all its lines";
@@ -20,6 +22,7 @@ type Orders = Pick<Queue<unknown, unknown>, "job">;
 export class OrderLogs {
   /** The lines that handlers have logged, by address. No two lines are equal. */
   private readonly logged = new Map<string, string[]>();
+  private readonly writtenMs = new Map<string, number>();
   private count = 0;
 
   constructor(private readonly world: MixWorld) {}
@@ -27,6 +30,7 @@ export class OrderLogs {
   write(job: QueueJob): void {
     const text = `line ${this.count += 1}`;
     this.logged.getOrInsert(job.address, []).push(text);
+    this.writtenMs.set(text, this.world.nowMs);
     job.log(text);
   }
 
@@ -44,16 +48,31 @@ export class OrderLogs {
     });
   }
 
-  /** Workers may drop lines after any fault, so only a run without one must have them all. */
   async audit(queue: Orders): Promise<void> {
-    const { history, isDisturbed, judge, operator, plan } = this.world;
-    const isQuiet = !isDisturbed && plan.cluster.memory === undefined &&
-      history.periods.every(({ kind }) => HARMLESS_PERIODS.includes(kind));
-    if (isQuiet) await this.world.sleep(DELIVERY_MS);
+    const { world, world: { judge, operator } } = this;
+    await world.sleep(DELIVERY_MS);
     for (const [address, own] of [...this.logged].slice(-AUDITED_JOBS)) {
-      const { value: texts = own } = await this.read(operator, queue, address);
+      const { value: texts = [] } = await finalRead(
+        world,
+        () => this.read(operator, queue, address),
+        ({ code }) => code === "no_such_job" || code === "forgotten",
+      );
       const evidence = () => `${address} has logged [${own}], but its log is [${texts}]`;
-      judge.require(!isQuiet || texts.length === own.length, ALL_LINES, evidence);
+      for (const text of own.filter((one) => !texts.includes(one))) {
+        judge.requireExcuse(this.excuseForLine(this.writtenMs.get(text)!), ALL_LINES, evidence);
+      }
     }
+  }
+
+  /** A fault excuses a line only if it began before the worker had had the time to store that line. */
+  private excuseForLine(writtenMs: number): ExcuseName | null {
+    const { history, disturbedMs, messages, plan } = this.world;
+    const storedMs = writtenMs + DELIVERY_MS;
+    const mayBeDropped = disturbedMs <= storedMs || plan.cluster.memory !== undefined ||
+      history.periodsBetween(null, 0, storedMs).some(({ kind }) =>
+        !HARMLESS_PERIODS.includes(kind)
+      );
+    return history.excuseForState([QUEUE, HISTORY, LOGS], writtenMs) ??
+      messages.excuseForGap(LOGS, writtenMs) ?? (mayBeDropped ? "dropped_log_lines" : null);
   }
 }

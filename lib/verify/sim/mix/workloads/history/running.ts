@@ -28,6 +28,7 @@ import {
   QUEUE,
   type Settings,
 } from "./settings.ts";
+import { finalRead } from "../../final_reads.ts";
 
 /** The library gives this retention time to a history topic that it creates. */
 const DEFAULT_KEEP_MS = 7 * 86_400_000;
@@ -63,6 +64,7 @@ export class RunningHistory implements RunningWorkload {
     this.replicas = new HistoryReplicas(world);
     this.logs = plan.settings.logs ? new OrderLogs(world) : null;
     world.messages.addCleanup(HISTORY, { retentionMs: DEFAULT_KEEP_MS });
+    world.messages.addCleanup(LOGS, { retentionMs: DEFAULT_KEEP_MS });
   }
 
   get session(): Session {
@@ -100,7 +102,7 @@ export class RunningHistory implements RunningWorkload {
     while (this.pending().length > 0) await this.world.sleep(200);
     this.isAssisting = false;
     await new HistoryAudit(this.world, this.plan.settings, this.replicas.endings).run();
-    await this.search(FULL_SEARCH, this.world.operator);
+    await finalRead(this.world, () => this.search(FULL_SEARCH, this.world.operator));
     await this.logs?.audit(this.queueOf(this.world.operator));
   }
 

@@ -11,6 +11,7 @@ import { DeliveryJudge, TOLERANCE_MS } from "./judge.ts";
 import type { Job, JobLedger } from "./ledger.ts";
 import { DEAD_LETTERS } from "./settings.ts";
 import { COUNT_NAMES, type Counts, type JobViews, type Sighting, VIEWS } from "./views.ts";
+import { finalRead } from "../../final_reads.ts";
 
 /** Metrics may be a few seconds old. */
 const COMPARISONS = 8;
@@ -27,7 +28,15 @@ export async function auditJobs(ledger: JobLedger, views: JobViews): Promise<voi
   const fromMs = world.nowMs;
   await world.untilDone(() => views.list(world.operator, "library", 1_000));
   const dead = views.sightings.filter((one) => one.fromMs >= fromMs).map(({ job }) => job);
-  await Promise.all(ledger.jobs.map((job) => views.lookUp(world.operator, job, "library", 0)));
+  await Promise.all(
+    ledger.jobs.map((job) =>
+      finalRead(
+        world,
+        () => views.lookUp(world.operator, job, "library", 0),
+        ({ code }) => code === "no_such_job" && world.judge.accepts(ledger.excuseOf(job.message)),
+      )
+    ),
+  );
   const letters = await readLetters(ledger);
   ledger.recordTerm();
   new JobAudit(ledger, views.sightings).run(new Set(dead), letters, counts);

@@ -19,6 +19,7 @@ import { JobOperator } from "./operator.ts";
 import { HttpWorker, ShareConsumer } from "./polling_workers.ts";
 import type { Settings, WorkerKind } from "./settings.ts";
 import { JobViews } from "./views.ts";
+import { finalRead } from "../../final_reads.ts";
 
 export class RunningJobs implements RunningWorkload {
   readonly ledger: JobLedger;
@@ -89,7 +90,7 @@ export class RunningJobs implements RunningWorkload {
     await auditJobs(this.ledger, this.views);
     this.adder.judge();
     const { world, plan: { settings: { group, keySettings } } } = this;
-    if (keySettings) await world.keys.listKeys(world.operator, group);
+    if (keySettings) await finalRead(world, () => world.keys.listKeys(world.operator, group));
     if (!this.plan.settings.declared.earlyDelivery) return;
     for (const [name, count] of Object.entries(this.early.counts)) {
       this.world.operations.add(name, count);

@@ -13,6 +13,7 @@ import { changeOf, httpAccess, libraryAccess, type StoreAccess } from "./access.
 import { lossOfKeys, mayFailAnyCall } from "./errors.ts";
 import { StoreJudge } from "./judge.ts";
 import type { Change, Operation, Page, Watch } from "./records.ts";
+import { finalRead } from "../../final_reads.ts";
 
 const PREFIX = "app/";
 /** One key is a prefix of another, because lists and watches select keys by prefix. */
@@ -89,7 +90,8 @@ class Store implements RunningWorkload {
     while ((await operator.retried(() => operator.client.kv.list(PREFIX))).entries.some(isDue)) {
       await world.sleep(RETRY_DELAY_MS);
     }
-    await this.perform("list", { client: 0, via: "library", key: PREFIX, limit: 100 });
+    const request = { client: 0, via: "library", key: PREFIX, limit: 100 } as const;
+    await finalRead(world, () => this.perform("list", request));
     // Each write ends the recorder's long poll, and the next poll covers all earlier calls.
     for (const { nowMs } = world; recordings.at(-1)!.completeMs <= nowMs;) await this.probe();
     new StoreJudge(world, this.operations).audit(recordings, others.flat());

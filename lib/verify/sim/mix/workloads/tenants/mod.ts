@@ -12,6 +12,7 @@ import type { Session } from "../../session.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { RawClients } from "./raw_clients.ts";
+import { finalRead } from "../../final_reads.ts";
 
 const TENANTS = ["carol", "dave"];
 const GROUPS = 8;
@@ -68,7 +69,14 @@ class Tenants implements RunningWorkload {
         () => `${kind} of ${subject} by ${user} took effect, but "${error!.message}"`,
       );
     }
-    for (let number = 0; number < GROUPS; number += 1) await this.checkGroup(`team${number}`);
+    for (let number = 0; number < GROUPS; number += 1) {
+      // A group exists only if an event has created it.
+      await finalRead(
+        this.world,
+        () => this.checkGroup(`team${number}`),
+        ({ code }) => code === "no_such_group",
+      );
+    }
     const request = { consistency: "linearizable" } as const;
     const { entries } = await operator.retried(() =>
       operator.client.managers.request(auditMethod, request, REQUEST_TIMEOUT_MS)
@@ -181,13 +189,14 @@ class Tenants implements RunningWorkload {
     }
   }
 
-  async checkGroup(group: string): Promise<void> {
+  async checkGroup(group: string): Promise<Call> {
     const { operator, judge, operations } = this.world;
-    const { value } = await operator.call(
+    const call = await operator.call(
       { kind: "describe_group", subject: group },
       () => operator.client.jobs(group).describe(),
     );
-    if (value === undefined) return;
+    const { value } = call;
+    if (value === undefined) return call;
     const names = [
       ...value.topics,
       ...value.settings.deadLetters ? [value.settings.deadLetters] : [],
@@ -198,6 +207,7 @@ class Tenants implements RunningWorkload {
       "A group never joins the topics of users that may not use each other's",
       () => `${group} has ${names.join(" and ")}`,
     );
+    return call;
   }
 }
 
