@@ -151,9 +151,7 @@ export class StoreJudge {
     const { history, judge } = this.world;
     const calls = this.operations.filter(({ call }) =>
       call.startMs >= list.endMs && call.endMs < completeMs &&
-      !this.world.judge.accepts(
-        lossOfKeys(history, [list.startMs, Infinity], call.endMs)?.excuse,
-      ) &&
+      !judge.accepts(lossOfKeys(history, [list.startMs, Infinity], call.endMs)?.excuse) &&
       (call.outcome === "done" || ["revision_differs", "no_such_key"].includes(call.error!.code))
     ).sort((left, right) => left.call.endMs - right.call.endMs);
     const positions = new Map<Operation, number>();

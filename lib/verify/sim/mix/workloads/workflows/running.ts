@@ -156,8 +156,9 @@ export class RunningWorkflows implements RunningWorkload {
 
   /** Jobs with one id get one rerun, and the others stay dead. Only a forgotten id allows such twins. */
   private hasExcusedTwin(order: Order): boolean {
-    return this.world.judge.accepts(this.excuseForTwins(order)) &&
-      this.orders.some((other) => other !== order && other.id === order.id && other.isStarted);
+    return this.orders.some((other) =>
+      other !== order && other.id === order.id && other.isStarted
+    ) && this.world.judge.accepts(this.excuseForTwins(order));
   }
 
   private excuseForTwins({ addedMs }: Order): ExcuseName | null {
