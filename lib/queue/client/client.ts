@@ -150,8 +150,7 @@ export class Client {
   backlog!: JobBacklog;
   private appendWindows!: AppendWindows;
   private jobSender!: JobSender;
-  private sendToLeader: Client["askLeader"] = (route, method, request, deadlineMs) =>
-    askLeader(this.linked, route, method, request, deadlineMs);
+  private interceptor: Client["askLeader"] | null = null;
 
   private constructor(options: ClientOptions, clusterId: string | null = null) {
     if (typeof options !== "object" || options === null) {
@@ -634,7 +633,8 @@ export class Client {
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
   ): Promise<Result> {
-    return this.sendToLeader(route, method, request, deadlineMs);
+    return this.interceptor?.(route, method, request, deadlineMs) ??
+      askLeader(this.linked, route, method, request, deadlineMs);
   }
 
   /**
@@ -643,7 +643,7 @@ export class Client {
    * @internal
    */
   interceptLeaderRequests(wrap: (send: Client["askLeader"]) => Client["askLeader"]): void {
-    this.sendToLeader = wrap(this.sendToLeader);
+    this.interceptor = wrap(this.interceptor ?? ((...given) => askLeader(this.linked, ...given)));
   }
 
   /**
