@@ -1,4 +1,4 @@
-"""The Python worker of tests/clients/cluster_life/restart_load.ts. Its argument is the plan as JSON."""
+"""The Python worker of restart_load.ts. Its argument is the plan as JSON."""
 
 import json
 import os
