@@ -101,6 +101,10 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "[upgrade](../operations/upgrade.md) those servers. Open newer data with the newer " +
       "trilog.",
     ],
+    request_expired: [
+      "The send time of a request is too old or lies in the future, so it may be a late copy. This attempt had no effect.",
+      "Send the request again with the same id, and correct its send time by the `time_ms` of the response. The libraries do so automatically.",
+    ],
     session_expired: [
       "The bank or the key-value store no longer remembers this client or its request id, so " +
       "it refused the request instead of risking a second execution. An earlier attempt may " +

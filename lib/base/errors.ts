@@ -24,6 +24,7 @@ export const errorCodes = {
   cancelled: { retryable: true, outcome: "unknown" },
   connection_closed: { retryable: true, outcome: "unknown" },
   deadline_exceeded: { retryable: true, outcome: "unknown" },
+  request_expired: { retryable: true, outcome: "certain" },
   session_expired: { retryable: false, outcome: "certain" },
   stale_sequence: { retryable: false, outcome: "certain" },
   membership_change_in_progress: { retryable: true, outcome: "certain" },

@@ -232,8 +232,14 @@ export const MERGED_REQUESTS_LEVEL = SEVENTH_LEVEL;
 /** The entry that switches debouncing on adds the jobs that were admitted before it to the backlog. */
 export const ADMITTED_BACKLOG_LEVEL = SEVENTH_LEVEL;
 
+/** The eighth level is not released. */
+export const EIGHTH_LEVEL = 8;
+
+/** Requests may carry an id and a send time, and the outcomes of administrative changes are stored. */
+export const LATE_COPIES_LEVEL = EIGHTH_LEVEL;
+
 /** The highest feature level that this build supports. */
-export const HIGHEST_LEVEL = 7;
+export const HIGHEST_LEVEL = 8;
 
 /** An object with a feature level. A missing level means the first level. */
 export interface HasFeatureLevel {

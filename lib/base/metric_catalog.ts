@@ -103,6 +103,11 @@ const SERVER_METRICS = {
     "The same delay of an overloaded peer, which may be too slow to return its own metrics.",
     "peer",
   ),
+  trilog_late_requests_total: counter(
+    "Requests that were dropped after a stall, had expired, or were replayed from a stored outcome, " +
+      "and retries whose outcomes stayed unrecorded because their table was full.",
+    "outcome",
+  ),
   trilog_overload_refusals_total: counter(
     "The requests with new messages that were refused for lack of processor time.",
   ),

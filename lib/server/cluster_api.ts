@@ -215,6 +215,7 @@ function newApi(
   const catchUp = new CatchUpProbe({ client, clock, logger, identity: directory.replicaId });
   return new HttpApi({
     registrationHandlers,
+    stalls: options.process.stalls,
     client,
     managers,
     logger,

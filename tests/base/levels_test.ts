@@ -6,6 +6,7 @@ import { TrilogError } from "../../lib/base/errors.ts";
 import { levelTooLowError, SCHEDULES_LEVEL } from "../../lib/base/levels.ts";
 import { levelCheckFor } from "../../lib/queue/protocol/calls.ts";
 import { method } from "../../lib/queue/protocol/method.ts";
+import { BY_REQUEST_ID } from "../../lib/base/requests/effects.ts";
 
 Deno.test("a cluster at a low level names the level that a feature needs", () => {
   const { code, message } = levelTooLowError("use schedules", SCHEDULES_LEVEL, 2);
@@ -19,7 +20,10 @@ Deno.test("a cluster at a low level names the level that a feature needs", () =>
 
 Deno.test("a request to an old server names the level of its method or of its field", () => {
   const request = t.record({ color: t.since(3, t.text, ""), size: t.since(4, t.whole, 0) });
-  const paint = method("walls.paint", request, t.whole, { since: 2, act: "paint walls" });
+  const paint = method("walls.paint", BY_REQUEST_ID, request, t.whole, {
+    since: 2,
+    act: "paint walls",
+  });
   const check = levelCheckFor(paint, { color: "", size: 5 });
   const refusals = [
     [1, "that needs feature level 2, but the server supports only level 1. Upgrade the server"],

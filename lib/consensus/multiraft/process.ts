@@ -46,6 +46,7 @@ import { type FitnessHooks, LeaderFitness } from "./health/leader_fitness.ts";
 import { type LeadershipTransfer, transferLeaderships } from "./health/leadership_transfer.ts";
 import { ClusterTime } from "./time/cluster_time.ts";
 import { Host, type HostOptions } from "./host.ts";
+import { StallMonitor } from "../../base/requests/stall_monitor.ts";
 
 type EnvironmentKeys = "clock" | "random" | "logger" | "heartbeatMs" | "electionTimeoutMs";
 type HookKeys = "addressesOf" | "onMembership" | "onCorrupt" | "targetLevel";
@@ -161,6 +162,7 @@ export class ServerProcess {
   readonly host: Host;
   /** A process and its neighbour share one event loop, and therefore one queue of appends. */
   readonly loopDelay: EventLoopDelay;
+  readonly stalls: StallMonitor;
   readonly appends: AppendQueue;
   /** It is null for the nodes of a bank or a separate key-value store. */
   readonly fitness: LeaderFitness | null;
@@ -195,8 +197,9 @@ export class ServerProcess {
     const policy = this.policy(random.below(START_NONCES), keys);
     const { counters } = this;
     this.loopDelay = options.neighbour?.loopDelay ?? new EventLoopDelay(clock.monotonicMs());
+    this.stalls = options.neighbour?.stalls ?? new StallMonitor(clock);
     this.appends = options.neighbour?.appends ?? new AppendQueue(clock, this.loopDelay);
-    this.rpc = new RpcServer({ clock, logger });
+    this.rpc = new RpcServer({ clock, logger, stalls: this.stalls });
     this.caller = new RpcClient({ policy, clock, random, counters, sockets });
     const time = this.time = new ClusterTime(
       clock,
@@ -270,6 +273,7 @@ export class ServerProcess {
       logger,
       time: this.time,
       transport: this.peers,
+      stalls: this.stalls,
       loopDelay: this.loopDelay,
       heartbeatMs: options.heartbeatMs,
       electionTimeoutMs: options.electionTimeoutMs,

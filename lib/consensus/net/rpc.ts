@@ -16,6 +16,12 @@ import type { Connection } from "./connection.ts";
 import type { AuthenticatedLogin, Principal } from "./handshake/credentials.ts";
 import type { RemoteIdentity } from "./handshake/handshake.ts";
 import type { ErrorSubcode } from "../../base/error_subcodes.ts";
+import {
+  type Attempt,
+  ReceivedRequest,
+  UNIDENTIFIED,
+} from "../../base/requests/received_request.ts";
+import { StallMonitor } from "../../base/requests/stall_monitor.ts";
 
 /** The context that a handler receives with the parameters of a call. */
 export interface Call {
@@ -39,6 +45,7 @@ export interface Call {
   readonly isAborted?: boolean;
   /** The caller's connection, so that handlers with large responses can watch its queue. */
   readonly connection: Connection;
+  readonly received: ReceivedRequest;
 }
 
 /**
@@ -76,8 +83,17 @@ export class RpcServer {
    * another server.
    */
   isStopping = false;
+  readonly stalls: StallMonitor;
 
-  constructor(readonly options: { readonly clock: Clock; readonly logger: Logger }) {}
+  constructor(
+    readonly options: {
+      readonly clock: Clock;
+      readonly logger: Logger;
+      readonly stalls?: StallMonitor;
+    },
+  ) {
+    this.stalls = options.stalls ?? new StallMonitor(options.clock);
+  }
 
   /**
    * Registers or replaces the handler of a method. Callers that `reach` excludes get
@@ -126,20 +142,28 @@ export class RpcServer {
 /** The calls of one connection. */
 export class RpcSession {
   private readonly calls = new Map<number, RunningCall>();
+  private readonly openedAtMs: number;
 
   constructor(
     private readonly server: RpcServer,
     private readonly connection: Connection,
     private readonly caller: RemoteIdentity,
     private readonly login: AuthenticatedLogin,
-  ) {}
+  ) {
+    this.openedAtMs = server.stalls.elapsedMs();
+  }
+
+  /** Send times count from the handshake, so that no two wall clocks have to agree. */
+  private get connectionTimeMs(): number {
+    return Math.round(this.server.stalls.elapsedMs() - this.openedAtMs);
+  }
 
   /** Whether the connection has no running calls. */
   get isIdle(): boolean {
     return this.calls.size === 0;
   }
 
-  /** Handles the request frame `[1, id, method, deadlineMs, params]`. Throws `malformed`. */
+  /** Handles the request frame `[1, id, method, deadlineMs, params, attempt?]`. Throws `malformed`. */
   request(frame: readonly Packable[], large?: LargeRequest): void {
     let handling: Promise<void> | void = undefined;
     try {
@@ -150,7 +174,8 @@ export class RpcSession {
   }
 
   private start(frame: readonly Packable[], large?: LargeRequest): Promise<void> | void {
-    checkFrame(frame, 5);
+    if (frame.length !== 6) checkFrame(frame, 5);
+    const attempt = frame.length === 6 ? this.attemptFrom(frame[5]) : UNIDENTIFIED;
     const id = asCount(frame[1]);
     const method = asText(frame[2]);
     const deadlineMs = asCount(frame[3]);
@@ -164,8 +189,25 @@ export class RpcSession {
     const { clock } = this.server.options;
     const deadlineAt = clock.monotonicMs() + deadlineMs;
     const { caller, login, connection } = this;
-    const call = new RunningCall(method, caller, login, connection, clock, deadlineAt);
+    const call = new RunningCall(
+      method,
+      caller,
+      login,
+      connection,
+      clock,
+      deadlineAt,
+      this.server.stalls,
+      attempt,
+    );
     return this.run(id, frame[4], call);
+  }
+
+  private attemptFrom(packed: Packable): Attempt {
+    const [id, isRetry, sentAtMs] = Array.isArray(packed) ? packed : [];
+    if (typeof isRetry !== "boolean" || !Number.isSafeInteger(sentAtMs)) {
+      throw malformedFrame("the attempt of a call is invalid");
+    }
+    return { id: asText(id), isRetry, ageMs: this.connectionTimeMs - sentAtMs };
   }
 
   /** Handles the cancel frame `[3, id]`. It has no effect if the call has finished. */
@@ -231,6 +273,7 @@ export class RpcSession {
       });
     }
     const error = toTrilogError(thrown);
+    if (error.code === "request_expired") return this.respond(id, error, this.connectionTimeMs);
     const { isStopping, neighbour } = this.server;
     // During shutdown, the clients that this server itself uses are closed and throw a
     // non-retryable `unavailable`. That error is made retryable here, so that the caller can try
@@ -259,6 +302,7 @@ export class RpcSession {
 }
 
 class RunningCall implements Call {
+  readonly received: ReceivedRequest;
   private controller: AbortController | null = null;
   private timer: Timer | null = null;
   /** The reason why the caller stopped waiting, or null while it still waits. */
@@ -271,7 +315,11 @@ class RunningCall implements Call {
     readonly connection: Connection,
     private readonly clock: Clock,
     private readonly deadlineAt: number,
-  ) {}
+    stalls: StallMonitor,
+    attempt: Attempt,
+  ) {
+    this.received = new ReceivedRequest(stalls, attempt, () => this.isAborted);
+  }
 
   get principal(): Principal {
     return this.caller.principal;

@@ -14,13 +14,14 @@ import type { Timer } from "../../base/time/clock.ts";
 import { deferred } from "../../base/async/deferred.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
-import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
+import { LARGE_BATCHES_LEVEL, LATE_COPIES_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { asCount, Channel, checkFrame, malformedFrame } from "./channels.ts";
 import type { Connection } from "./connection.ts";
 import { readWireError, type RemoteIdentity } from "./handshake/handshake.ts";
 import { Link, type LinkOptions } from "./link.ts";
+import type { Attempt } from "../../base/requests/received_request.ts";
 
 export interface CallOptions {
   /** The timeout of the call in milliseconds, a positive integer. */
@@ -40,6 +41,8 @@ export interface CallOptions {
   readonly mayBeLarge?: boolean | undefined;
   /** Dials even during the backoff after a failed dial. A caller that sets it must pace itself. */
   readonly skipsBackoff?: boolean | undefined;
+  /** It is left out for a server below feature level 8. */
+  readonly attempt?: Attempt | undefined;
 }
 
 /** The part of {@link RpcClient} that callers use. Tests substitute their own implementation. */
@@ -130,6 +133,7 @@ interface PendingCall {
   readonly checkLevel: CallOptions["checkLevel"];
   readonly paramsFor: CallOptions["paramsFor"];
   readonly mayBeLarge: boolean;
+  readonly attempt: Attempt | undefined;
   resolve(result: Packable): void;
   reject(error: TrilogError): void;
   /** Stops listening to the caller's signal. */
@@ -152,6 +156,8 @@ class RpcLink extends Link {
   private silentSince = Infinity;
   private toleratedSilenceMs = 0;
   private dialedAt = 0;
+  /** The monotonic time from which send times count. The server corrects it after a drift. */
+  private openedAt = 0;
   private sweepTimer: Timer | null = null;
   private sweepAt = Infinity;
   /** Whether the deadline sweep was late and has been postponed once. */
@@ -208,6 +214,7 @@ class RpcLink extends Link {
         checkLevel: options.checkLevel,
         paramsFor: options.paramsFor,
         mayBeLarge: options.mayBeLarge === true,
+        attempt: options.attempt,
         resolve,
         reject: reword === undefined ? reject : (error) => reject(reword(error)),
         removeAbortListener,
@@ -232,7 +239,8 @@ class RpcLink extends Link {
   }
 
   protected opened(connection: Connection, identity: RemoteIdentity): void {
-    const handshakeMs = this.options.clock.monotonicMs() - this.dialedAt;
+    this.openedAt = this.options.clock.monotonicMs();
+    const handshakeMs = this.openedAt - this.dialedAt;
     this.toleratedSilenceMs = Math.min(SILENCE.longestMs, SILENCE.handshakes * handshakeMs);
     this.silentSince = Infinity;
     this.backoff.reset();
@@ -242,7 +250,12 @@ class RpcLink extends Link {
     this.onConnected(identity);
     this.connecting?.resolve(identity);
     this.connecting = null;
-    for (const call of [...this.pending.values()]) this.transmit(connection, call);
+    for (const call of [...this.pending.values()]) {
+      // After a stall, the handshake can end before the timer of a deadline runs.
+      if (call.attempt !== undefined && call.deadlineAt <= this.openedAt) {
+        this.rejectCall(call, this.deadlineError(call));
+      } else this.transmit(connection, call);
+    }
   }
 
   protected failed(error: TrilogError): void {
@@ -258,8 +271,12 @@ class RpcLink extends Link {
     checkFrame(frame, 4);
     const call = this.removeCall(asCount(frame[1]));
     if (call === null) return;
-    if (frame[2] === null) call.resolve(frame[3]);
-    else call.reject(errorFromWire(readWireError(frame[2]), frame[3]));
+    if (frame[2] === null) return call.resolve(frame[3]);
+    const error = errorFromWire(readWireError(frame[2]), frame[3]);
+    if (error.code === "request_expired" && typeof frame[3] === "number") {
+      this.openedAt = this.lastActivityAt - frame[3];
+    }
+    call.reject(error);
   }
 
   protected onDisconnected(reason: TrilogError, connection: Connection): void {
@@ -301,6 +318,10 @@ class RpcLink extends Link {
       call.checkLevel?.(level);
       const params = call.paramsFor?.(level) ?? call.params;
       const frame = [Channel.request, call.id, call.method, remainingMs, params];
+      if (call.attempt !== undefined && level >= LATE_COPIES_LEVEL) {
+        const { id, isRetry, ageMs } = call.attempt;
+        frame.push([id, isRetry, Math.round(call.calledAt - (ageMs ?? 0) - this.openedAt) || 0]);
+      }
       const allowsLarge = call.mayBeLarge && level >= LARGE_BATCHES_LEVEL;
       const maxBytes = allowsLarge ? limits.largeFrameBytes : undefined;
       if (connection.send(frame, undefined, maxBytes)) call.position = position;

@@ -17,6 +17,7 @@ import { followerLag } from "../multiraft/health/follower_lag.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
 import type { Principal } from "../net/handshake/credentials.ts";
 import type { Replica } from "../multiraft/replica.ts";
+import { READ } from "../../base/requests/effects.ts";
 
 const node = record({ id: token, name: text, address: text });
 const progress = record({
@@ -69,7 +70,12 @@ export type RaftView = Decoded<typeof view>;
 const request = record({ group: token, after: whole });
 
 /** The response is null if the server has no replica of the group. */
-export const raftViewMethod = { name: "process.raft_view", request, answer: nullable(view) };
+export const raftViewMethod = {
+  name: "process.raft_view",
+  effect: READ,
+  request,
+  answer: nullable(view),
+};
 
 /** Describes a log entry for display. Returns "" if there is no description. */
 export type DescribeEntry = (

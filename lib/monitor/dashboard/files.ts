@@ -65,6 +65,7 @@ import topics from "./page/topics/topics.js" with { type: "text" };
 import work from "./page/topics/work.js" with { type: "text" };
 import type { Route } from "../../queue/http/exchange.ts";
 import { SHARED_FILES } from "../web/files.ts";
+import { READ } from "../../base/requests/effects.ts";
 
 /** The contents of the files by their path, which is the same in `page/` and under `/dashboard/`. */
 const FILES: Readonly<Record<string, string>> = {
@@ -172,5 +173,5 @@ function fileRoute(path: string, body: string, extension = path.split(".").at(-1
     "referrer-policy": "no-referrer",
   };
   const response = { status: 200, headers, body };
-  return { method: "GET", path, open: true, run: () => Promise.resolve(response) };
+  return { method: "GET", effect: READ, path, open: true, run: () => Promise.resolve(response) };
 }

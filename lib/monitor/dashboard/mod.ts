@@ -29,6 +29,7 @@ import {
   oldestAtMs,
 } from "../../queue/client/jobs/work_groups.ts";
 import { limits } from "../../base/limits.ts";
+import { READ } from "../../base/requests/effects.ts";
 
 export interface DashboardOptions extends FeedOptions {
   /** The managers' Raft group id. */
@@ -56,6 +57,7 @@ export function dashboardRoutes(options: DashboardOptions): Route[] {
 function eventsRoute(feed: Feed): Route {
   return {
     method: "GET",
+    effect: READ,
     path: "/dashboard/events",
     run({ headers, signal }) {
       const lastId = Number(headers["last-event-id"] ?? NaN);

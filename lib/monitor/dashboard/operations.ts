@@ -25,6 +25,7 @@ import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
 import { displayGroupName } from "../../queue/protocol/groups/group_names.ts";
 import { withBootstrapFlag } from "../explain/remedies/bootstrap_flag.ts";
+import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
 
 interface Operation {
   readonly command: string;
@@ -37,6 +38,7 @@ interface Operation {
 export function operationsRoute(client: Client): Route {
   return {
     method: "POST",
+    effect: MANAGERS_CHANGE,
     path: "/dashboard/operation",
     async run({ parameters, managers, remainingMs }: Exchange) {
       const name = parameters.text("operation");

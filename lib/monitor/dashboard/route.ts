@@ -2,9 +2,10 @@
 
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import { type JsonFields, success } from "../../queue/http/message.ts";
+import { READ } from "../../base/requests/effects.ts";
 
 /** Returns the route `GET /dashboard/NAME`, which responds with a JSON object. */
 export function viewRoute(name: string, read: (exchange: Exchange) => Promise<JsonFields>): Route {
   const run = async (exchange: Exchange) => success(await read(exchange));
-  return { method: "GET", path: `/dashboard/${name}`, run };
+  return { method: "GET", effect: READ, path: `/dashboard/${name}`, run };
 }

@@ -25,6 +25,8 @@ import {
   method,
   omittingLaterFields,
 } from "../protocol/method.ts";
+import { FORWARDED } from "../../base/requests/effects.ts";
+import type { ReceivedRequest } from "../../base/requests/received_request.ts";
 
 /** Sends requests to the managers. `Managers` in `lib/queue/client/connection/managers.ts` implements it. */
 export interface ManagerRequests {
@@ -33,6 +35,7 @@ export interface ManagerRequests {
     request: Request,
     deadlineMs: number,
     longPollMs?: number,
+    origin?: ReceivedRequest,
   ): Promise<Answer>;
 }
 
@@ -45,7 +48,7 @@ const delegatedFields = {
 const delegatedRequest = t.record(delegatedFields);
 
 /** Wraps a delegated request to the managers. Only servers of the cluster may call it. */
-export const delegatedMethod = omittingLaterFields(method("manager.delegated", {
+export const delegatedMethod = omittingLaterFields(method("manager.delegated", FORWARDED, {
   ...delegatedFields,
   /** The fingerprint of the password that the gateway has accepted, or "" if it is unknown. */
   fingerprint: t.since(REPEATED_CHECKS_LEVEL, t.label, ""),
@@ -56,22 +59,35 @@ export const delegatedMethod = omittingLaterFields(method("manager.delegated", {
  * level. A broker that implements it checks the client's permissions even while an upgrade is in
  * progress.
  */
-export const brokerDelegatedMethod = batchMethod("broker.delegated", delegatedRequest, t.packed);
+export const brokerDelegatedMethod = batchMethod(
+  "broker.delegated",
+  FORWARDED,
+  delegatedRequest,
+  t.packed,
+);
 
-/** Returns a wrapper that sends each request to the managers on behalf of a client. */
+/**
+ * Returns a wrapper that sends each request to the managers on behalf of a client. If the client's
+ * own request `origin` has an id, every gateway derives the same ids from it. Such a request must
+ * therefore make at most one successful change with each method.
+ */
 export function delegated(
   managers: ManagerRequests,
   login: Pick<AuthenticatedLogin, "principal" | "fingerprint">,
   from: string,
+  origin?: ReceivedRequest,
 ): ManagerRequests {
   const requester = requesterOf(login.principal, from);
   return {
     async request(method, request, deadlineMs, longPollMs) {
       const { name, request: codec, answer } = method;
-      const params = codec.encode(request);
+      const derivesId = origin?.id && method.effect.isAdministrative;
+      const params = codec.encode(
+        derivesId ? { ...request, requestId: `${origin.id}.${name}` } : request,
+      );
       const wrapped = { ...requester, method: name, params, fingerprint: login.fingerprint };
       const wrapper = carrying(delegatedMethod, method);
-      const result = await managers.request(wrapper, wrapped, deadlineMs, longPollMs);
+      const result = await managers.request(wrapper, wrapped, deadlineMs, longPollMs, origin);
       return answer.decode(result, name);
     },
   };
@@ -200,7 +216,7 @@ export function requesterOf(principal: Principal, from: string): Requester {
  * Returns a call that carries the identity of the original client, so that its permissions apply.
  */
 export function callOnBehalfOf(call: Call, { kind, user, from }: Requester, method: string): Call {
-  const { caller, connection } = call;
+  const { caller, connection, received } = call;
   return {
     method,
     principal: kind === "user" ? { kind, name: user } : { kind },
@@ -208,6 +224,7 @@ export function callOnBehalfOf(call: Call, { kind, user, from }: Requester, meth
     caller,
     login: undefined,
     connection,
+    received,
     get deadlineMs() {
       return call.deadlineMs;
     },

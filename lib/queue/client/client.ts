@@ -84,6 +84,7 @@ import { warnAboutUnknownFields } from "./warnings.ts";
 import { type JobHandler, JobProcessor, type ProcessOptions } from "./workers/job_processor.ts";
 import type { WorkOptions } from "./workers/work_options.ts";
 import { Worker } from "./workers/worker.ts";
+import type { Attempt } from "../../base/requests/received_request.ts";
 
 export { REQUEST_TIMEOUT_MS };
 
@@ -632,9 +633,10 @@ export class Client {
     method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
+    attempt?: Attempt,
   ): Promise<Result> {
-    return this.interceptor?.(route, method, request, deadlineMs) ??
-      askLeader(this.linked, route, method, request, deadlineMs);
+    return this.interceptor?.(route, method, request, deadlineMs, attempt) ??
+      askLeader(this.linked, route, method, request, deadlineMs, attempt);
   }
 
   /**

@@ -37,6 +37,7 @@ import { servedRequest } from "./work_groups/requests/served_batch.ts";
 import { restoredResults } from "./work_groups/results/result_backups.ts";
 import { entryResults } from "./work_groups/results/result_batch.ts";
 import { entrySteps } from "./work_groups/steps/step_batch.ts";
+import { outcomeFields } from "./outcomes/outcome_table.ts";
 
 const startedPartition = t.record({
   topic: t.name,
@@ -305,6 +306,8 @@ const commandTypes = {
   record_clock: defineCommand(126, { trustedMs: t.whole, jumpedToMs: t.whole }),
   /** Leaves the rate counters to the next leader. It requires feature level 6. */
   pass_rates: defineCommand(187, { groups: t.list(passedGroup) }),
+  /** Stores the outcome of an administrative change. It requires feature level 8. */
+  store_outcome: defineCommand(190, outcomeFields),
   /** Adds or updates a message move task of an SQS queue. It requires feature level 3. */
   set_move_task: defineCommand(140, { sharePartition: t.whole, task: moveTask }),
   /** Applies the outcomes of transactions in which this coordinator partition is a participant. */

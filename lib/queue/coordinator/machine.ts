@@ -18,6 +18,7 @@ import {
   JOB_HISTORY_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  LATE_COPIES_LEVEL,
   levelOf,
   LOST_DELIVERIES_LEVEL,
   OFFSET_ORDER_LEVEL,
@@ -67,6 +68,7 @@ import {
 import type { PassedRates } from "./work_groups/limits/passed_rates.ts";
 import { formerQuietEndOf } from "./work_groups/quiet_times.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
+import { OutcomeTable, storedOutcomes } from "./outcomes/outcome_table.ts";
 
 /** A work group remembers this many names of deleted topics, and forgets the oldest first. */
 const MAX_DELETED_TOPICS = 1_000;
@@ -103,6 +105,7 @@ export class GroupMachine implements StateMachine {
   outbox: CoordinatorOutbox;
   moves = new MoveTable();
   orphans: StoredOrphans = [];
+  outcomes = new OutcomeTable();
   readonly servedRequests = new ServedRequests((number) => this.sharePartitions.get(number));
   readonly recentReceives = new RecentReceives();
   readonly details: DetailsBuffer;
@@ -263,6 +266,7 @@ export class GroupMachine implements StateMachine {
       failures: this.failures.store(),
       moves: this.moves.store(),
       orphans: this.orphans.length > 0 ? this.orphans : null,
+      outcomes: this.outcomes.store(),
     };
     return snapshotParts(pack([SNAPSHOT_VERSION, storedState.encode(state)]), this);
   }
@@ -312,6 +316,7 @@ export class GroupMachine implements StateMachine {
     this.failures = FailureLog.restore(stored.failures, this.limits);
     this.moves = MoveTable.restore(stored.moves);
     this.orphans = stored.orphans ?? [];
+    this.outcomes = new OutcomeTable(stored.outcomes);
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();
@@ -346,6 +351,7 @@ export class GroupMachine implements StateMachine {
       sum = (sum + mixOf(number, ...table.checkedValues())) >>> 0;
     }
     sum = (sum + this.records.checksum() + this.outbox.checksum() + this.orphans.length) >>> 0;
+    sum = (sum + this.outcomes.size) >>> 0;
     return this.schedules.mixInto((sum + this.moves.checksum() + this.results.checksum()) >>> 0);
   }
 
@@ -409,6 +415,9 @@ export class GroupMachine implements StateMachine {
         if (levelOf(context) < JOB_STEPS_LEVEL) return false;
         restoreSteps(this, command.topic, command.page);
         return true;
+      case "store_outcome":
+        return levelOf(context) >= LATE_COPIES_LEVEL &&
+          Number(this.outcomes.add({ ...command, timeMs }));
       case "pass_rates":
         return this.keepRates(command, context);
       case "set_move_task":
@@ -756,5 +765,6 @@ const state = t.record({
   failures: t.since(JOB_ERRORS_LEVEL, t.packed, null),
   moves: t.since(SQS_LEVEL, t.packed, null),
   orphans: t.since(LOST_DELIVERIES_LEVEL, t.nullable(storedOrphans), null),
+  outcomes: t.since(LATE_COPIES_LEVEL, storedOutcomes, null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });

@@ -26,6 +26,8 @@ import { type ServedStore, storeHandlers } from "./routes/store_routes.ts";
 import { topicHandlers } from "./routes/topic_routes.ts";
 import { longPollMs, workHandlers } from "./routes/work_routes.ts";
 import { withQueueRefusals } from "./routes/queue_refusals.ts";
+import { withStoredResponses } from "./routes/stored_responses.ts";
+import { requestIdOf } from "./server/attempt_headers.ts";
 
 type DerivedOptions = "clock" | "newIdentity" | "routes";
 
@@ -36,7 +38,7 @@ export interface HttpApiOptions extends Omit<HttpRouterOptions, DerivedOptions> 
   readonly registrationHandlers: (client: ApiClient) => Handlers<typeof SUBJECTS.registrations>;
 }
 
-type RouteFlags = Omit<Route, "method" | "path" | "run">;
+type RouteFlags = Omit<Route, "method" | "path" | "effect" | "run">;
 
 const BATCH: RouteFlags = { maxValues: limits.httpJsonValues };
 /** A bulk action sends one request for each page of jobs, and each of them has its own timeout. */
@@ -54,7 +56,6 @@ const LONG_POLL: RouteFlags = {
 };
 
 const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
-  "GET /consumer/consume": { changes: true },
   "GET /topics": { costly: true },
   "GET /groups": { costly: true },
   "GET /brokers": { costly: true },
@@ -109,7 +110,8 @@ export class HttpApi extends HttpRouter {
       ...descriptionHandlers(SUBJECTS),
     };
     const routes = Object.entries(handlers)
-      .map(([name, run]) => withQueueRefusals(client, routeOf(name as RouteName, run)));
+      .map(([name, run]) => withQueueRefusals(client, routeOf(name as RouteName, run)))
+      .map((route) => withStoredResponses(client, route));
     const newIdentity = () => client.newRequestId();
     super({ ...options, clock: client.clock, newIdentity, routes });
   }
@@ -143,9 +145,12 @@ function routeOf(
 ): Route {
   const [method, path] = name.split(" ");
   const declaration: Declaration = ROUTES[name];
-  const run = (exchange: Exchange) =>
-    handler(exchange, exchange.parameters.read(declaration) as never);
-  return { method, path, run, ...ROUTE_FLAGS[name] };
+  const run = (exchange: Exchange) => {
+    const { parameters, headers } = exchange;
+    if (declaration.takes?.request_id) parameters.setDefault("request_id", requestIdOf(headers));
+    return handler(exchange, parameters.read(declaration) as never);
+  };
+  return { method, path, effect: declaration.effect, run, ...ROUTE_FLAGS[name] };
 }
 
 function isOpen(name: string): boolean {

@@ -11,6 +11,8 @@ import type { Principal } from "../access/access.ts";
 import type { InputOf } from "./schema/declaration.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
 import type { Parameters } from "./schema/parameters.ts";
+import type { ReceivedRequest } from "../../base/requests/received_request.ts";
+import type { Effect } from "../../base/requests/effects.ts";
 
 /** The part of a `Client` that the API uses. Tests wrap it to inject faults. */
 export interface ApiClient extends Pick<PartitionRequests, "clock" | "partitionRequest"> {
@@ -38,6 +40,7 @@ export interface Exchange {
    */
   readonly managers: ManagerRequests;
   readonly parameters: Parameters;
+  readonly received: ReceivedRequest;
   /** Returns a signal that is aborted when the client stops waiting for the response. */
   signal(): AbortSignal;
   /** Returns whether that signal is aborted, without the cost of creating it. */
@@ -70,8 +73,7 @@ export type Handlers<Routes> = {
 export interface Route {
   readonly method: string;
   readonly path: string;
-  /** Marks a GET route that changes state. All other methods are assumed to do so. */
-  readonly changes?: true;
+  readonly effect: Effect;
   /** Marks a route that reports on the whole cluster. Such requests are served one at a time. */
   readonly costly?: true;
   /**

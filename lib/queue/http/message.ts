@@ -38,6 +38,9 @@ export interface HttpRequest {
     readonly "trilog-cluster"?: string | string[] | undefined;
     readonly "trilog-knows-failures"?: string | string[] | undefined;
     readonly "trilog-allow-stale"?: string | string[] | undefined;
+    readonly "trilog-request-id"?: string | string[] | undefined;
+    readonly "trilog-retry"?: string | string[] | undefined;
+    readonly "trilog-sent-at"?: string | string[] | undefined;
     readonly "x-amz-date"?: string | undefined;
     readonly "x-amz-target"?: string | undefined;
     readonly "x-forwarded-proto"?: string | undefined;
@@ -114,6 +117,7 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
   results_not_kept: 409,
   job_finished: 409,
   wrong_cluster: 409,
+  request_expired: 409,
   changes_forgotten: 410,
   forgotten: 410,
   revision_differs: 412,

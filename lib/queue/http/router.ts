@@ -11,7 +11,7 @@ import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { AuthenticatedLogin } from "../../consensus/net/handshake/credentials.ts";
 import { withDelayedRefusal } from "../../consensus/net/handshake/login_attempts.ts";
-import type { Principal } from "../access/access.ts";
+import { type Principal, principalName } from "../access/access.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import { type Admission, lacksUsers } from "./server/admission.ts";
 import { checkChange, checkHost } from "./server/browsers.ts";
@@ -32,9 +32,15 @@ import { RoutePath } from "./schema/route_paths.ts";
 import { Sessions } from "./server/sessions.ts";
 import { labelledMetric } from "../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../base/metrics.ts";
+import { harmlessBecause } from "../../base/requests/effects.ts";
+import { StallMonitor } from "../../base/requests/stall_monitor.ts";
+import { ReceivedRequest } from "../../base/requests/received_request.ts";
+import { attemptOf, MAX_ARRIVAL_AGE_MS } from "./server/attempt_headers.ts";
 
 export interface HttpRouterOptions {
+  /** Its wall time is that of the cluster. */
   readonly clock: Clock;
+  readonly stalls?: StallMonitor;
   /** Returns 64 random bits in hexadecimal. */
   readonly newIdentity: () => string;
   /** Returns the key that signs sessions. By default, only this router accepts its sessions. */
@@ -64,6 +70,8 @@ const GRACE_MS = 1_000;
 /** The principal for routes that need no login. */
 const ANONYMOUS: Principal = { kind: "anonymous" };
 
+const SETS_COOKIE = harmlessBecause("it only sets a cookie");
+
 export class HttpRouter {
   readonly counts = new RequestCounts();
   /** The routes, keyed by path and then by method. */
@@ -72,12 +80,14 @@ export class HttpRouter {
   private readonly expensiveRouteLock = new KeyedMutex<Route>(limits.httpConnections);
   private readonly sessions: Sessions;
   private readonly refusals: OtherClusterRefusals;
+  private readonly stalls: StallMonitor;
 
   constructor(private readonly options: HttpRouterOptions) {
     let randomKey: Uint8Array | undefined;
     const { admission, clock, newIdentity } = options;
     const { sessionKey = () => randomKey ??= utf8(newIdentity() + newIdentity()) } = options;
     this.sessions = new Sessions(sessionKey, admission, clock);
+    this.stalls = options.stalls ?? new StallMonitor(clock);
     this.refusals = new OtherClusterRefusals(clock, options.managers);
     for (
       const route of [...options.routes, this.signIn(), this.signOut(), ...options.pages ?? []]
@@ -130,6 +140,7 @@ export class HttpRouter {
     return {
       method: "POST",
       path: "/session",
+      effect: SETS_COOKIE,
       run: ({ principal, headers: { origin = "", authorization = "" } }: Exchange) => {
         const { headers, ...response } = success({ message: "This browser is signed in" });
         // A session cannot be exchanged for a new one, because it would then never expire.
@@ -144,6 +155,7 @@ export class HttpRouter {
     return {
       method: "DELETE",
       path: "/session",
+      effect: SETS_COOKIE,
       run: () => {
         const { headers, ...response } = success({ message: "This browser is signed out" });
         const cookie = this.sessions.end();
@@ -170,7 +182,7 @@ export class HttpRouter {
         if (methods === undefined) throw requestError("no_such_route", "there is no such path");
         return wrongMethod(methodsOf(methods));
       }
-      if (route.method !== "GET" || route.changes) checkChange(method, headers);
+      if (route.method !== "GET" || route.effect.kind !== "read") checkChange(method, headers);
       const response = await this.run(route, request, principal);
       return route.open || !clusterId ? response : withCluster(response, clusterId);
     } catch (thrown) {
@@ -179,7 +191,8 @@ export class HttpRouter {
         const fields = { path: request.path, reason: error.message };
         this.options.logger.error("An HTTP request failed with an internal error", fields);
       }
-      return failure(error);
+      const isExpired = error.code === "request_expired";
+      return failure(error, isExpired ? { time_ms: Math.round(this.options.clock.wallMs()) } : {});
     }
   }
 
@@ -198,6 +211,44 @@ export class HttpRouter {
     return signedIn ?? this.options.admission.principalOf(authorization, from);
   }
 
+  /** Returns the function {@link Exchange.reauthorize}. */
+  private reauthorizer(
+    route: Route,
+    request: HttpRequest,
+    login: AuthenticatedLogin,
+    parameters: Parameters,
+  ): () => void {
+    const { admission, clock } = this.options;
+    const { principal } = login;
+    const { authorization = "", cookie = "" } = request.headers;
+    const hasSession = authorization === "" && cookie !== "" && principal.kind !== "anonymous";
+    const expiresAtMs = hasSession ? this.sessions.expiryOf(cookie) ?? 0 : Infinity;
+    return () => {
+      if (clock.wallMs() >= expiresAtMs) {
+        throw requestError("unauthorized", "the session has expired; log in again");
+      }
+      if (!login.isValid) {
+        throw requestError("unauthorized", "the user's account has changed; log in again");
+      }
+      admission.check(principal, route.method, route.path, parameters);
+    };
+  }
+
+  /** Throws `request_expired`. A bulk action may take long, so its age is checked only here. */
+  private receive(
+    route: Route,
+    request: HttpRequest,
+    principal: Principal,
+    isAbandoned: () => boolean,
+  ): ReceivedRequest {
+    const nowMs = () => this.options.clock.wallMs();
+    const attempt = attemptOf(request, route.effect, principalName(principal), nowMs);
+    const received = new ReceivedRequest(this.stalls, attempt, isAbandoned);
+    received.requireRecent(MAX_ARRIVAL_AGE_MS);
+    if (route.extraMs === undefined || attempt.ageMs === null) return received;
+    return new ReceivedRequest(this.stalls, { ...attempt, ageMs: null }, isAbandoned);
+  }
+
   /** Runs a route's handler. Rejects with `outcome_unknown` if it takes too long. */
   private async run(
     route: Route,
@@ -209,18 +260,7 @@ export class HttpRouter {
     const parameters = Parameters.of(request, inPath, route.maxValues);
     admission.check(principal, route.method, route.path, parameters);
     const login = new AuthenticatedLogin(admission.access, principal);
-    const { authorization = "", cookie = "" } = request.headers;
-    const hasSession = authorization === "" && cookie !== "" && principal.kind !== "anonymous";
-    const expiresAtMs = hasSession ? this.sessions.expiryOf(cookie) ?? 0 : Infinity;
-    const reauthorize = () => {
-      if (clock.wallMs() >= expiresAtMs) {
-        throw requestError("unauthorized", "the session has expired; log in again");
-      }
-      if (!login.isValid) {
-        throw requestError("unauthorized", "the user's account has changed; log in again");
-      }
-      admission.check(principal, route.method, route.path, parameters);
-    };
+    const reauthorize = this.reauthorizer(route, request, login, parameters);
     const responseMs = limits.responseMs + (route.extraMs?.(parameters) ?? 0);
     const endMs = clock.monotonicMs() + responseMs;
     let timeout: AbortController | undefined;
@@ -233,12 +273,17 @@ export class HttpRouter {
     });
     const poll = route.extraMs && admission.access.watch({ request, authorize: reauthorize });
     try {
+      const isAbandoned = () => [request, timeout, poll].some((source) => source?.signal.aborted);
+      const received = this.receive(route, request, principal, isAbandoned);
+      const held = route.effect.isAdministrative ? received.admitChange() : null;
+      if (held !== null) await held;
       const exchange = {
         headers: request.headers,
         principal,
         from: request.from,
         reauthorize,
-        managers: delegated(managers, login, request.from),
+        managers: delegated(managers, login, request.from, received),
+        received,
         parameters,
         signal: () =>
           signal ??= AbortSignal.any([
@@ -246,7 +291,7 @@ export class HttpRouter {
             (timeout ??= new AbortController()).signal,
             ...poll ? [poll.signal] : [],
           ]),
-        isAbandoned: () => [request, timeout, poll].some((source) => source?.signal.aborted),
+        isAbandoned,
         isServerStopping: request.isServerStopping ?? (() => false),
         mayReadLog: (topic: string) => admission.access.mayReadLog(principal, topic),
         may: (permission: "inspect" | "consume" | "produce" | "admin", topic: string) =>
@@ -288,7 +333,7 @@ async function* whileAuthorized(reauthorize: () => void, parts: AsyncIterable<st
 /** Returns the route for a method. HEAD uses the GET route, unless that route changes state. */
 function routeFor(method: string, methods: ReadonlyMap<string, Route> = new Map()) {
   const route = methods.get(method === "HEAD" ? "GET" : method);
-  return method === "HEAD" && route?.changes ? undefined : route;
+  return method === "HEAD" && route?.effect.kind !== "read" ? undefined : route;
 }
 
 function methodsOf(methods: ReadonlyMap<string, Route>): string[] {

@@ -14,6 +14,7 @@ import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
 import type { GatedContext } from "./gate.ts";
 import { auditRequestId } from "./leadership.ts";
+import { administrative, unprotected } from "../../base/requests/effects.ts";
 
 /**
  * Starts or continues a membership change, and returns the member's current state. The client
@@ -21,6 +22,7 @@ import { auditRequestId } from "./leadership.ts";
  */
 export const changeManagersMethod = method(
   "manager.change_managers",
+  administrative(unprotected("a copy repeats the change")),
   prefixed({ requestId: token }, memberChangeCodec),
   memberStateCodec,
 );

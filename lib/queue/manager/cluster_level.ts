@@ -16,12 +16,18 @@ import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
 import { COORDINATOR_TOPIC } from "../protocol/mod.ts";
 import type { GatedContext } from "./gate.ts";
+import { harmlessBecause } from "../../base/requests/effects.ts";
 
 /**
  * Returns the feature level and the servers that do not support the next one. The request can also
  * raise the level immediately.
  */
-export const levelMethod = method(LEVEL_METHOD, levelRequestCodec, levelStateCodec);
+export const levelMethod = method(
+  LEVEL_METHOD,
+  harmlessBecause("the change cannot be reversed"),
+  levelRequestCodec,
+  levelStateCodec,
+);
 
 const RESERVED_NAME_IN_USE =
   `the topic ${COORDINATOR_TOPIC} has a name that the cluster reserves from feature level ` +

@@ -163,6 +163,8 @@ export class Leadership {
     if (requestId !== "" && call?.principal.kind === "user") {
       this.countUserRequest(call.principal.name);
     }
+    const held = command.audit && call?.received?.admitChange();
+    if (held) await held;
     // The leader of a new cluster raises the level before it appends the first command.
     const { replica, bootstrapLevel = FIRST_LEVEL } = this.node;
     const level = Math.max(replica?.level ?? HIGHEST_LEVEL, bootstrapLevel);

@@ -12,6 +12,7 @@ import {
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { firstReleaseFormat } from "./compat/first_release_messages.ts";
 import type { Method } from "./method.ts";
+import type { Attempt, ReceivedRequest } from "../../base/requests/received_request.ts";
 
 /** The part of an RPC client that makes calls. */
 export interface Calls {
@@ -24,6 +25,7 @@ export interface Calls {
       readonly checkLevel?: LevelCheck;
       readonly paramsFor?: (level: number) => Packable;
       readonly mayBeLarge?: true | undefined;
+      readonly attempt?: Attempt | undefined;
     },
   ): Promise<Packable>;
 }
@@ -63,6 +65,7 @@ export function callEncoded<Request>(
   method: Method<Request, unknown>,
   request: Request,
   deadlineMs: number,
+  attempt?: Attempt,
 ): Promise<Packable> {
   const { name, request: codec, mayBeLarge, olderForm } = method;
   if (olderForm !== undefined) {
@@ -74,7 +77,7 @@ export function callEncoded<Request>(
       levelCheckFor(method, older)(level);
       return codec.encode(older);
     };
-    return caller.call(address, name, params, { deadlineMs, paramsFor, mayBeLarge });
+    return caller.call(address, name, params, { deadlineMs, paramsFor, mayBeLarge, attempt });
   }
   const check = levelCheckFor(method, request);
   let serverLevel = Infinity;
@@ -83,12 +86,13 @@ export function callEncoded<Request>(
     deadlineMs,
     checkLevel,
     mayBeLarge,
+    attempt,
   });
   if (!method.mayOmitLaterFields) return call;
   return call.catch((thrown) => {
     const isRefusedHere = isUnsupportedVersion(thrown) && !toTrilogError(thrown).answered;
     if (!isRefusedHere || serverLevel < (method.later?.since ?? FIRST_LEVEL)) throw thrown;
-    return caller.call(address, name, codec.encode(request, serverLevel), { deadlineMs });
+    return caller.call(address, name, codec.encode(request, serverLevel), { deadlineMs, attempt });
   });
 }
 
@@ -121,12 +125,13 @@ export interface Handlers<Call> {
 }
 
 /**
- * The part of a call that {@link serve} reads. Both fields are required even where they have no
+ * The part of a call that {@link serve} reads. All fields are required even where they have no
  * value, so that renaming one in the RPC server is a type error and cannot disable a check.
  */
 export interface ServedCall {
   readonly caller: (HasFeatureLevel & { readonly isOfFirstRelease?: true }) | undefined;
   readonly login: { readonly isValid: boolean } | undefined;
+  readonly received: ReceivedRequest | undefined;
 }
 
 /**
@@ -165,6 +170,11 @@ export function serve<Request, Reply, Call extends ServedCall>(
       return encode(value);
     });
   };
-  rpc.handle(method.name, handler, allowedCallers);
+  rpc.handle(method.name, (params, call) => {
+    const held = method.effect.isAdministrative
+      ? call.received?.admitChange()
+      : call.received?.requireRecent();
+    return held ? held.then(() => handler(params, call)) : handler(params, call);
+  }, allowedCallers);
   if (method.mayBeLarge) rpc.acceptLargeRequests?.(method.name);
 }

@@ -11,6 +11,7 @@ import {
   WORKFLOWS_LEVEL,
 } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
+import { fencedBy, FORWARDED, harmlessBecause } from "../../base/requests/effects.ts";
 
 const COORDINATOR_FEATURE = {
   since: COORDINATOR_LEVEL,
@@ -46,6 +47,7 @@ export type OffsetChange = t.Decoded<typeof offsetChange>;
 
 export const changeOffsetsMethod = method(
   "groups.change_positions",
+  fencedBy("the member's generation"),
   { ...partitionFields, changes: t.list(offsetChange) },
   {
     /** One response per change, encoded as the partition would have encoded it. */
@@ -58,7 +60,7 @@ export const changeOffsetsMethod = method(
  * Carries a client's requests about committed offsets in many partitions at once. The coordinator
  * responds as each partition would.
  */
-export const groupOffsetsMethod = method("groups.offsets", {
+export const groupOffsetsMethod = method("groups.offsets", FORWARDED, {
   ...partitionFields,
   asks: t.list(t.record({
     partitionRef,
@@ -218,6 +220,7 @@ export const asker = t.record(requesterFields);
  */
 export const groupRequestMethod = method(
   "groups.request",
+  FORWARDED,
   {
     ...partitionFields,
     /** The name of the managers' method. `request` is its encoded request. */
@@ -256,9 +259,15 @@ export type ExportedGroups = ResponseOf<typeof exportGroupsMethod>;
  * Reports that a coordinator partition has imported all of its groups, so that the managers can
  * delete them.
  */
-export const groupsImportedMethod = method("manager.taken_groups", {
-  coordinatorPartition: t.whole,
-}, {
-  /** How long a group is kept after its last member has left. 0 means forever. */
-  retentionMs: t.whole,
-}, COORDINATOR_FEATURE);
+export const groupsImportedMethod = method(
+  "manager.taken_groups",
+  harmlessBecause("the change cannot be reversed"),
+  {
+    coordinatorPartition: t.whole,
+  },
+  {
+    /** How long a group is kept after its last member has left. 0 means forever. */
+    retentionMs: t.whole,
+  },
+  COORDINATOR_FEATURE,
+);

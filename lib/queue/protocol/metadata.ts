@@ -21,6 +21,7 @@ import {
   serverFields,
   withConclusive,
 } from "./method.ts";
+import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
 
 /**
  * The consistency of a read. A `linearizable` read sees every write that was acknowledged before it
@@ -193,7 +194,7 @@ export type MetadataUpdate = ResponseOf<typeof metadataUpdateMethod>;
 
 export const createTopicMethod = withConclusive(
   ["topic_exists"],
-  commandMethod("manager.create_topic", {
+  commandMethod("manager.create_topic", MANAGERS_CHANGE, {
     name: t.text,
     /** The number of partitions, from 1 to `limits.topicPartitions`. */
     partitions: t.whole,
@@ -201,7 +202,7 @@ export const createTopicMethod = withConclusive(
   }, changed),
 );
 
-export const alterTopicMethod = commandMethod("manager.alter_topic", {
+export const alterTopicMethod = commandMethod("manager.alter_topic", MANAGERS_CHANGE, {
   name: t.text,
   /**
    * The new number of partitions, which must not be lower than the current one. Null leaves it
@@ -214,7 +215,7 @@ export const alterTopicMethod = commandMethod("manager.alter_topic", {
 }, changed);
 
 /** Reassigns a partition's replicas. The data is then moved in the background. */
-export const movePartitionMethod = commandMethod("manager.move_partition", {
+export const movePartitionMethod = commandMethod("manager.move_partition", MANAGERS_CHANGE, {
   topic: t.text,
   partition: t.whole,
   /**
@@ -226,5 +227,5 @@ export const movePartitionMethod = commandMethod("manager.move_partition", {
 
 export const deleteTopicMethod = withConclusive(
   ["no_such_topic"],
-  commandMethod("manager.delete_topic", { name: t.text }, changed),
+  commandMethod("manager.delete_topic", MANAGERS_CHANGE, { name: t.text }, changed),
 );

@@ -12,6 +12,7 @@ import {
   whole,
 } from "../../base/encoding/codec.ts";
 import type { ErrorCode } from "../../base/errors.ts";
+import { type Effect, READ } from "../../base/requests/effects.ts";
 
 /**
  * A refusal is conclusive if the caller needs only the state that it reveals, such as that a topic
@@ -21,6 +22,7 @@ export type ConclusiveRefusals = readonly ErrorCode[] | "all";
 
 export interface Method<Request, Result> {
   readonly name: string;
+  readonly effect: Effect;
   readonly request: Codec<Request>;
   readonly answer: Codec<Result>;
   /**
@@ -70,15 +72,23 @@ function codecOf<F extends Schema>(schema: F): Codec<ValueOf<F>> {
 /** Declares a method. */
 export function method<Request extends Schema, Result extends Schema>(
   methodName: string,
+  effect: Effect,
   request: Request,
   response: Result,
   later?: LevelRequirement,
 ): Method<ValueOf<Request>, ValueOf<Result>> {
-  return { name: methodName, request: codecOf(request), answer: codecOf(response), later };
+  return { name: methodName, effect, request: codecOf(request), answer: codecOf(response), later };
 }
 
 /** Declares a method that changes nothing. */
-export const readMethod: typeof method = (...schema) => ({ ...method(...schema), isRead: true });
+export function readMethod<Request extends Schema, Result extends Schema>(
+  methodName: string,
+  request: Request,
+  response: Result,
+  later?: LevelRequirement,
+): Method<ValueOf<Request>, ValueOf<Result>> {
+  return { ...method(methodName, READ, request, response, later), isRead: true };
+}
 
 /** Declares a method that is marked as {@link Method.mayBeLarge}. */
 export const batchMethod: typeof method = (...schema) => ({
@@ -104,9 +114,12 @@ export function withConclusive<Declared extends { readonly name: string }>(
 /** Returns a method that carries `inner`, and whose failures mean the same as those of `inner`. */
 export function carrying<Request, Result>(
   wrapper: Method<Request, Result>,
-  { isRead, conclusive }: Pick<Method<unknown, unknown>, "isRead" | "conclusive">,
+  { effect, isRead, conclusive }: Pick<
+    Method<unknown, unknown>,
+    "effect" | "isRead" | "conclusive"
+  >,
 ): Method<Request, Result> {
-  return { ...wrapper, ...isRead && { isRead }, ...conclusive && { conclusive } };
+  return { ...wrapper, effect, ...isRead && { isRead }, ...conclusive && { conclusive } };
 }
 
 /** A request with a random id of 1 to 249 characters, which the client generates. */
@@ -128,13 +141,14 @@ export interface CommandMethod<Fields, Result> extends Method<Fields & WithReque
 
 export function commandMethod<Fields extends Schema, Result extends Schema>(
   methodName: string,
+  effect: Effect,
   schema: Fields,
   response: Result,
   later?: LevelRequirement,
 ): CommandMethod<ValueOf<Fields>, ValueOf<Result>> {
   const fields = codecOf(schema);
   const request = prefixed({ requestId: token }, fields as Codec<ValueOf<Fields> & object>);
-  return { name: methodName, request, answer: codecOf(response), later, fields };
+  return { name: methodName, effect, request, answer: codecOf(response), later, fields };
 }
 
 export const changed = record({ version: whole });

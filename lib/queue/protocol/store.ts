@@ -7,6 +7,7 @@ import * as t from "../../base/encoding/codec.ts";
 import { STORE_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, withConclusive } from "./method.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "./jobs/work.ts";
+import { deduplicatedBy, harmlessBecause } from "../../base/requests/effects.ts";
 
 /** The store is the partition of the internal topic that follows the coordinator partitions. */
 export const STORE_PARTITION = COORDINATOR_PARTITIONS;
@@ -23,7 +24,13 @@ export const STORE_FEATURE = { since: STORE_LEVEL, act: "use the key-value store
 /** Creates the store's partition unless it exists. */
 export const createStoreMethod = withConclusive(
   "all",
-  method("manager.create_store", {}, {}, STORE_FEATURE),
+  method(
+    "manager.create_store",
+    harmlessBecause("the change cannot be reversed"),
+    {},
+    {},
+    STORE_FEATURE,
+  ),
 );
 
 const outcomes = {
@@ -39,6 +46,7 @@ const outcomes = {
 
 export const storeCommandsMethod = method(
   "store.commands",
+  deduplicatedBy("its request id"),
   { ...partitionFields, commands: t.list(t.binary) },
   outcomes,
   STORE_FEATURE,

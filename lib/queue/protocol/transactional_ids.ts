@@ -20,6 +20,7 @@ import {
   type ResponseOf,
   withConclusive,
 } from "./method.ts";
+import { fencedBy } from "../../base/requests/effects.ts";
 
 const TRANSACTIONS = { since: TRANSACTIONS_LEVEL, act: "use transactions" } as const;
 
@@ -94,6 +95,7 @@ export const beginProducerMethod = withConclusive(
   "all",
   method(
     "transactions.begin_producer",
+    fencedBy("the producer's epoch"),
     {
       ...partitionFields,
       ...requesterField,
@@ -116,6 +118,7 @@ export const addParticipantsMethod = withConclusive(
   "all",
   method(
     "transactions.take_part",
+    fencedBy("the producer's epoch"),
     ticketRequest({
       ...partitionFields,
       ...requesterField,
@@ -136,6 +139,7 @@ export const addParticipantsMethod = withConclusive(
  */
 export const endTransactionMethod = method(
   "transactions.end",
+  fencedBy("the producer's epoch"),
   ticketRequest({
     ...partitionFields,
     ...requesterField,
@@ -178,6 +182,7 @@ export const transactionOffsetsMethod = withConclusive(
   "all",
   method(
     "transactions.keep_offsets",
+    fencedBy("the producer's epoch"),
     withOptional(
       {
         ...partitionFields,

@@ -8,6 +8,7 @@ import * as t from "../../base/encoding/codec.ts";
 import { REPEATED_CHECKS_LEVEL, TRANSACTIONS_LEVEL } from "../../base/levels.ts";
 import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
+import { fencedBy } from "../../base/requests/effects.ts";
 
 const TRANSACTIONS = { since: TRANSACTIONS_LEVEL, act: "use transactions" } as const;
 
@@ -35,6 +36,7 @@ export type EndedTransaction = t.Decoded<typeof ended>;
  */
 export const closeTransactionsMethod = method(
   "broker.close_transactions",
+  fencedBy("the producer's epoch"),
   { ...partitionFields, ended: t.list(ended) },
   {},
   TRANSACTIONS,

@@ -7,6 +7,7 @@ import { CLOSED_CLUSTERS_LEVEL, INSPECT_PERMISSION_LEVEL, SQS_LEVEL } from "../.
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { queryMethod } from "./metadata.ts";
 import { changed, commandMethod, method, readMethod } from "./method.ts";
+import { BY_REQUEST_ID, harmlessBecause, MANAGERS_CHANGE } from "../../base/requests/effects.ts";
 
 /**
  * A permission. `produce` allows appending messages. `inspect` allows reading work groups and the
@@ -98,19 +99,22 @@ export type UserRecord = t.Decoded<typeof userRecord>;
  */
 export const addUserMethod = commandMethod(
   "manager.add_user",
+  MANAGERS_CHANGE,
   { user: t.text, verifiers, grants },
   changed,
 );
 
-export const setPasswordMethod = commandMethod("manager.set_password", {
+export const setPasswordMethod = commandMethod("manager.set_password", MANAGERS_CHANGE, {
   user: t.text,
   verifiers,
 }, changed);
 
-export const removeUserMethod = commandMethod("manager.remove_user", { user: t.text }, changed);
+export const removeUserMethod = commandMethod("manager.remove_user", MANAGERS_CHANGE, {
+  user: t.text,
+}, changed);
 
 /** Grants a permission to a user, or revokes exactly that grant. */
-export const grantMethod = commandMethod("manager.grant", {
+export const grantMethod = commandMethod("manager.grant", MANAGERS_CHANGE, {
   user: t.text,
   grant,
   granted: t.flag,
@@ -176,12 +180,22 @@ const userOffer = {
  * Passes a broker's users to a server that may be cut off from the managers' leader. The response
  * has the receiver's version. They store nothing replicated, and so need no feature level.
  */
-export const offerUsersToBrokerMethod = method("broker.offer_users", userOffer, {
-  version: t.whole,
-});
-export const offerUsersToManagerMethod = method("manager.offer_users", userOffer, {
-  version: t.whole,
-});
+export const offerUsersToBrokerMethod = method(
+  "broker.offer_users",
+  harmlessBecause("a copy changes nothing more"),
+  userOffer,
+  {
+    version: t.whole,
+  },
+);
+export const offerUsersToManagerMethod = method(
+  "manager.offer_users",
+  harmlessBecause("a copy changes nothing more"),
+  userOffer,
+  {
+    version: t.whole,
+  },
+);
 
 /** The fields of an administrative operation, whether it succeeded or was refused. */
 const auditFields = {
@@ -213,6 +227,7 @@ export const auditMethod = queryMethod("manager.audit", {
  */
 export const recordAuditMethod = method(
   "manager.note_act",
+  BY_REQUEST_ID,
   { requestId: t.token, ...auditFields },
   {},
 );

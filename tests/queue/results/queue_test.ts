@@ -129,7 +129,7 @@ Deno.test("a worker reports each failed attempt, and the one that made its job d
         void events.push(`${job.text()} ${job.isLastAttempt} ${error.message}`),
       onDead: (error, job) => {
         events.push(`${job.text()} dead ${error.message}`);
-        if (job.text() === "slow") resolve();
+        if (events.filter((event) => event.includes(" dead ")).length === 3) resolve();
         if (job.text() === "fatal") throw new Error("no pager");
       },
     }, (job) => {

@@ -65,10 +65,14 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
   ];
 }
 
-function programFamilies({ loopDelay, appends, options }: ServerProcess): MetricFamily[] {
+function programFamilies({ loopDelay, appends, stalls, options }: ServerProcess): MetricFamily[] {
   return [
     metric("trilog_event_loop_delay_seconds", loopDelay.sustainedMs / 1_000),
     metric("trilog_overload_refusals_total", appends.refusedCount),
+    labelledMetric(
+      "trilog_late_requests_total",
+      Object.entries(stalls.counts).map(([outcome, count]) => [[outcome], count]),
+    ),
     ...options.programMetrics?.() ?? [],
   ];
 }

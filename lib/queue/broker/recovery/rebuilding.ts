@@ -33,6 +33,7 @@ import type { Hosting } from "../replicas/hosting.ts";
 import type { LatestAssignments } from "../replicas/latest_assignments.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";
 import type { Marks } from "../../../base/marks.ts";
+import { fencedBy } from "../../../base/requests/effects.ts";
 
 /** The parts of a broker that are needed to create, rebuild or recover a replica. */
 export interface BrokerContext {
@@ -54,6 +55,7 @@ export interface BrokerContext {
  */
 export const releaseMethod = method(
   "broker.release",
+  fencedBy("the identity of the replica"),
   t.record(partitionFields),
   t.record<LogId>({ index: t.whole, term: t.whole }),
 );

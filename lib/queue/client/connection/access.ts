@@ -11,6 +11,7 @@ import type { Method } from "../../protocol/method.ts";
 import type { Deadline } from "./deadline.ts";
 import type { Managers } from "./managers.ts";
 import type { Route } from "./routing.ts";
+import type { Attempt, ReceivedRequest } from "../../../base/requests/received_request.ts";
 
 /**
  * The Raft group id and epoch that every request to a partition carries. The client fills them in.
@@ -47,6 +48,7 @@ export interface PartitionAccess {
     method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
+    attempt?: Attempt,
   ): Promise<Result>;
   /**
    * Records a failed attempt. Returns the delay before the next attempt in milliseconds, or null if
@@ -93,6 +95,8 @@ export interface RequestOptions {
   readonly deadline?: Deadline | undefined;
   /** Is set for a request that already has its slot in that window. */
   readonly attempts?: AttemptPolicy | undefined;
+  /** The request on whose behalf a gateway sends this one. */
+  readonly origin?: ReceivedRequest | undefined;
 }
 
 /** The part of the client that readers and consumers use. */

@@ -35,4 +35,5 @@ export interface LinkedClient extends PartitionAccess {
   readonly rpc: Caller;
   /** The view of the client that stays with its present cluster. */
   readonly pinned: LinkedClient;
+  readonly newRequestId: () => string;
 }

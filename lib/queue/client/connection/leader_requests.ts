@@ -16,6 +16,9 @@ import { pinnedRoute, routeWithin } from "./route_lookup.ts";
 import { type Route, ROUTE_RETRY_DELAY_MS } from "./routing.ts";
 import { ClusterRestoredError } from "./succession.ts";
 import { failureOf } from "./unknown_outcomes.ts";
+import { RequestAttempts } from "./request_attempts.ts";
+import type { Attempt } from "../../../base/requests/received_request.ts";
+import { innerRequestId } from "../../protocol/request_outcomes.ts";
 
 /** Repeats a request at the partition's leader, for as long as the client stays with `pinned`. */
 export async function retriedRequest<Request extends PartitionRequest, Result>(
@@ -25,7 +28,8 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
   partition: number,
   method: Method<Request, Result>,
   request: Omit<Request, keyof PartitionRequest>,
-  { deadlineMs, signal, pin, group, onUnknownOutcome, attempts, isSingleAttempt }: RequestOptions,
+  { deadlineMs, signal, pin, group, onUnknownOutcome, attempts, isSingleAttempt, origin }:
+    RequestOptions,
 ): Promise<Result> {
   let isLost = false;
   if (group !== undefined) {
@@ -43,15 +47,22 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
     isLost = sent?.isLost ?? false;
   }
   const retry = new Retry(client.clock, client.clock.monotonicMs() + deadlineMs);
+  const id = method.effect.isRecorded
+    ? innerRequestId(origin?.id ?? "", client.newRequestId())
+    : "";
+  const requestAttempts = new RequestAttempts(method.effect, retry, origin, id);
   let route: Route | null = null;
   const result = await retry.run(async (remainingMs) => {
     route = null;
     requireSameCluster(client, pinned);
     route = await routeWithin(client, remainingMs, topic, partition, pin);
+    const held = requestAttempts.admit();
+    if (held !== null) await held;
+    const attempt = requestAttempts.next();
     requireSameCluster(client, pinned);
     const timeoutMs = attempts?.start() ?? longPollMs(request) + ATTEMPT_TIMEOUT_MS;
     const attemptMs = Math.min(retry.remainingMs, timeoutMs);
-    const response = await client.askLeader(route, method, request, attemptMs)
+    const response = await client.askLeader(route, method, request, attemptMs, attempt)
       .catch((thrown) => {
         const isUpgrading = topic === COORDINATOR_TOPIC &&
           (method.later?.since ?? 0) <= COORDINATOR_LEVEL;
@@ -86,13 +97,14 @@ export async function askLeader<Request extends PartitionRequest, Result>(
   method: Method<Request, Result>,
   request: Omit<Request, keyof PartitionRequest>,
   deadlineMs: number,
+  attempt?: Attempt,
 ): Promise<Result> {
   const { pinned } = client;
   const { raftGroupId, epoch } = route;
   const fullRequest = { ...request, raftGroupId, epoch } as unknown as Request;
   const timeoutMs = Math.max(1, Math.ceil(deadlineMs));
   try {
-    const call = callEncoded(client.rpc, route.address, method, fullRequest, timeoutMs);
+    const call = callEncoded(client.rpc, route.address, method, fullRequest, timeoutMs, attempt);
     const response = await client.link.leaders.watch(route, longPollMs(request), call);
     client.link.routing.succeeded(route);
     client.link.partitionErrors.succeeded(raftGroupId);

@@ -38,7 +38,11 @@ const MAX_IMMEDIATE_HINTS = 2;
 const NO_RETRY_CODES: ReadonlySet<ErrorCode> = new Set(["not_enough_brokers"]);
 
 /** The errors that mean that the right server was reached but is temporarily unable to serve. */
-const SAME_SERVER_CODES: ReadonlySet<ErrorCode> = new Set(["overloaded", "disk_full"]);
+const SAME_SERVER_CODES: ReadonlySet<ErrorCode> = new Set([
+  "request_expired",
+  "overloaded",
+  "disk_full",
+]);
 
 export class LeaderTracker {
   /** The address to try next. A leader hint may set it to an address that is not a candidate. */

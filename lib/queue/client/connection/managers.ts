@@ -15,6 +15,8 @@ import { failureOf, isConclusive } from "./unknown_outcomes.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
 import { callEncoded, type Calls } from "../../protocol/calls.ts";
 import type { Method } from "../../protocol/method.ts";
+import { RequestAttempts } from "./request_attempts.ts";
+import type { ReceivedRequest } from "../../../base/requests/received_request.ts";
 
 /** The timeout of one attempt, in milliseconds, after which another manager is tried. */
 const ATTEMPT_TIMEOUT_MS = 3_000;
@@ -86,23 +88,20 @@ export class Managers {
     request: Request,
     deadlineMs: number,
     longPollMs?: number,
+    origin?: ReceivedRequest,
   ): Promise<Result> {
     const endMs = this.clock.monotonicMs() + deadlineMs;
     const retry = new Retry(this.clock, endMs);
+    const isHedged = longPollMs === undefined;
     const failures = new ServerFailures();
     const unusableAddresses = new Set<string>();
     let delayMs: number | null = null;
+    const attempts = new RequestAttempts(method.effect, retry, origin);
     const result = await retry.run(async (remainingMs) => {
       const attemptMs = Math.ceil(
         Math.min(Math.max(1, remainingMs), longPollMs ?? ATTEMPT_TIMEOUT_MS),
       );
-      const outcomes = await this.attempt(
-        method,
-        request,
-        attemptMs,
-        longPollMs === undefined,
-        retry,
-      );
+      const outcomes = await this.attempt(method, request, attemptMs, isHedged, retry, attempts);
       for (const outcome of outcomes) {
         if ("error" in outcome) retry.recordFailure(outcome.error);
         this.loss.recordOutcome(outcome.address, "error" in outcome ? outcome.error : null);
@@ -153,6 +152,7 @@ export class Managers {
     attemptMs: number,
     hedged: boolean,
     retry: Retry,
+    attempts: RequestAttempts,
   ): Promise<Outcome[]> {
     const aborted = new AbortController();
     const unsent = new Set<string>();
@@ -166,7 +166,10 @@ export class Managers {
     };
     const callManager = async (address: string, deadlineMs: number): Promise<Outcome> => {
       try {
-        return { address, answer: await callEncoded(calls, address, method, request, deadlineMs) };
+        const held = attempts.admit();
+        if (held !== null) await held;
+        const call = callEncoded(calls, address, method, request, deadlineMs, attempts.next());
+        return { address, answer: await call };
       } catch (thrown) {
         return { address, error: toTrilogError(thrown) };
       }

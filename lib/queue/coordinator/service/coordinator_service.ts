@@ -35,6 +35,7 @@ import { CommittedOffsetService } from "./committed_offset_service.ts";
 import { coordinatorFamilies } from "./coordinator_metrics.ts";
 import { type CoordinatorServiceOptions, Leaderships } from "./leaderships.ts";
 import { WorkGroupService } from "./work_group_service.ts";
+import { ChangeDeduplicator } from "../outcomes/change_deduplicator.ts";
 
 /** The interval between checks for leaderships that have begun or ended. */
 const CHECK_INTERVAL_MS = 200;
@@ -51,6 +52,9 @@ export class CoordinatorService {
   private readonly jobMetrics: JobMetrics;
   private readonly sqs: SqsService;
   private readonly sentMessages: SentMessages;
+  private readonly changes = new ChangeDeduplicator(async (partition) =>
+    (await this.leaderships.leadership(partition)).term
+  );
 
   constructor(private readonly options: CoordinatorServiceOptions) {
     const leaderships = this.leaderships = new Leaderships(options);
@@ -69,6 +73,7 @@ export class CoordinatorService {
   serve(): void {
     const { access, client } = this.options;
     this.sqs.serve();
+    this.changes.serve(this.handle.bind(this));
     this.handle(groupRequestMethod, (coordinatorPartition, { method, request, asker }, call) => {
       if (call.principal.kind !== "peer" && AUDITED_METHODS.has(method)) {
         const reason = "the request must be sent to a manager, which records it in the audit log";
@@ -209,8 +214,11 @@ export class CoordinatorService {
     allowedCallers: AllowedCallers = "clients",
   ): void {
     const { coordinatorPartition, rpc } = this.options;
-    const response = (request: Request, call: Call) =>
-      run(coordinatorPartition(request.raftGroupId, request.epoch), request, call);
+    const response = (request: Request, call: Call) => {
+      const partition = coordinatorPartition(request.raftGroupId, request.epoch);
+      if (!method.effect.isRecorded) return run(partition, request, call);
+      return this.changes.run(partition, method, call, () => run(partition, request, call));
+    };
     serve(rpc, method, response, allowedCallers);
   }
 }

@@ -3,6 +3,7 @@
 import { confirmation, type Declarations } from "../schema/declaration.ts";
 import { allOptional, optional, record, required } from "../schema/object_schema.ts";
 import { flag, list, map, nullable, text, whole } from "../schema/schema.ts";
+import { harmlessBecause, MANAGERS_CHANGE, READ } from "../../../base/requests/effects.ts";
 
 export const stale = optional(flag, "Lets any manager answer from its own, possibly old, state.");
 const brokerName = required(text, "The name of the broker.");
@@ -48,24 +49,28 @@ const unreadiness = allOptional(readiness);
 export const API_ROUTES = {
   "GET /": {
     operation: "listRoutes",
+    effect: READ,
     does: "list the routes",
     answers: { routes: required(map("Routes", routeReference), "The routes by method and path.") },
     isLenient: true,
   },
   "GET /openapi.json": {
     operation: "getOpenapi",
+    effect: READ,
     does: "return the description of these routes in OpenAPI 3.1",
     answers: "application/json",
     isLenient: true,
   },
   "POST /session": {
     operation: "startSession",
+    effect: harmlessBecause("it only sets a cookie"),
     does: "start a browser session, which every server accepts for up to seven days",
     answers: confirmation,
     isLenient: true,
   },
   "DELETE /session": {
     operation: "endSession",
+    effect: harmlessBecause("it only sets a cookie"),
     does: "make the browser delete its session cookie",
     answers: confirmation,
   },
@@ -74,6 +79,7 @@ export const API_ROUTES = {
 export const CLUSTER_ROUTES = {
   "GET /brokers": {
     operation: "listBrokers",
+    effect: READ,
     does: "list the brokers with their addresses, liveness, last heartbeats and partitions",
     takes: { stale },
     answers: { brokers: required(list(broker), "The brokers.") },
@@ -81,6 +87,7 @@ export const CLUSTER_ROUTES = {
   },
   "GET /managers": {
     operation: "listManagers",
+    effect: READ,
     does: "list the managers with their addresses and liveness, and name the leader (`writer`)",
     takes: { stale },
     answers: {
@@ -91,6 +98,7 @@ export const CLUSTER_ROUTES = {
   },
   "POST /brokers/drain": {
     operation: "drainBroker",
+    effect: MANAGERS_CHANGE,
     does: "move all replicas off a broker, or cancel that",
     takes: { broker: brokerName, cancel: optional(flag, "Returns the broker to service.") },
     answers: confirmation,
@@ -98,6 +106,7 @@ export const CLUSTER_ROUTES = {
   },
   "POST /brokers/remove": {
     operation: "removeBroker",
+    effect: MANAGERS_CHANGE,
     does: "delete the registration of a broker that has no replicas",
     takes: { broker: brokerName },
     answers: confirmation,
@@ -105,6 +114,7 @@ export const CLUSTER_ROUTES = {
   },
   "GET /health": {
     operation: "checkHealth",
+    effect: READ,
     does: "check that this manager reaches a quorum",
     answers: readiness,
     failure: unreadiness,
@@ -112,12 +122,14 @@ export const CLUSTER_ROUTES = {
   },
   "GET /health/live": {
     operation: "checkLiveness",
+    effect: READ,
     does: "check that this process is running",
     answers: liveness,
     isLenient: true,
   },
   "GET /health/ready": {
     operation: "checkReadiness",
+    effect: READ,
     does: "like /health, and also check that the server's broker is registered, and with " +
       "caught_up=true that the server has caught up since its start",
     answers: readiness,
@@ -126,6 +138,7 @@ export const CLUSTER_ROUTES = {
   },
   "GET /metrics": {
     operation: "getMetrics",
+    effect: READ,
     does: "return the metrics of all servers in Prometheus text format",
     answers: "text/plain",
     isLenient: true,

@@ -36,6 +36,7 @@ import {
 } from "../schema/schema.ts";
 import { addressField, delay, jobAddress, jobId, priority, storedContent } from "./messages.ts";
 import { anyJson, idField, start } from "./workers.ts";
+import { COORDINATOR_CHANGE, READ } from "../../../base/requests/effects.ts";
 
 /** No stored error is longer than this. */
 const MAX_ERROR_CHARACTERS = 2_048;
@@ -264,6 +265,7 @@ const retriedState = optional(
 export const GROUP_ROUTES = {
   "GET /groups": {
     operation: "listGroups",
+    effect: READ,
     does: "list the queues and other work groups with the counts of their jobs",
     answers: {
       groups: required(
@@ -277,12 +279,14 @@ export const GROUP_ROUTES = {
   },
   "GET /groups/{group}": {
     operation: "getGroup",
+    effect: READ,
     does: "return the settings, counts and workers of a queue or work group",
     path,
     answers: groupDetails,
   },
   "PUT /groups/{group}": {
     operation: "configureGroup",
+    effect: COORDINATOR_CHANGE,
     does: "create or change a queue or work group; omitted settings keep their values",
     path,
     takes: {
@@ -313,24 +317,28 @@ export const GROUP_ROUTES = {
   },
   "DELETE /groups/{group}": {
     operation: "deleteGroup",
+    effect: COORDINATOR_CHANGE,
     does: "delete a work group that has no workers, with its progress",
     path,
     answers: confirmation,
   },
   "POST /groups/{group}/pause": {
     operation: "pauseGroup",
+    effect: COORDINATOR_CHANGE,
     does: "stop delivering jobs; running jobs continue",
     path,
     answers: confirmation,
   },
   "POST /groups/{group}/resume": {
     operation: "resumeGroup",
+    effect: COORDINATOR_CHANGE,
     does: "deliver jobs again",
     path,
     answers: confirmation,
   },
   "GET /groups/{group}/keys": {
     operation: "listJobKeys",
+    effect: READ,
     does: "list the keys that have waiting or running jobs",
     path,
     takes: { limit: withDefault(integer(1, MAX_LISTED_KEYS), 100, "The maximum number of keys.") },
@@ -342,6 +350,7 @@ export const GROUP_ROUTES = {
   },
   "GET /groups/{group}/jobs": {
     operation: "listJobs",
+    effect: READ,
     does: "list unfinished jobs, ordered by address",
     path,
     takes: {
@@ -358,6 +367,7 @@ export const GROUP_ROUTES = {
   },
   "GET /groups/{group}/jobs/{topic}/{partition}/{offset}": {
     operation: "getJob",
+    effect: READ,
     does: "return an unfinished job with its errors",
     path: { ...path, topic: topicField, partition: partitionField, offset: offsetField },
     answers: { job: required(listedJob, "The job.") },
@@ -374,6 +384,7 @@ export const GROUP_ROUTES = {
     },
     answers: { ...changeJobs.answers, reported },
     operation: "retryJobs",
+    effect: COORDINATOR_CHANGE,
     does: "make dead, delayed or suspended jobs ready now",
   },
   "POST /groups/{group}/jobs/cancel": {
@@ -388,6 +399,7 @@ export const GROUP_ROUTES = {
       freed_ids: optional(whole, "The number of ids that were freed. It is absent if none was."),
     },
     operation: "cancelJobs",
+    effect: COORDINATOR_CHANGE,
     does: "finish jobs without running them",
   },
 } satisfies Declarations;

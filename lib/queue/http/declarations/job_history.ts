@@ -7,6 +7,7 @@ import { flag, list, text, time, whole, word } from "../schema/schema.ts";
 import { oneJob } from "./results.ts";
 import { foundJob } from "./search.ts";
 import { timeline } from "./steps.ts";
+import { READ } from "../../../base/requests/effects.ts";
 
 export const logLine = record("LogLine", {
   time: required(time, "The time on the worker's clock."),
@@ -18,6 +19,7 @@ export const JOB_HISTORY_ROUTES = {
   "GET /groups/{group}/job/history": {
     ...oneJob,
     operation: "getJobHistory",
+    effect: READ,
     does: "return the input, result, errors, steps and log lines of a finished or unfinished job",
     answers: {
       job: required(foundJob, "The job, with its input, its result and its errors."),

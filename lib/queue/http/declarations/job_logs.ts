@@ -4,6 +4,7 @@ import { type Declarations, groupField, MAX_BATCH, topicField } from "../schema/
 import { object, optional, required } from "../schema/object_schema.ts";
 import { flag, integer, list, rawText, textOr, whole } from "../schema/schema.ts";
 import { jobAddress, requestId } from "./messages.ts";
+import { deduplicatedBy } from "../../../base/requests/effects.ts";
 
 // Invalid Unicode is accepted, because one such line must not lose the others of its request.
 const newLine = object("NewLogLine", {
@@ -21,6 +22,7 @@ const lines = required(
 export const JOB_LOG_ROUTES = {
   "POST /topics/{topic}/groups/{group}/log": {
     operation: "logJobLines",
+    effect: deduplicatedBy("its request id"),
     does: "store log lines of a job in the history of its queue",
     path: { topic: topicField, group: groupField },
     takes: {

@@ -33,6 +33,7 @@ import {
   textOr,
   word,
 } from "../schema/schema.ts";
+import { BY_REQUEST_ID, READ } from "../../../base/requests/effects.ts";
 
 export const requestId = optional(
   textOr(shortText(limits.nameCharacters), numberAsText),
@@ -124,6 +125,7 @@ const results = optional(
 export const MESSAGE_ROUTES = {
   "POST /topics/{topic}/messages": {
     operation: "sendMessages",
+    effect: BY_REQUEST_ID,
     does: "send a message or job, or a batch of them",
     path: { topic: topicField },
     takes: {
@@ -141,6 +143,7 @@ export const MESSAGE_ROUTES = {
   },
   "GET /topics/{topic}/stream": {
     operation: "streamMessages",
+    effect: READ,
     does: "stream messages as server-sent events, starting at the `latest` or `earliest` offset",
     path: { topic: topicField },
     takes: { from: withDefault(word("earliest", "latest"), "latest", "Where the stream starts.") },

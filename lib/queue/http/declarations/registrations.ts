@@ -11,6 +11,7 @@ import {
 import { optional, required } from "../schema/object_schema.ts";
 import { map, nullable, text, whole } from "../schema/schema.ts";
 import { deliveredValue, requestId } from "./messages.ts";
+import { BY_REQUEST_ID, deduplicatedBy, fencedBy, READ } from "../../../base/requests/effects.ts";
 
 const newTopic = withAlias("topic_name", topicField);
 // Routes that use this field treat an invalid name as the name of a topic that does not exist.
@@ -35,6 +36,7 @@ const consume = {
 export const REGISTRATION_ROUTES = {
   "POST /producer/register": {
     operation: "registerProducer",
+    effect: BY_REQUEST_ID,
     does: "register a producer, and create the topic if it does not exist",
     takes: { topic: newTopic, request_id: requestId },
     answers: { producer_id: producerId, partition_count: partitionCount },
@@ -42,6 +44,7 @@ export const REGISTRATION_ROUTES = {
   },
   "POST /producer/produce": {
     operation: "produce",
+    effect: BY_REQUEST_ID,
     does: "append a message; without a partition, messages are spread over all partitions",
     takes: {
       topic,
@@ -55,6 +58,7 @@ export const REGISTRATION_ROUTES = {
   },
   "DELETE /producer": {
     operation: "deleteProducer",
+    effect: fencedBy("the id of the registration"),
     does: "delete a producer's registration",
     takes: { producer_id: withAlias("id", producerId) },
     answers: confirmation,
@@ -62,6 +66,7 @@ export const REGISTRATION_ROUTES = {
   },
   "POST /consumer/register": {
     operation: "registerConsumer",
+    effect: BY_REQUEST_ID,
     does: "register a consumer, which starts at the first message",
     takes: { topic: newTopic, partition, request_id: requestId },
     answers: { consumer_id: consumerId, partition_count: partitionCount },
@@ -70,15 +75,18 @@ export const REGISTRATION_ROUTES = {
   "POST /consumer/consume": {
     ...consume,
     operation: "consume",
+    effect: deduplicatedBy("its request id"),
     does: "return the consumer's next message, or null if there is none",
   },
   "GET /consumer/consume": {
     ...consume,
     operation: "consumeWithGet",
+    effect: deduplicatedBy("its request id"),
     does: "the same as POST, for clients other than browsers",
   },
   "DELETE /consumer": {
     operation: "deleteConsumer",
+    effect: fencedBy("the id of the registration"),
     does: "delete a consumer's registration and its offsets",
     takes: { consumer_id: withAlias("id", consumerId) },
     answers: confirmation,
@@ -86,6 +94,7 @@ export const REGISTRATION_ROUTES = {
   },
   "GET /size": {
     operation: "countUnconsumed",
+    effect: READ,
     does: "count the messages that are left for a consumer",
     takes: { topic, consumer_id: consumerId, partition },
     answers: {

@@ -7,6 +7,7 @@ import { flag, list, matching, text, whole, word } from "../schema/schema.ts";
 import { jobAddress, jobId } from "./messages.ts";
 import { searchConditions, searchOmission } from "./search.ts";
 import { reported, skipReported, warnings } from "./groups.ts";
+import { COORDINATOR_CHANGE } from "../../../base/requests/effects.ts";
 
 /** The library refuses an empty condition, with a message that explains it. */
 const condition = { ...text, describe: () => ({ type: "string", minLength: 1 }) };
@@ -46,6 +47,7 @@ const stillDeadJobs = record("StillDeadJobs", {
 export const RERUN_ROUTES = {
   "POST /groups/{group}/rerun": {
     operation: "rerunJobs",
+    effect: COORDINATOR_CHANGE,
     does:
       "add a new job with the input of a finished or dead one, or of each that matches a filter",
     path: { group: groupField },

@@ -18,6 +18,7 @@ import {
 import { attempt, progressField } from "./groups.ts";
 import { addressField, jobAddress, jobId } from "./messages.ts";
 import { anyJson, MAX_WAIT_SECONDS } from "./workers.ts";
+import { READ } from "../../../base/requests/effects.ts";
 
 const path = { group: groupField };
 const outcome = word(...RESULT_OUTCOMES);
@@ -75,6 +76,7 @@ export const RESULT_ROUTES = {
   "GET /groups/{group}/job": {
     ...oneJob,
     operation: "getJobStatus",
+    effect: READ,
     does: "return the state, progress and result of a job, and wait for its end on request",
     takes: {
       ...oneJob.takes,
@@ -97,12 +99,14 @@ export const RESULT_ROUTES = {
   "GET /groups/{group}/job/stream": {
     ...oneJob,
     operation: "streamJobStatus",
+    effect: READ,
     does: "stream the status of a job as server-sent events, until the job has ended",
     answers: "text/event-stream",
     statuses: { 204: "The client has reconnected after the last event." },
   },
   "GET /groups/{group}/results": {
     operation: "listResults",
+    effect: READ,
     does: "list the stored results of finished jobs, newest first",
     path,
     takes: {
@@ -117,6 +121,7 @@ export const RESULT_ROUTES = {
   },
   "GET /groups/{group}/statistics": {
     operation: "getJobStatistics",
+    effect: READ,
     does: "return percentiles of the waiting and running times, and the size of the results",
     path,
     answers: {

@@ -4,6 +4,7 @@ import { confirmation, type Declarations, topicField } from "../schema/declarati
 import { optional, record, required } from "../schema/object_schema.ts";
 import { list, name, nullable, text, time, word } from "../schema/schema.ts";
 import { content, ONE_BODY, priority, requestId, storedContent } from "./messages.ts";
+import { BY_REQUEST_ID, COORDINATOR_CHANGE, READ } from "../../../base/requests/effects.ts";
 
 const nameField = required(name, "The name of the schedule.");
 const path = { topic: topicField, name: nameField };
@@ -32,6 +33,7 @@ const answers = { schedule: required(schedule, "The schedule.") };
 export const SCHEDULE_ROUTES = {
   "GET /topics/{topic}/schedules": {
     operation: "listSchedules",
+    effect: READ,
     does: "list the schedules of a queue or topic",
     path: { topic: topicField },
     answers: {
@@ -40,12 +42,14 @@ export const SCHEDULE_ROUTES = {
   },
   "GET /topics/{topic}/schedules/{name}": {
     operation: "getSchedule",
+    effect: READ,
     does: "return a schedule",
     path,
     answers,
   },
   "PUT /topics/{topic}/schedules/{name}": {
     operation: "setSchedule",
+    effect: COORDINATOR_CHANGE,
     does: "create or replace a schedule",
     path,
     takes: {
@@ -59,6 +63,7 @@ export const SCHEDULE_ROUTES = {
   },
   "POST /topics/{topic}/schedules/{name}/run": {
     operation: "runSchedule",
+    effect: BY_REQUEST_ID,
     does: "add the job of a schedule now",
     path,
     takes: { request_id: requestId },
@@ -66,6 +71,7 @@ export const SCHEDULE_ROUTES = {
   },
   "DELETE /topics/{topic}/schedules/{name}": {
     operation: "deleteSchedule",
+    effect: COORDINATOR_CHANGE,
     does: "delete a schedule",
     path,
     answers: confirmation,

@@ -24,6 +24,7 @@ import {
 import { attempt } from "./groups.ts";
 import { addressField, jobAddress, storedContent } from "./messages.ts";
 import { anyJson } from "./workers.ts";
+import { READ } from "../../../base/requests/effects.ts";
 
 const state = word(...SEARCHED_STATES);
 
@@ -112,11 +113,13 @@ const search = {
 export const SEARCH_ROUTES = {
   "GET /jobs/search": {
     operation: "searchJobs",
+    effect: READ,
     does: "find finished and unfinished jobs, newest first",
     ...search,
   },
   "POST /jobs/search": {
     operation: "searchJobsWithBody",
+    effect: READ,
     does: "find jobs like GET, with a cursor of hundreds of groups that would not fit into a URL",
     ...search,
   },

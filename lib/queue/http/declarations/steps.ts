@@ -20,6 +20,7 @@ import { newChild, sentMessages } from "./job_messages.ts";
 import { delay, requestId } from "./messages.ts";
 import { oneJob } from "./results.ts";
 import { anyJson, givenJson, job, parentJob, stepErrorFields, storedFailure } from "./workers.ts";
+import { BY_REQUEST_ID, fencedBy, READ } from "../../../base/requests/effects.ts";
 
 const path = { topic: topicField, group: groupField };
 const stepName = shortText(MAX_STEP_NAME_BYTES);
@@ -77,6 +78,7 @@ export const timeline = {
 export const STEP_ROUTES = {
   "POST /topics/{topic}/groups/{group}/step": {
     operation: "storeStep",
+    effect: fencedBy("the lease"),
     does: "store the value of a step of a running job, and send the step's messages",
     path,
     takes: {
@@ -100,6 +102,7 @@ export const STEP_ROUTES = {
   },
   "POST /topics/{topic}/groups/{group}/save": {
     operation: "saveCursor",
+    effect: fencedBy("the lease"),
     does: "store or overwrite a cursor of a running job",
     path,
     takes: {
@@ -122,6 +125,7 @@ export const STEP_ROUTES = {
   },
   "POST /topics/{topic}/groups/{group}/wait": {
     operation: "waitInJob",
+    effect: fencedBy("the lease"),
     does: "suspend a running job until a time, a signal or the end of its children",
     path,
     takes: {
@@ -164,6 +168,7 @@ export const STEP_ROUTES = {
   "POST /groups/{group}/job/signal": {
     ...oneJob,
     operation: "signalJob",
+    effect: BY_REQUEST_ID,
     does: "send a signal to a job, whether or not it waits for it yet",
     takes: {
       ...oneJob.takes,
@@ -184,6 +189,7 @@ export const STEP_ROUTES = {
   "GET /groups/{group}/job/timeline": {
     ...oneJob,
     operation: "getJobTimeline",
+    effect: READ,
     does: "return the steps, waits and children of an unfinished job, and its parent",
     answers: timeline,
   },

@@ -18,6 +18,7 @@ import {
   whole,
 } from "../schema/schema.ts";
 import { requestId } from "./messages.ts";
+import { deduplicatedBy, READ } from "../../../base/requests/effects.ts";
 
 /** The maximum number of entries in one page of a list. */
 const MAX_PAGE = 1_000;
@@ -63,6 +64,7 @@ const WRITE_FAILURES = { 409: "The lock that the fence names is no longer held."
 export const STORE_ROUTES = {
   "GET /kv": {
     operation: "listKeys",
+    effect: READ,
     does: "list keys with their values, sorted by key",
     takes: {
       prefix,
@@ -80,6 +82,7 @@ export const STORE_ROUTES = {
   },
   "GET /kv/{key}": {
     operation: "getKey",
+    effect: READ,
     does: "return the value of a key",
     path,
     headers: preconditions,
@@ -89,6 +92,7 @@ export const STORE_ROUTES = {
   },
   "PUT /kv/{key}": {
     operation: "setKey",
+    effect: deduplicatedBy("its request id"),
     does: "set the value of a key",
     path,
     headers: preconditions,
@@ -110,6 +114,7 @@ export const STORE_ROUTES = {
   },
   "PATCH /kv/{key}": {
     operation: "renewKey",
+    effect: deduplicatedBy("its request id"),
     does: "give a key a new time to live; its revision stays the same",
     path,
     headers: preconditions,
@@ -121,6 +126,7 @@ export const STORE_ROUTES = {
   },
   "DELETE /kv/{key}": {
     operation: "deleteKey",
+    effect: deduplicatedBy("its request id"),
     does: "delete a key",
     path,
     headers: preconditions,
@@ -131,6 +137,7 @@ export const STORE_ROUTES = {
   },
   "GET /watch": {
     operation: "watchKeys",
+    effect: READ,
     does: "stream the changes to keys as server-sent events",
     headers: {
       "Last-Event-ID": optional(text, "The id of the last event received. It overrides `after`."),

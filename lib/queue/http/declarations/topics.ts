@@ -5,6 +5,7 @@ import { confirmation, type Declarations, topicField, withAlias } from "../schem
 import { optional, required, withDefault } from "../schema/object_schema.ts";
 import { flag, integer, list, nullable, seconds, text, whole } from "../schema/schema.ts";
 import { stale } from "./cluster.ts";
+import { MANAGERS_CHANGE, READ } from "../../../base/requests/effects.ts";
 
 const partitions = integer(1, limits.topicPartitions);
 const PARTITIONS = "The number of partitions, which can only be increased.";
@@ -37,6 +38,7 @@ export const topicDetails = {
 export const TOPIC_ROUTES = {
   "POST /topics": {
     operation: "createTopic",
+    effect: MANAGERS_CHANGE,
     does: "create a topic",
     takes: {
       name: withAlias("topic_name", topicField),
@@ -48,6 +50,7 @@ export const TOPIC_ROUTES = {
   },
   "GET /topics": {
     operation: "listTopics",
+    effect: READ,
     does: "list the topics",
     takes: { stale },
     answers: { topics: required(list(text), "The names of the topics.") },
@@ -55,6 +58,7 @@ export const TOPIC_ROUTES = {
   },
   "DELETE /topics": {
     operation: "deleteTopic",
+    effect: MANAGERS_CHANGE,
     does: "delete a topic with all its messages",
     takes: { name: withAlias("topic_name", required(text, topicField.description)) },
     answers: confirmation,
@@ -62,6 +66,7 @@ export const TOPIC_ROUTES = {
   },
   "GET /topics/{topic}": {
     operation: "getTopic",
+    effect: READ,
     does: "return the settings of a topic",
     path: { topic: topicField },
     headers: {
@@ -74,6 +79,7 @@ export const TOPIC_ROUTES = {
   },
   "GET /topics/{topic}/origin": {
     operation: "getTopicOrigin",
+    effect: READ,
     does: "say which addresses of a lost cluster still name the same messages after its restore",
     path: { topic: topicField },
     answers: {
@@ -89,6 +95,7 @@ export const TOPIC_ROUTES = {
   },
   "PATCH /topics/{topic}": {
     operation: "alterTopic",
+    effect: MANAGERS_CHANGE,
     does: "change the settings of a topic",
     path: { topic: topicField },
     takes: { number_of_partitions: optional(partitions, PARTITIONS), ...settings },

@@ -37,6 +37,7 @@ import {
 } from "../schema/schema.ts";
 import { sentMessages } from "./job_messages.ts";
 import { addressField, delay, deliveredContent, resultFields } from "./messages.ts";
+import { fencedBy } from "../../../base/requests/effects.ts";
 
 /** The longest time for which a request waits for a job. Proxies end requests after 30 seconds. */
 export const MAX_WAIT_SECONDS = 20;
@@ -192,6 +193,7 @@ function withDetails<Details extends Fields>(title: string, details: Details) {
 export const WORKER_ROUTES = {
   "POST /topics/{topic}/groups/{group}/take": {
     operation: "takeJobs",
+    effect: fencedBy("the worker's identity"),
     does: "lease the next jobs of a queue or work group",
     path,
     // Earlier releases would refuse a parameter, but ignore a header.
@@ -257,6 +259,7 @@ export const WORKER_ROUTES = {
       ),
     }),
     operation: "renewJobs",
+    effect: fencedBy("the lease"),
     does: "renew the lease of a job, and report its progress",
     answers: { lease_seconds: leaseSeconds, results },
     failure: { lease_seconds: { ...leaseSeconds, isOptional: true }, results },
@@ -277,21 +280,25 @@ export const WORKER_ROUTES = {
       ),
     }),
     operation: "completeJobs",
+    effect: fencedBy("the lease"),
     does: "mark a job as done, and store its result",
   },
   "POST /topics/{topic}/groups/{group}/retry": {
     ...withDetails("FailedJob", { ...pause, ...error, ...abandoned, ...stepsEnded }),
     operation: "failJobs",
+    effect: fencedBy("the lease"),
     does: "retry a job later; after the last retry it becomes a dead job",
   },
   "POST /topics/{topic}/groups/{group}/release": {
     ...withDetails("ReleasedJob", { ...pause, ...stepsEnded }),
     operation: "releaseJobs",
+    effect: fencedBy("the lease"),
     does: "return a job to its queue without counting the attempt",
   },
   "POST /topics/{topic}/groups/{group}/reject": {
     ...withDetails("RejectedJob", { ...error, ...stepsEnded, ...awaitsRepair }),
     operation: "rejectJobs",
+    effect: fencedBy("the lease"),
     does: "reject a job permanently",
   },
 } satisfies Declarations;

@@ -33,7 +33,12 @@ export function callerClient(client: ApiClient, exchange: Exchange): ApiClient {
         await exchange.managers.request(method, request, boundedMs(deadlineMs)),
     },
     async partitionRequest(topic, partition, method, request, options) {
-      const bounds = { ...options, deadlineMs: boundedMs(options.deadlineMs), signal };
+      const bounds = {
+        ...options,
+        deadlineMs: boundedMs(options.deadlineMs),
+        signal,
+        origin: exchange.received,
+      };
       return await partitions.partitionRequest(topic, partition, method, request, bounds);
     },
   };

@@ -2,12 +2,14 @@
 
 import { type Field, type Fields, required, type Rules, type ValuesOf } from "./object_schema.ts";
 import { name, text, topicName, whole } from "./schema.ts";
+import type { Effect } from "../../../base/requests/effects.ts";
 
 export interface Declaration {
   /** The name of the route's function in generated clients. */
   readonly operation: string;
   /** What the route does. */
   readonly does: string;
+  readonly effect: Effect;
   /** The parameters in the path. */
   readonly path?: Fields;
   /** The request headers that the handler reads. They are described, but not validated. */

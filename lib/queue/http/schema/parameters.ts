@@ -45,7 +45,7 @@ const declaredFields = new WeakMap<Declaration, Fields>();
 export class Parameters {
   /** `inUrl` holds the names of the parameters from the path and the query string. */
   private constructor(
-    private readonly values: ReadonlyMap<string, unknown>,
+    private readonly values: Map<string, unknown>,
     private readonly inUrl: ReadonlySet<string>,
     private readonly body: JsonSource,
   ) {}
@@ -97,6 +97,11 @@ export class Parameters {
       else if (!this.inUrl.has(givenName)) sources.set(name, this.body.part(givenName));
     }
     return readFields(fields, rules, given, "", (name) => sources.get(name)) as InputOf<D>;
+  }
+
+  /** Supplies a parameter that the request has given in a header, unless it is present. */
+  setDefault(name: string, value: string | undefined): void {
+    if (value !== undefined && !this.values.has(name)) this.values.set(name, value);
   }
 
   /** Returns a string parameter, under the first of `names` that is present. */

@@ -6,6 +6,7 @@
 import * as t from "../../../base/encoding/codec.ts";
 import { BACKUP_ROUTINE_LEVEL } from "../../../base/levels.ts";
 import { changed, commandMethod, readMethod } from "../method.ts";
+import { MANAGERS_CHANGE } from "../../../base/requests/effects.ts";
 
 const ROUTINE = { since: BACKUP_ROUTINE_LEVEL, act: "keep track of backups" } as const;
 
@@ -29,13 +30,26 @@ export const backupRoutineMethod = readMethod(
 /** Sets the interval at which backups are expected. Null ends the routine. */
 export const setBackupRoutineMethod = commandMethod(
   "manager.set_backup_routine",
+  MANAGERS_CHANGE,
   { everyMs: t.nullable(t.whole) },
   changed,
   ROUTINE,
 );
 
 /** Records that a routine backup begins now. It is refused if the cluster expects no backups. */
-export const beginBackupMethod = commandMethod("manager.begin_backup", {}, changed, ROUTINE);
+export const beginBackupMethod = commandMethod(
+  "manager.begin_backup",
+  MANAGERS_CHANGE,
+  {},
+  changed,
+  ROUTINE,
+);
 
 /** Records that the routine backup that began last has been stored. */
-export const confirmBackupMethod = commandMethod("manager.confirm_backup", {}, changed, ROUTINE);
+export const confirmBackupMethod = commandMethod(
+  "manager.confirm_backup",
+  MANAGERS_CHANGE,
+  {},
+  changed,
+  ROUTINE,
+);

@@ -31,6 +31,7 @@ import { createConfiguredTopicMethod } from "../topics/topic_options.ts";
 import { userRecord } from "../users.ts";
 import { savedSharePartition, workSettings } from "../jobs/work.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+import { fencedBy, harmlessBecause } from "../../../base/requests/effects.ts";
 
 const BACKUP = { since: CONSISTENT_BACKUPS_LEVEL, act: "take a consistent backup" } as const;
 const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore" } as const;
@@ -65,6 +66,7 @@ export type LeaseTerms = {
  */
 export const delayCommitsMethod = method(
   "transactions.delay_commits",
+  harmlessBecause("the backup's lease ends by itself"),
   { ...partitionFields, backupId: t.token, ...leaseFields },
   { lease: t.token },
   BACKUP,
@@ -73,6 +75,7 @@ export const delayCommitsMethod = method(
 /** Ends the delay of commits that a backup requested. This delay is called the backup's lease. */
 export const resumeCommitsMethod = method(
   "transactions.resume_commits",
+  fencedBy("the id of the backup"),
   { ...partitionFields, backupId: t.token },
   {
     /** The lease that was in force until now, or null if it expired or the leader changed. */
@@ -143,6 +146,7 @@ export const saveJobsMethod = readMethod(
  */
 export const restoreJobsMethod = method(
   "groups.restore_jobs",
+  fencedBy("the position of its data"),
   {
     ...partitionFields,
     group: t.name,
@@ -170,6 +174,7 @@ export const cutPartitionMethod = withConclusive(
   "all",
   method(
     "broker.cut",
+    harmlessBecause("the backup's lease ends by itself"),
     { ...partitionFields, backupId: t.token, pinMs: t.whole },
     {
       startOffset: t.whole,
@@ -191,6 +196,7 @@ export const renewPinMethod = withConclusive(
   "all",
   method(
     "broker.renew_pin",
+    harmlessBecause("the backup's lease ends by itself"),
     { ...partitionFields, backupId: t.token, pinMs: t.whole },
     {},
     BACKUP,
@@ -219,6 +225,7 @@ export const backupFetchMethod = readMethod(
  */
 export const restoreBatchesMethod = batchMethod(
   "broker.restore_batches",
+  fencedBy("the position of its data"),
   {
     ...partitionFields,
     /** The end offset of the partition before the first of these batches. */
@@ -253,6 +260,7 @@ export const backupIdsMethod = readMethod(
  */
 export const restoreIdsMethod = method(
   "broker.restore_ids",
+  fencedBy("the position of its data"),
   { ...partitionFields, ids: t.binary },
   {
     /** The number of ids for which the partition or its servers' memory had no room. */
@@ -264,6 +272,7 @@ export const restoreIdsMethod = method(
 /** Creates a topic that is closed to clients, retention and compaction. It is idempotent. */
 export const createClosedTopicMethod = method(
   "manager.create_closed_topic",
+  fencedBy("the id of the restore"),
   t.prefixed({ restoreId: t.token }, createConfiguredTopicMethod.fields),
   changed,
   RESTORE,
@@ -272,6 +281,7 @@ export const createClosedTopicMethod = method(
 /** Stores users who will be added when the restore opens its topics. It is idempotent. */
 export const stageUsersMethod = method(
   "manager.stage_users",
+  fencedBy("the id of the restore"),
   { restoreId: t.token, users: t.list(userRecord) },
   changed,
   RESTORE,
@@ -284,6 +294,7 @@ export const stageUsersMethod = method(
  */
 export const openRestoreMethod = method(
   "manager.open_restore",
+  fencedBy("the id of the restore"),
   {
     restoreId: t.token,
     topics: t.whole,
@@ -304,6 +315,7 @@ export const openRestoreMethod = method(
 /** Ends a restore. It deletes the topics that are still closed, and keeps open ones. */
 export const endRestoreMethod = method(
   "manager.end_restore",
+  fencedBy("the id of the restore"),
   { restoreId: t.token },
   changed,
   RESTORE,

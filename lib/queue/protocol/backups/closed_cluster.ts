@@ -6,15 +6,22 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { CLOSED_CLUSTERS_LEVEL } from "../../../base/levels.ts";
 import { changed, method } from "../method.ts";
+import { harmlessBecause } from "../../../base/requests/effects.ts";
 
 /** A closed cluster tells its topics only to clients with this name. It grants no permission. */
 export const RESTORE_CLIENT_NAME = "trilog-restore";
 
 /** Opens a closed cluster. It is idempotent. */
-export const openClusterMethod = method("manager.open_cluster", {}, changed, {
-  since: CLOSED_CLUSTERS_LEVEL,
-  act: "open the cluster",
-});
+export const openClusterMethod = method(
+  "manager.open_cluster",
+  harmlessBecause("the change cannot be reversed"),
+  {},
+  changed,
+  {
+    since: CLOSED_CLUSTERS_LEVEL,
+    act: "open the cluster",
+  },
+);
 
 /** Throws `unavailable`, so that applications wait as they do in any outage. */
 export function requireOpenCluster(

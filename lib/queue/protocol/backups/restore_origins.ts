@@ -6,6 +6,7 @@
 import * as t from "../../../base/encoding/codec.ts";
 import { RESTORE_ORIGINS_LEVEL } from "../../../base/levels.ts";
 import { changed, method, readMethod } from "../method.ts";
+import { fencedBy } from "../../../base/requests/effects.ts";
 
 const ORIGINS = { since: RESTORE_ORIGINS_LEVEL, act: "continue after a restore" } as const;
 
@@ -24,6 +25,7 @@ export type TopicOrigin = t.Decoded<typeof topicOrigin>;
 /** Records the origin of a closed topic. It is idempotent. */
 export const recordOriginMethod = method(
   "manager.record_origin",
+  fencedBy("the id of the restore"),
   { restoreId: t.token, origin: topicOrigin },
   changed,
   ORIGINS,

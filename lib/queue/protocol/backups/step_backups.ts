@@ -11,6 +11,7 @@ import { notice, stepErrorField, stepFields, storedSignal } from "../jobs/job_st
 import { method, partitionFields, readMethod } from "../method.ts";
 import { childHeader, parentLink } from "../jobs/parent_link.ts";
 import { savedSharePartition, workSettings } from "../jobs/work.ts";
+import { fencedBy, harmlessBecause } from "../../../base/requests/effects.ts";
 
 const BACKUP = { since: JOB_STEPS_LEVEL, act: "back up jobs with steps" } as const;
 
@@ -61,6 +62,7 @@ export const EMPTY_STEPS = { records: [], messages: [], children: [], notices: [
  */
 export const pauseOutboxMethod = method(
   "groups.pause_outbox",
+  harmlessBecause("the backup's lease ends by itself"),
   { ...partitionFields, cutId: t.token, ...leaseFields },
   { lease: t.token },
   BACKUP,
@@ -69,25 +71,32 @@ export const pauseOutboxMethod = method(
 /** Ends a pause. `lease` is null if the pause had expired or the leader has changed. */
 export const resumeOutboxMethod = method(
   "groups.resume_outbox",
+  fencedBy("the id of the backup"),
   { ...partitionFields, cutId: t.token },
   { lease: t.nullable(t.token) },
   BACKUP,
 );
 
 /** Takes a view of the outbox and of the groups with steps during a pause. It is idempotent. */
-export const viewStepsMethod = method("groups.view_steps", {
-  ...partitionFields,
-  cutId: t.token,
-  /** The groups that belong in the view even if their steps have been switched off. */
-  groups: t.list(t.name),
-}, {
-  /** It is null if the pause has ended. */
-  view: t.nullable(t.record({
-    coordinatorEpoch: t.whole,
-    /** The topics for which the coordinator withholds the pages of a restore, which the view lacks. */
-    withheldTopics: t.list(t.name),
-  })),
-}, BACKUP);
+export const viewStepsMethod = method(
+  "groups.view_steps",
+  harmlessBecause("the backup's lease ends by itself"),
+  {
+    ...partitionFields,
+    cutId: t.token,
+    /** The groups that belong in the view even if their steps have been switched off. */
+    groups: t.list(t.name),
+  },
+  {
+    /** It is null if the pause has ended. */
+    view: t.nullable(t.record({
+      coordinatorEpoch: t.whole,
+      /** The topics for which the coordinator withholds the pages of a restore, which the view lacks. */
+      withheldTopics: t.list(t.name),
+    })),
+  },
+  BACKUP,
+);
 
 /** A page of a view. Each list continues that of the page before. */
 const viewPage = t.record({
@@ -125,6 +134,7 @@ export const readStepsViewMethod = readMethod(
  */
 export const restoreStepsMethod = method(
   "groups.restore_steps",
+  fencedBy("the position of its data"),
   { ...partitionFields, page: stepsPage },
   {},
   { ...BACKUP, act: "restore jobs with steps" },

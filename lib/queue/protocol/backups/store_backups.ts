@@ -9,6 +9,7 @@ import { Form, type Variant, Variants } from "../../../base/encoding/variants.ts
 import { method, partitionFields, readMethod, type ResponseOf } from "../method.ts";
 import { STORE_FEATURE } from "../store.ts";
 import { keyValue } from "../store_format.ts";
+import { fencedBy } from "../../../base/requests/effects.ts";
 
 /** The limits of one page of keys. A larger key and value get a page of their own. */
 export const KEY_PAGE = { keys: 2_000, bytes: 512 * 1024 } as const;
@@ -85,6 +86,7 @@ const restoreStep: t.Codec<RestoreStep> = {
 
 export const restoreKeysMethod = method(
   "store.restore_keys",
+  fencedBy("the id of the restore"),
   { ...partitionFields, step: restoreStep },
   restoreOutcome,
   STORE_FEATURE,

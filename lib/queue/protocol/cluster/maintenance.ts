@@ -13,9 +13,15 @@ import {
   readMethod,
   type ResponseOf,
 } from "../method.ts";
+import {
+  administrative,
+  fencedBy,
+  MANAGERS_CHANGE,
+  unprotected,
+} from "../../../base/requests/effects.ts";
 
 /** Starts or cancels the draining of a broker. Its replicas are then moved in the background. */
-export const drainBrokerMethod = commandMethod("manager.drain_broker", {
+export const drainBrokerMethod = commandMethod("manager.drain_broker", MANAGERS_CHANGE, {
   /** The name of the broker. */
   broker: t.text,
   /** False cancels the draining. Replicas that have already moved are not moved back. */
@@ -25,6 +31,7 @@ export const drainBrokerMethod = commandMethod("manager.drain_broker", {
 /** Removes a broker that has no replicas. The broker's replica id is never admitted again. */
 export const removeBrokerMethod = commandMethod(
   "manager.remove_broker",
+  MANAGERS_CHANGE,
   { broker: t.text },
   changed,
 );
@@ -32,17 +39,23 @@ export const removeBrokerMethod = commandMethod(
 /** Sets the number of replicas of all partitions. They are added or removed in the background. */
 export const setReplicaCountMethod = commandMethod(
   "manager.set_replica_count",
+  MANAGERS_CHANGE,
   { count: t.whole },
   changed,
   { since: REPLICA_COUNT_LEVEL, act: "set the number of replicas" },
 );
 
-export const rebalanceMethod = method("manager.rebalance", t.nullable(t.flag) as t.Codec<null>, {
-  /** The number of partitions that are being moved. */
-  moving: t.whole,
-  /** The number of partitions that still have to be moved or get another preferred leader. */
-  planned: t.whole,
-});
+export const rebalanceMethod = method(
+  "manager.rebalance",
+  administrative(unprotected("a copy repeats the change")),
+  t.nullable(t.flag) as t.Codec<null>,
+  {
+    /** The number of partitions that are being moved. */
+    moving: t.whole,
+    /** The number of partitions that still have to be moved or get another preferred leader. */
+    planned: t.whole,
+  },
+);
 /**
  * The progress of rebalancing. One call rebalances for a few seconds, and the command repeats it
  * until nothing is left.
@@ -62,6 +75,7 @@ const quorums = t.list(t.list(t.token));
  */
 export const recoverPartitionMethod = commandMethod(
   "manager.recover_partition",
+  MANAGERS_CHANGE,
   t.extended(
     t.record({
       topic: t.text,
@@ -127,6 +141,7 @@ export type SalvageResponse = ResponseOf<typeof planSalvageMethod>;
 /** Sets the offset of the next message, for a partition that is being restored from a backup. */
 export const advanceMethod = method(
   "broker.advance",
+  fencedBy("the position of its data"),
   { ...partitionFields, offset: t.whole },
   { endOffset: t.whole },
 );

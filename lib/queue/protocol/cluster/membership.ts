@@ -33,10 +33,11 @@ import { diskUsageFields } from "./disk_room.ts";
 import { compactionSettings } from "../topics/compaction.ts";
 import { changedTopics, topicSettings } from "../metadata.ts";
 import { topicOptions } from "../topics/topic_options.ts";
+import { fencedBy, harmlessBecause } from "../../../base/requests/effects.ts";
 
 export const registerBrokerMethod = withConclusive(
   "all",
-  method("manager.register_broker", {
+  method("manager.register_broker", fencedBy("the identity of the replica"), {
     ...serverFields,
     rack: t.label,
     /** The cluster that the broker's data directory belongs to, or null if the directory is empty. */
@@ -191,7 +192,7 @@ const heartbeatDelta = t.record({
 
 export const heartbeatBrokerMethod = omittingLaterFields(withConclusive(
   "all",
-  method("manager.heartbeat_broker", {
+  method("manager.heartbeat_broker", fencedBy("the identity of the replica"), {
     replicaId: t.token,
     /**
      * The version of the latest assignments that the broker has received, or 0 if it has none. The
@@ -262,4 +263,9 @@ export const nodeNumbers = t.record({ nodes: t.list(nodeNumber) });
  * Returns the node numbers, for protocols that identify servers by number. Brokers without a number
  * are assigned one.
  */
-export const nodeNumbersMethod = method("manager.node_numbers", {}, nodeNumbers);
+export const nodeNumbersMethod = method(
+  "manager.node_numbers",
+  harmlessBecause("the change cannot be reversed"),
+  {},
+  nodeNumbers,
+);

@@ -6,6 +6,7 @@ import * as t from "../../../base/encoding/codec.ts";
 import { REPLICA_ASSIGNMENTS_LEVEL } from "../../../base/levels.ts";
 import { changed, commandMethod, withConclusive } from "../method.ts";
 import { createConfiguredTopicMethod } from "../topics/topic_options.ts";
+import { MANAGERS_CHANGE } from "../../../base/requests/effects.ts";
 
 /**
  * The names of the brokers for each new partition, with the preferred leader first. If a list is
@@ -19,6 +20,7 @@ export const createAssignedTopicMethod = withConclusive(
   ["topic_exists"],
   commandMethod(
     "manager.create_assigned_topic",
+    MANAGERS_CHANGE,
     t.prefixed({ assignments }, createConfiguredTopicMethod.fields),
     changed,
     later,
@@ -27,6 +29,7 @@ export const createAssignedTopicMethod = withConclusive(
 
 export const addAssignedPartitionsMethod = commandMethod(
   "manager.add_assigned_partitions",
+  MANAGERS_CHANGE,
   {
     name: t.text,
     /** The new number of partitions. There must be one assignment for each added partition. */

@@ -18,6 +18,7 @@ import {
   type ResponseOf,
   withConclusive,
 } from "../method.ts";
+import { BY_REQUEST_ID, fencedBy, MANAGERS_CHANGE } from "../../../base/requests/effects.ts";
 
 /**
  * How partitions are assigned to members. `range` divides each topic separately, and topics with
@@ -53,7 +54,7 @@ export const joinGroupMethod = withConclusive(
   "all",
   withOptional(
     "exclusive",
-    method("manager.join_group", {
+    method("manager.join_group", fencedBy("the member's generation"), {
       ...memberFields,
       /** The name of the application, for display. */
       client: t.label,
@@ -102,7 +103,7 @@ export const groupHeartbeatMethod = withConclusive(
   "all",
   withOptional(
     "suspends",
-    method("manager.group_heartbeat", {
+    method("manager.group_heartbeat", fencedBy("the member's generation"), {
       ...memberFields,
       /** The generation of the member's latest assignment, or 0 if it has none. */
       generation: t.whole,
@@ -152,7 +153,7 @@ export type AssignedPartition = GroupAssignment["partitions"][number];
 
 export const leaveGroupMethod = withConclusive(
   "all",
-  method("manager.leave_group", memberFields, groupGeneration),
+  method("manager.leave_group", fencedBy("the member's generation"), memberFields, groupGeneration),
 );
 export type LeaveGroupRequest = RequestOf<typeof leaveGroupMethod>;
 
@@ -231,6 +232,7 @@ export const COMMIT_REQUEST_PREFIX = "commit/";
  */
 export const reserveGenerationMethod = commandMethod(
   "manager.reserve_generation",
+  BY_REQUEST_ID,
   { group: t.name, topic: t.name },
   {
     generation: t.whole,
@@ -246,6 +248,7 @@ export const deleteGroupMethod = withConclusive(
   ["no_such_group"],
   commandMethod(
     "manager.delete_group",
+    MANAGERS_CHANGE,
     { group: t.name },
     groupGeneration,
   ),

@@ -21,6 +21,7 @@ import {
   type ResponseOf,
   withConclusive,
 } from "../method.ts";
+import { fencedBy } from "../../../base/requests/effects.ts";
 
 /** The reason why a member's request is refused, or `none` if it is accepted. */
 const refusal = t.word(
@@ -46,7 +47,7 @@ export const joinKafkaGroupMethod = withConclusive(
   "all",
   withOptional(
     ["canSkipAssignment", "user"],
-    method("manager.join_kafka_group", {
+    method("manager.join_kafka_group", fencedBy("the member's generation"), {
       group: t.name,
       member: t.text,
       /**
@@ -92,7 +93,7 @@ export const syncKafkaGroupMethod = withConclusive(
   "all",
   withOptional(
     ["protocolType", "protocol"],
-    method("manager.sync_kafka_group", {
+    method("manager.sync_kafka_group", fencedBy("the member's generation"), {
       ...member,
       assignments: t.list(t.record({ member: t.text, assignment: t.binary })),
       maxWaitMs: t.whole,
@@ -113,6 +114,7 @@ export const kafkaHeartbeatMethod = withConclusive(
   "all",
   method(
     "manager.kafka_heartbeat",
+    fencedBy("the member's generation"),
     { ...member, commits: t.flag },
     {
       refusal,
@@ -137,6 +139,7 @@ export const leaveKafkaGroupMethod = withConclusive(
   "all",
   method(
     "manager.leave_kafka_group",
+    fencedBy("the member's generation"),
     { group: t.name, members: t.list(t.record({ id: t.text, instance })) },
     { refusals: t.list(refusal) },
   ),
@@ -190,7 +193,7 @@ const offsetFields = { ...partitionFields, group: t.name, born: t.whole };
  */
 export const storeOffsetMethod = withConclusive(
   ["fenced"],
-  method("broker.keep_offset", {
+  method("broker.keep_offset", fencedBy("the member's generation"), {
     ...offsetFields,
     generation: t.whole,
     offset: t.nullable(t.whole),

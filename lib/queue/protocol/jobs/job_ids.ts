@@ -6,6 +6,12 @@
 import * as t from "../../../base/encoding/codec.ts";
 import { JOB_IDS_LEVEL, MERGED_REQUESTS_LEVEL, TICK_GAPS_LEVEL } from "../../../base/levels.ts";
 import { batchMethod, method, partitionFields, readMethod } from "../method.ts";
+import {
+  administrative,
+  BY_REQUEST_ID,
+  deduplicatedBy,
+  fencedBy,
+} from "../../../base/requests/effects.ts";
 
 /**
  * The header that shows a job's id to workers. It is only a label: a message that is produced in
@@ -56,6 +62,7 @@ export const MAX_UNIQUE_MESSAGES = 100;
  */
 export const appendUniqueMethod = batchMethod(
   "broker.append_unique",
+  BY_REQUEST_ID,
   {
     ...partitionFields,
     ...uniqueFields,
@@ -97,6 +104,7 @@ export const appendUniqueMethod = batchMethod(
  */
 export const appendTickMethod = method(
   "broker.append_tick",
+  deduplicatedBy("the time of its tick"),
   {
     ...partitionFields,
     batch: t.binary,
@@ -131,6 +139,7 @@ export const findIdMethod = readMethod("broker.find_id", {
  */
 export const forgetIdsMethod = method(
   "broker.forget_ids",
+  administrative(fencedBy("the offset of the job")),
   {
     ...partitionFields,
     /** The hash of the id to forget, or null for all ids. */

@@ -17,6 +17,12 @@ import { pinnedAddress, RESULT_OUTCOMES } from "./job_results.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "../method.ts";
 import { type GroupJob, groupJob, parentLink } from "./parent_link.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+import {
+  BY_REQUEST_ID,
+  deduplicatedBy,
+  fencedBy,
+  harmlessBecause,
+} from "../../../base/requests/effects.ts";
 
 const STEPS = { since: JOB_STEPS_LEVEL, act: "use jobs with steps" } as const;
 
@@ -151,13 +157,14 @@ export type StepResponse = t.Decoded<typeof stepResponse>;
  */
 export const storeStepsMethod = method(
   "groups.store_steps",
+  fencedBy("the delivery id"),
   { ...partitionFields, group: t.name, steps: t.list(stepRequest) },
   { steps: t.list(stepResponse) },
   STEPS,
 );
 
 /** Sends a signal to a job, which is named by its address or else by its id. */
-export const signalJobMethod = method("groups.signal_job", {
+export const signalJobMethod = method("groups.signal_job", BY_REQUEST_ID, {
   ...partitionFields,
   group: t.name,
   address: t.nullable(pinnedAddress),
@@ -280,6 +287,7 @@ export function senderOf({ kind, link, child }: Notice): string {
 /** Applies notices. It is idempotent, and only servers may call it. */
 export const deliverNoticesMethod = method(
   "groups.deliver_notices",
+  harmlessBecause("a copy changes nothing more"),
   { ...partitionFields, notices: t.list(notice) },
   {},
   STEPS,
@@ -306,6 +314,7 @@ export const childStatesMethod = readMethod(
  */
 export const appendOutboxMethod = method(
   "broker.append_outbox",
+  deduplicatedBy("its number in the outbox"),
   {
     ...partitionFields,
     batch: t.binary,

@@ -21,6 +21,7 @@ import { method, partitionFields, readMethod, type RequestOf } from "../method.t
 import { PRIORITIES, settingsUpdate } from "./work.ts";
 import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
+import { COORDINATOR_CHANGE } from "../../../base/requests/effects.ts";
 
 const MANAGE = { since: JOB_MANAGEMENT_LEVEL, act: "manage jobs" } as const;
 
@@ -154,6 +155,7 @@ export const selectJobsWithoutErrorsMethod: typeof selectJobsMethod = {
  */
 export const changeJobsMethod = method(
   "groups.change_jobs",
+  COORDINATOR_CHANGE,
   {
     ...partitionFields,
     group: t.name,
@@ -221,6 +223,7 @@ export const UNCHANGED_LIMITS: LimitsUpdate = {
 /** Changes the settings of a group and adds topics to it. It creates the group if necessary. */
 export const configureWorkMethod = method(
   "groups.configure_work",
+  COORDINATOR_CHANGE,
   {
     ...partitionFields,
     group: t.name,
@@ -240,6 +243,7 @@ export type ConfigureRequest = RequestOf<typeof configureWorkMethod>;
 /** Pauses or resumes an existing group. */
 export const pauseWorkMethod = method(
   "groups.pause_work",
+  COORDINATOR_CHANGE,
   { ...partitionFields, group: t.name, isPaused: t.flag },
   {},
   MANAGE,
@@ -285,6 +289,7 @@ export const saveFailuresMethod = readMethod(
  */
 export const restoreFailuresMethod = method(
   "groups.restore_failures",
+  COORDINATOR_CHANGE,
   { ...sharePartitionFields, page: failurePage },
   {},
   MANAGE,

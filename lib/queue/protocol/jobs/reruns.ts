@@ -6,6 +6,7 @@ import { method, partitionFields } from "../method.ts";
 import { COPY_GROUP_HEADER, type Header, ONLY_GROUP_HEADER, onlyGroupOf } from "./only_group.ts";
 import { ID_HEADER } from "./job_ids.ts";
 import { displayText } from "../../../base/encoding/bytes.ts";
+import { COORDINATOR_CHANGE } from "../../../base/requests/effects.ts";
 
 /** It names the original of a rerun. `client/rerun/originals.ts` has its format. */
 export const RERUN_OF_HEADER = "trilog-rerun-of";
@@ -85,6 +86,7 @@ export type DeadJob = t.Decoded<typeof deadJob>;
  */
 export const retireJobsMethod = method(
   "groups.retire_jobs",
+  COORDINATOR_CHANGE,
   {
     ...partitionFields,
     group: t.name,

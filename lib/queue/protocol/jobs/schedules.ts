@@ -14,6 +14,7 @@ import { method, partitionFields, readMethod } from "../method.ts";
 import { PRIORITIES, PRIORITY_HEADER } from "./work.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
+import { COORDINATOR_CHANGE } from "../../../base/requests/effects.ts";
 
 /** The header that holds the name of the schedule that sent a message. */
 export const SCHEDULE_HEADER = "trilog-schedule";
@@ -94,6 +95,7 @@ const topicFields = { ...partitionFields, topic: t.name } as const;
 /** Creates or changes a schedule. It has no effect if the schedule already has this definition. */
 export const setScheduleMethod = method(
   "groups.set_schedule",
+  COORDINATOR_CHANGE,
   {
     ...topicFields,
     name: t.name,
@@ -138,6 +140,7 @@ export const saveSchedulesMethod = readMethod(
 /** Deletes a schedule. A retry with the same `requestId` gets the original response. */
 export const deleteScheduleMethod = method(
   "groups.delete_schedule",
+  COORDINATOR_CHANGE,
   { ...topicFields, name: t.name, requestId: t.token },
   { existed: t.flag },
   SCHEDULES,

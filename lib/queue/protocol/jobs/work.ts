@@ -35,6 +35,7 @@ import {
 } from "../method.ts";
 import { receiver } from "../topics/partitions.ts";
 import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
+import { COORDINATOR_CHANGE, fencedBy, harmlessBecause } from "../../../base/requests/effects.ts";
 
 /**
  * The header that holds the time before which a job must not be delivered, in milliseconds since
@@ -78,6 +79,7 @@ export const createCoordinatorTopicMethod = withConclusive(
   "all",
   method(
     "manager.open_homes",
+    harmlessBecause("the change cannot be reversed"),
     { topics: t.list(t.name) },
     {},
     WORK,
@@ -331,7 +333,7 @@ export type WorkJob = t.Decoded<typeof job>;
 
 export const EARLY_REPORT_MS = 400;
 
-export const workMethod = omittingLaterFields(method("groups.work", {
+export const workMethod = omittingLaterFields(method("groups.work", fencedBy("the delivery id"), {
   ...partitionFields,
   group: t.name,
   /** The worker's id, which is random and never reused. */
@@ -464,6 +466,7 @@ export const resetPartition = t.record({
 /** Revives or drops a group's dead jobs. */
 export const deadJobsMethod = method(
   "groups.dead_jobs",
+  COORDINATOR_CHANGE,
   {
     ...partitionFields,
     group: t.name,
@@ -484,6 +487,7 @@ export const deadJobsMethod = method(
 /** Restarts a group without workers at new offsets, or removes partitions from it. */
 export const resetWorkMethod = method(
   "groups.reset_work",
+  COORDINATOR_CHANGE,
   { ...partitionFields, group: t.name, partitionRefs: t.list(resetPartition) },
   {},
   WORK,
@@ -492,6 +496,7 @@ export const resetWorkMethod = method(
 /** Deletes a work group and its progress. */
 export const deleteWorkMethod = method(
   "groups.delete_work",
+  COORDINATOR_CHANGE,
   { ...partitionFields, group: t.name },
   { existed: t.flag },
   WORK,
@@ -590,6 +595,7 @@ export const saveSharePartitionMethod = omittingLaterFields(readMethod(
  */
 export const restoreSharePartitionMethod = method(
   "groups.restore_lane",
+  COORDINATOR_CHANGE,
   {
     ...partitionFields,
     group: t.name,

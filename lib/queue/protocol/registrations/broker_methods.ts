@@ -5,6 +5,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { method, partitionFields, readMethod, type ResponseOf, withConclusive } from "../method.ts";
+import { deduplicatedBy, fencedBy } from "../../../base/requests/effects.ts";
 
 /**
  * Reads a message and advances the consumer in one replicated step. Rejects with
@@ -13,7 +14,7 @@ import { method, partitionFields, readMethod, type ResponseOf, withConclusive } 
  */
 export const dequeueMethod = withConclusive(
   ["stale_sequence", "offset_out_of_range"],
-  method("broker.dequeue", {
+  method("broker.dequeue", deduplicatedBy("its request id"), {
     ...partitionFields,
     consumer: t.whole,
     /**
@@ -59,6 +60,7 @@ export const deleteConsumerMethod = withConclusive(
   ["no_such_topic", "no_such_consumer"],
   method(
     "broker.delete_consumer",
+    fencedBy("the id of the consumer"),
     consumerRequest,
     { existed: t.flag },
   ),

@@ -5,6 +5,12 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { commandMethod, method, readMethod, type ResponseOf, withConclusive } from "../method.ts";
+import {
+  BY_REQUEST_ID,
+  fencedBy,
+  harmlessBecause,
+  MANAGERS_CHANGE,
+} from "../../../base/requests/effects.ts";
 
 export type RegistrationKind = "producer" | "consumer";
 const kind = t.word<RegistrationKind>("producer", "consumer");
@@ -19,6 +25,7 @@ export const registerFields = {
 
 export const registerMethod = commandMethod(
   "manager.register",
+  BY_REQUEST_ID,
   registerFields,
   { id: t.whole, partitions: t.whole },
 );
@@ -26,7 +33,7 @@ export const registerMethod = commandMethod(
 /** Looks up a registration. The read is linearizable. */
 export const registrationMethod = withConclusive(
   "all",
-  method("manager.registration", {
+  method("manager.registration", harmlessBecause("a copy changes nothing more"), {
     kind,
     id: t.whole,
     /**
@@ -65,6 +72,7 @@ export const retireConsumerMethod = withConclusive(
   ["no_such_topic", "no_such_consumer"],
   method(
     "manager.retire_consumer",
+    fencedBy("the id of the consumer"),
     { id: t.whole },
     deletionResponse,
   ),
@@ -84,6 +92,7 @@ export const unregisterMethod = withConclusive(
   ["no_such_topic", "no_such_consumer"],
   commandMethod(
     "manager.forget",
+    MANAGERS_CHANGE,
     { kind, id: t.whole },
     deletionResponse,
   ),

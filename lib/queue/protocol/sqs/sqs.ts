@@ -8,6 +8,7 @@ import * as t from "../../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { SQS_LEVEL } from "../../../base/levels.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
+import { COORDINATOR_CHANGE, deduplicatedBy, fencedBy } from "../../../base/requests/effects.ts";
 
 const SQS = { since: SQS_LEVEL, act: "use SQS queues" } as const;
 
@@ -78,7 +79,13 @@ const deliveredMessage = t.record({
 });
 export type DeliveredMessage = t.Decoded<typeof deliveredMessage>;
 
-export const configureQueueMethod = method("groups.configure_queue", queueFields, {}, SQS);
+export const configureQueueMethod = method(
+  "groups.configure_queue",
+  COORDINATOR_CHANGE,
+  queueFields,
+  {},
+  SQS,
+);
 
 /**
  * Removes what remains of a queue whose topic was deleted. A new queue with the same name is not
@@ -86,6 +93,7 @@ export const configureQueueMethod = method("groups.configure_queue", queueFields
  */
 export const removeQueueMethod = method(
   "groups.remove_queue",
+  COORDINATOR_CHANGE,
   { ...partitionFields, name: t.name },
   {},
   SQS,
@@ -94,6 +102,7 @@ export const removeQueueMethod = method(
 /** Returns messages, and hides them from other requests for `visibilityMs`. */
 export const receiveMessagesMethod = method(
   "groups.receive_messages",
+  deduplicatedBy("its request id"),
   {
     ...queueFields,
     /**
@@ -118,6 +127,7 @@ export const receiveMessagesMethod = method(
 /** Makes a waiting receive request return without messages. */
 export const endReceiveMethod = method(
   "groups.end_receive",
+  deduplicatedBy("its request id"),
   { ...partitionFields, name: t.name, requestId: t.token },
   {},
   SQS,
@@ -137,6 +147,7 @@ export type MessageChange = t.Decoded<typeof messageChange>;
 
 export const changeMessagesMethod = method(
   "groups.change_messages",
+  fencedBy("the delivery id"),
   { ...partitionFields, name: t.name, changes: t.list(messageChange) },
   { results: t.list(receiptResult) },
   SQS,
@@ -148,6 +159,7 @@ export const changeMessagesMethod = method(
  */
 export const purgeQueueMethod = method(
   "groups.purge_queue",
+  COORDINATOR_CHANGE,
   { ...queueFields, endOffsets: t.list(t.whole) },
   {},
   SQS,
@@ -189,6 +201,7 @@ export type MoveTask = t.Decoded<typeof moveTask>;
 /** Starts a task, unless the queue has another one that is running. */
 export const startMoveMethod = method(
   "groups.start_move",
+  COORDINATOR_CHANGE,
   { ...queueFields, ...moveFields },
   { isStarted: t.flag },
   SQS,
@@ -205,6 +218,7 @@ export const listMovesMethod = readMethod(
 /** Cancels a task if it is running, and returns it. The task is null if it is unknown. */
 export const cancelMoveMethod = method(
   "groups.cancel_move",
+  COORDINATOR_CHANGE,
   { ...queueFields, id: t.token },
   { task: t.nullable(moveTask) },
   SQS,

@@ -18,6 +18,7 @@ import {
   type ResponseOf,
   withConclusive,
 } from "../method.ts";
+import { BY_REQUEST_ID, fencedBy } from "../../../base/requests/effects.ts";
 
 /**
  * When a message is acknowledged. With `quorum`, the default, it is durable on a majority of
@@ -25,7 +26,7 @@ import {
  */
 export type Acks = "quorum" | "leader";
 
-export const produceMethod = batchMethod("broker.produce", {
+export const produceMethod = batchMethod("broker.produce", BY_REQUEST_ID, {
   ...partitionFields,
   /** One record batch in the stored format. */
   batch: t.binary,
@@ -163,6 +164,7 @@ export const traceMethod = readMethod(
 
 export const restoreMethod = method(
   "broker.restore",
+  fencedBy("the position of its data"),
   {
     ...partitionFields,
     /**
@@ -196,7 +198,7 @@ export const compactedMethod = readMethod("broker.compacted", partitionFields, {
  */
 export const claimMethod = withConclusive(
   "all",
-  method("broker.claim", {
+  method("broker.claim", fencedBy("the member's generation"), {
     ...partitionFields,
     group: t.name,
     /**
@@ -217,7 +219,7 @@ export const claimMethod = withConclusive(
 
 export const commitMethod = withConclusive(
   ["fenced"],
-  method("broker.commit", {
+  method("broker.commit", fencedBy("the member's generation"), {
     ...partitionFields,
     group: t.name,
     generation: t.whole,

@@ -16,6 +16,7 @@ import {
 } from "../../../base/levels.ts";
 import { consistency, createTopicMethod, type TopicSettings } from "../metadata.ts";
 import { changed, commandMethod, readMethod, withConclusive } from "../method.ts";
+import { MANAGERS_CHANGE } from "../../../base/requests/effects.ts";
 
 /** If this option is `true`, a high `max.message.bytes` takes effect. See `message_limit.ts`. */
 export const LARGE_MESSAGES = "trilog.large.messages";
@@ -97,6 +98,7 @@ export const createConfiguredTopicMethod = withConclusive(
   ["topic_exists"],
   commandMethod(
     "manager.create_configured_topic",
+    MANAGERS_CHANGE,
     t.prefixed({ options: topicOptions }, createTopicMethod.fields),
     changed,
     { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
@@ -105,6 +107,7 @@ export const createConfiguredTopicMethod = withConclusive(
 
 export const configureTopicMethod = commandMethod(
   "manager.configure_topic",
+  MANAGERS_CHANGE,
   {
     name: t.text,
     /** The new limit. Null leaves it unchanged, and 0 removes it. */

@@ -77,7 +77,7 @@ function completed(method: string, fields: unknown, { cluster }: UserSession): u
 
 /** Returns the row for a method that only servers may call. */
 function internal(name: string): Row {
-  return row("server", protocol.method(name, t.packed, t.packed), null);
+  return row("server", protocol.readMethod(name, t.packed, t.packed), null);
 }
 
 const { topic } = objects;
@@ -120,7 +120,7 @@ const clusterRows: readonly Row[] = [
   row("login", protocol.whoamiMethod, linearizable),
   row("login", protocol.metricsMethod, { asker: "a" }),
   row("login", protocol.leadersMethod, { groups: [] }),
-  row("login", protocol.method("group.status", t.packed, t.packed), null),
+  row("login", protocol.readMethod("group.status", t.packed, t.packed), null),
   row(CLUSTER, raftViewMethod, async (user) => {
     await objects.entryWithText(user);
     return { group: MANAGERS_GROUP, after: 0 };

@@ -17,8 +17,8 @@ import type { SimSocket } from "../../network/sim_socket.ts";
 const KAFKA_NAMES = new Map(Object.entries(apis).map(([name, { key }]) => [key as number, name]));
 /** A request counts as routine in proportion to the number of its kind within this time. */
 const RECENT_MS = 3_000;
-/** MessagePack's tags for an array of five values, and for integers of one, two and four bytes. */
-const REQUEST_TAG = 0x95;
+/** MessagePack's tags for arrays of five and six values, and for integers of one, two and four bytes. */
+const REQUEST_TAGS = [0x95, 0x96];
 const INTEGER_BYTES: Readonly<Record<number, number>> = { 0xcc: 1, 0xcd: 2, 0xce: 4 };
 const STRING_8_TAG = 0xd9;
 /** The start of the body of a message of the ledger, also within a JSON string. */
@@ -135,7 +135,9 @@ export function requestNames(bytes: Uint8Array): string[] {
 
 /** Reads the method from a frame that begins with the channel, the id of the call and the method. */
 function methodAt(bytes: Uint8Array, start: number): string | undefined {
-  if (bytes[start] !== REQUEST_TAG || bytes[start + 1] !== Channel.request) return undefined;
+  if (!REQUEST_TAGS.includes(bytes[start]) || bytes[start + 1] !== Channel.request) {
+    return undefined;
+  }
   const tagAt = start + 3 + (INTEGER_BYTES[bytes[start + 2]] ?? 0);
   const isLong = bytes[tagAt] === STRING_8_TAG;
   const textAt = tagAt + (isLong ? 2 : 1);
