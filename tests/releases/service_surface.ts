@@ -43,6 +43,7 @@ async function parametersOf(route: Route): Promise<string[]> {
     whole: giving(0),
     optionalWhole: giving(0),
     flag: giving(false),
+    setDefault: () => {},
     // A handler reads a validated parameter by accessing its field.
     read: ({ takes = {} }: { takes?: Record<string, { alias?: string }> }) =>
       new Proxy({}, {
@@ -55,7 +56,13 @@ async function parametersOf(route: Route): Promise<string[]> {
   };
   // Up to 0.7.0, `signal` is the signal itself. In later releases it is a function that returns it.
   const signal = Object.assign(() => AbortSignal.any([]), { aborted: false });
-  const given: Record<string | symbol, unknown> = { parameters, signal, isAbandoned: () => false };
+  const given: Record<string | symbol, unknown> = {
+    parameters,
+    signal,
+    isAbandoned: () => false,
+    headers: {},
+    received: { id: "" },
+  };
   const exchange = new Proxy(given, { get: (own, name) => own[name] ?? anything });
   const ended = Promise.resolve().then(() => route.run(exchange)).catch(() => {
     // Ignore the error, and keep the parameters that were read before it.

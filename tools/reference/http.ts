@@ -8,6 +8,7 @@ import { SUBJECTS } from "../../lib/queue/http/schema/reference.ts";
 import { type Components, listed } from "../../lib/queue/http/schema/schema.ts";
 import { documentedRows } from "../../tests/queue/access/table/mod.ts";
 import * as md from "./markdown.ts";
+import { ATTEMPT_HEADERS } from "../../lib/queue/http/declarations/attempts.ts";
 
 const SOURCE = "lib/queue/http/declarations/";
 
@@ -77,6 +78,7 @@ export function httpPage(): string {
       md.paragraph(
         md.sentence(md.described(route.does, name, SOURCE)),
         permissionText(permissions.get(md.code(name))),
+        effectText(route),
       ),
       ...requestBlocks(name, route, components),
       ...responseBlocks(name, route, components),
@@ -112,7 +114,19 @@ function commonBlocks(): string[] {
       "[Limits](limits.md#the-http-api) lists the size limits and timeouts.",
     ),
     md.table(["status", "meaning"], Object.entries({ ...COMMON_FAILURES, ...OTHER_FAILURES })),
+    "These headers make a change [safe to retry](../http-api.md#retrying-safely):",
+    md.table(
+      ["header", "meaning"],
+      Object.entries(ATTEMPT_HEADERS).map((
+        [name, { description }],
+      ) => [md.code(name), description]),
+    ),
   ];
+}
+
+function effectText({ effect: { kind, detail } }: Declaration): string {
+  if (kind === "deduplicated" || kind === "fenced") return `A late copy is ${kind} by ${detail}.`;
+  return kind === "unprotected" ? `A late copy is not recognised: ${detail}.` : "";
 }
 
 function permissionText(cells: readonly string[] | undefined): string {

@@ -377,3 +377,34 @@ test("a subcode reaches the caller, and the message stands in only for a missing
   assertEquals(await received(`${released}; add it first`, null), undefined);
   assertEquals(await received(released, "of_a_later_release"), undefined);
 });
+
+Deno.test("a refusal corrects the send times of a connection whose clocks have drifted", async () => {
+  const [serverClock, clock] = [new ShiftedClock(), new ShiftedClock()];
+  await using node = new TestNode({ clock: serverClock });
+  using client = newClient({ clock });
+  node.rpc.handle("change", (_, { received }) => {
+    received.requireRecent();
+    return [received.id, received.isRetry];
+  });
+  const change = (ageMs = 0) =>
+    client.call(node.address, "change", null, {
+      ...SOON,
+      attempt: { id: "a", isRetry: true, ageMs },
+    });
+  assertEquals(await change(), ["a", true]);
+  for (const drifting of [serverClock, clock]) {
+    drifting.shiftMs += 60_000;
+    assertEquals(await codeOf(change()), "request_expired");
+    assertEquals(await change(), ["a", true]);
+  }
+  // The correction does not renew an attempt that a gateway forwards.
+  for (const _ of [1, 2]) assertEquals(await codeOf(change(60_000)), "request_expired");
+});
+
+Deno.test("a server below feature level 8 gets no request id and no send time", async () => {
+  await using node = new TestNode({ level: 7 });
+  using client = newClient();
+  node.rpc.handle("change", (_, { received }) => [received.id, received.ageMs]);
+  const attempt = { id: "a", isRetry: true, ageMs: 0 };
+  assertEquals(await client.call(node.address, "change", null, { ...SOON, attempt }), ["", null]);
+});

@@ -9,10 +9,12 @@ import {
   type Fields,
   isRequired,
   object,
+  optional,
   record,
   required,
 } from "./object_schema.ts";
-import { type Components, type Schema, text, word } from "./schema.ts";
+import { type Components, type Schema, text, whole, word } from "./schema.ts";
+import { attemptHeadersOf } from "../declarations/attempts.ts";
 
 const DESCRIPTION = "The HTTP API of trilog, a replicated queue for jobs and event streams. " +
   "The parameters of every route may be given in a JSON body or in the query string. " +
@@ -30,7 +32,8 @@ export const COMMON_FAILURES = {
 export const OTHER_FAILURES = {
   401: "The login is missing or wrong.",
   404: "Something that the request names does not exist.",
-  409: "The topic already exists, or the queue or group still has workers.",
+  409:
+    "The topic already exists, the queue or group still has workers, or the request has expired.",
   413: "The request or one of its messages is too large.",
   429: "Too many wrong passwords have come from the caller's address.",
   431: "The request line and the headers are too large together.",
@@ -89,7 +92,10 @@ function describeRequest(method: string, route: Declaration, components: Compone
       description: field.description,
       schema: describeField(field, components),
     }));
-  const inHead = [...describe("path", path), ...describe("header", headers)];
+  const inHead = [
+    ...describe("path", path),
+    ...describe("header", { ...headers, ...attemptHeadersOf(route) }),
+  ];
   // Many clients and proxies drop the body of these methods.
   if (takes === undefined || method === "GET" || method === "DELETE") {
     return { parameters: [...inHead, ...describe("query", takes ?? {})] };
@@ -129,6 +135,10 @@ export function failureSchema(route: Declaration): Schema<unknown> {
     code: required(text, "A stable code for programs, such as no_such_topic."),
     message: required(text, "The reason, for people."),
     cause: failureCause,
+    time_ms: optional(
+      whole,
+      "With `request_expired`, the time of the cluster in milliseconds since 1970.",
+    ),
     ...route.failure,
   });
 }
