@@ -49,6 +49,8 @@ export function* partsOf(
     if (size > 0) yield { name: "job ids", value: String(size) };
     if (held.size > 0) yield { name: "held job ids", value: String(held.size) };
     if (scheduleCount > 0) yield { name: "schedules with ticks", value: String(scheduleCount) };
+    const { retriedDuplicateCount: duplicates } = machine;
+    if (duplicates > 0) yield { name: "retried duplicates", value: String(duplicates) };
     if (withOffsets) yield* offsetParts(described, "");
   }
 }

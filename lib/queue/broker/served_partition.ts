@@ -117,7 +117,9 @@ export class ServedPartition extends ServedReplica {
   }
 
   override tableBytes(): TableBytes {
-    const { ids, senderCounts: { producers, requests } } = this.machine;
+    const { ids, senderCounts, retriedDuplicateCount } = this.machine;
+    const { producers } = senderCounts;
+    const requests = senderCounts.requests + retriedDuplicateCount;
     return {
       job_ids: ids.size * ITEM_BYTES.jobId,
       senders: producers * ITEM_BYTES.producer + requests * ITEM_BYTES.request,

@@ -23,6 +23,7 @@ import {
   JOB_IDS_LEVEL,
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
+  LATE_COPIES_LEVEL,
   LOST_OFFSETS_LEVEL,
   MEMORY_BOUNDS_LEVEL,
   RESTORED_IDS_LEVEL,
@@ -206,6 +207,8 @@ const definitions = {
     dueAtMs: storedLogTime,
     uniqueForMs: t.whole,
     isHeld: t.since(WORKFLOWS_LEVEL, t.flag, false),
+    /** Whether another copy of the request may follow, so that the answer "duplicate" is stored. */
+    isRetry: t.since(LATE_COPIES_LEVEL, t.flag, false),
   }, JOB_IDS_LEVEL),
   /**
    * Does the work of one `append_unique` for each message of a batch, and is refused as a whole unless

@@ -9,6 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import {
   BACKDATED_STATE_LEVEL,
   FIRST_SEQUENCE_LEVEL,
+  LATE_COPIES_LEVEL,
   levelOf,
   MERGED_REQUESTS_LEVEL,
   TRANSACTIONS_LEVEL,
@@ -61,7 +62,7 @@ import {
   compactedBatchOf,
 } from "./compacted_batches.ts";
 import { type ActiveProducer, ProducerTable } from "./producers.ts";
-import { type RememberedRequest, RequestTable } from "./requests.ts";
+import { duplicateLimitsOf, type RememberedRequest, RequestTable } from "./requests.ts";
 import { TimeIndex } from "./time_index.ts";
 import { Transactions } from "./transactions.ts";
 import {
@@ -74,6 +75,7 @@ import {
 import { StoredOffsets } from "./compat/stored_offsets.ts";
 import { withTick } from "./tick_history.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 
 /**
  * The highest offset to which a partition can be advanced. It is far beyond any real offset, and
@@ -83,10 +85,11 @@ const MAX_ADVANCE_OFFSET = 2 ** 52;
 
 const SNAPSHOT_VERSION = 2;
 /**
- * The maximum number of fields in a snapshot. The last four are optional. They hold the
- * transaction state, the backup state, the job ids and the marks of outboxes, if there are any.
+ * The maximum number of fields in a snapshot. The last five are optional. They hold the
+ * transaction state, the backup state, the job ids, the marks of outboxes and the retried
+ * duplicates, if there are any.
  */
-const MAX_FIELDS = 12;
+const MAX_FIELDS = 13;
 const FIELDS_BEFORE_SUMMARIES = 7;
 /** The maximum number of expired job ids that one `stamp` command removes. */
 const IDS_PER_STAMP = 20_000;
@@ -116,6 +119,8 @@ export class PartitionMachine implements StateMachine {
   private index = new OffsetIndex();
   private timeIndex = new TimeIndex();
   private senders: SenderTables;
+  /** The retries that were answered with "duplicate", with the offset of the id's holder. */
+  private duplicates: RequestTable;
   private storedOffsets = new StoredOffsets();
   private transactionState = new Transactions();
   backups = new BackupState();
@@ -135,6 +140,7 @@ export class PartitionMachine implements StateMachine {
 
   constructor(readonly limits: ServerLimits = DEFAULT_LIMITS) {
     this.senders = { producers: new ProducerTable(limits), requests: new RequestTable(limits) };
+    this.duplicates = new RequestTable(duplicateLimitsOf(limits));
     this.ids = new IdTable(limits);
   }
 
@@ -324,10 +330,15 @@ export class PartitionMachine implements StateMachine {
     return { producers: this.senders.producers.size, requests: this.senders.requests.size };
   }
 
+  get retriedDuplicateCount(): number {
+    return this.duplicates.size;
+  }
+
   /** Returns whether `evict_senders` would forget anything at the log append time `timeMs`. */
   hasEvictableSenders(timeMs: number): boolean {
     const { producers, requests } = this.senders;
-    return producers.hasEvictable(timeMs) || requests.hasEvictable(timeMs);
+    return producers.hasEvictable(timeMs) || requests.hasEvictable(timeMs) ||
+      this.duplicates.hasEvictable(timeMs);
   }
 
   /** Returns the partition's offset range and size, and the committed offsets that it stores. */
@@ -403,9 +414,15 @@ export class PartitionMachine implements StateMachine {
 
   /** Returns a snapshot. The encoding is canonical, so equal states produce equal bytes. */
   snapshot(): Uint8Array {
-    const { transactionState, backups, ids, outboxMarks } = this;
-    const isUnused = [transactionState.isUnused, backups.isEmpty, ids.isEmpty, outboxMarks.isEmpty];
-    const optional = [transactionState, backups, ids, outboxMarks]
+    const { transactionState, backups, ids, outboxMarks, duplicates } = this;
+    const isUnused = [
+      transactionState.isUnused,
+      backups.isEmpty,
+      ids.isEmpty,
+      outboxMarks.isEmpty,
+      duplicates.isEmpty,
+    ];
+    const optional = [transactionState, backups, ids, outboxMarks, duplicates]
       .slice(0, isUnused.lastIndexOf(false) + 1);
     return pack([
       this.isOfFirstRelease ? FIRST_VERSION : SNAPSHOT_VERSION,
@@ -430,6 +447,7 @@ export class PartitionMachine implements StateMachine {
     let sum = backups.isEmpty ? index.checksum() : mixOf(index.checksum(), backups.checksum());
     if (!ids.isEmpty) sum = mixOf(sum, ids.checksum());
     if (!this.outboxMarks.isEmpty) sum = mixOf(sum, this.outboxMarks.checksum());
+    if (!this.duplicates.isEmpty) sum = mixOf(sum, this.duplicates.size);
     return this.transactionState.isUnused ? sum : mixOf(sum, this.transactionState.checksum());
   }
 
@@ -445,8 +463,8 @@ export class PartitionMachine implements StateMachine {
     this.requireKnown([snapshot]);
     const packed = unpack(snapshot) as readonly Packable[];
     const [version, index, timeIndex, producers, requests, ...laterFields] = packed;
-    const [groups, consumers, storedOffsets = null, transactionState, backups, ids, marks] =
-      laterFields;
+    const [groups, consumers, storedOffsets = null, ...optional] = laterFields;
+    const [transactionState, backups, ids, marks, duplicates = EMPTY_BYTES] = optional;
     this.index = OffsetIndex.restore(index);
     this.timeIndex = TimeIndex.restore(timeIndex);
     this.senders = version === FIRST_VERSION ? restoreFirstTables(producers, requests) : {
@@ -460,6 +478,7 @@ export class PartitionMachine implements StateMachine {
     this.backups = backups === undefined ? new BackupState() : BackupState.restore(backups);
     this.ids = ids === undefined ? new IdTable(this.limits) : IdTable.restore(ids, this.limits);
     this.outboxMarks = marks === undefined ? new OutboxMarks() : OutboxMarks.restore(marks);
+    this.duplicates = RequestTable.restore(duplicates, duplicateLimitsOf(this.limits));
     if (!this.index.compactedBatches.isEmpty) this.trimmedTo = this.lowestIndex;
   }
 
@@ -476,6 +495,7 @@ export class PartitionMachine implements StateMachine {
   /** Like {@link requireCapacity}, but also throws `storage_full` if there is no room for an id. */
   requireCapacityForId(header: BatchHeader, idHash: Uint8Array, timeMs: number): void {
     if (this.ids.find(idHash, timeMs) !== null) return;
+    if (this.duplicates.find(header.producerId) !== undefined) return;
     if (withRewording(() => this.originalOf(header, timeMs)) !== null) return;
     this.ids.requireCapacity(idHash, timeMs);
   }
@@ -487,16 +507,21 @@ export class PartitionMachine implements StateMachine {
     timeMs: number,
     count: number = keys.length,
   ): boolean {
-    const { requests } = this.senders;
+    const { senders: { requests }, duplicates } = this;
+    if (!duplicates.isEmpty && producerIds.some((id) => duplicates.find(id))) return false;
     return requests instanceof RequestTable && this.ids.acceptsAll(keys, timeMs, count) &&
       requests.acceptsAll(producerIds, timeMs, Math.max(count, producerIds.length));
   }
 
   /**
    * Returns the original result if a batch with an id is the retry of a request, and null otherwise.
-   * Throws if such a batch is not valid, or if its request cannot be remembered.
+   * Throws if such a batch is not valid, or if it `needsRoom` and its request cannot be remembered.
    */
-  private originalOf(header: BatchHeader, timeMs: number): RememberedRequest | null {
+  private originalOf(
+    header: BatchHeader,
+    timeMs: number,
+    needsRoom = true,
+  ): RememberedRequest | null {
     const { count, isTransactional, producerId } = header;
     const hasSequence = producerId !== NO_PRODUCER && producerId < FIRST_SINGLE_BATCH_PRODUCER_ID;
     if (count !== 1 || isTransactional || hasSequence) {
@@ -504,7 +529,10 @@ export class PartitionMachine implements StateMachine {
         "a batch with an id must hold one message, outside any transaction or sequence";
       throw new TrilogError("invalid_batch", `Cannot append batch: ${reason}`);
     }
-    return producerId === NO_PRODUCER ? null : this.senders.requests.check(header, timeMs);
+    if (producerId === NO_PRODUCER) return null;
+    const { requests } = this.senders;
+    if (needsRoom || !(requests instanceof RequestTable)) return requests.check(header, timeMs);
+    return requests.originalOf(header);
   }
 
   private senderTable({ producerId }: BatchHeader): ProducerTable | RequestTable {
@@ -545,11 +573,20 @@ export class PartitionMachine implements StateMachine {
   private appendUnique(command: CommandOf<"append_unique">, context: ApplyContext): ProduceResult {
     const { batch, idHash, dueAtMs, uniqueForMs } = command;
     const { timeMs } = context;
+    const header = headerOf(batch, context);
     // A retry is recognised first, because its id may have expired or been forgotten meanwhile.
-    const original = this.originalOf(headerOf(batch, context), timeMs);
+    const answered = this.duplicates.find(header.producerId);
+    if (answered !== undefined) return { ...answered, duplicate: true };
+    // `append` checks the capacity too, and a duplicate needs none.
+    const original = this.originalOf(header, timeMs, levelOf(context) < LATE_COPIES_LEVEL);
     if (original !== null) return { ...original, duplicate: false };
     const existing = this.ids.find(idHash, timeMs);
-    if (existing !== null) return { baseOffset: existing.offset, timeMs, duplicate: true };
+    if (existing !== null) {
+      const isStored = command.isRetry && header.producerId !== NO_PRODUCER &&
+        this.duplicates.hasCapacity(timeMs);
+      if (isStored) this.duplicates.accept(header, existing.offset, timeMs);
+      return { baseOffset: existing.offset, timeMs, duplicate: true };
+    }
     this.ids.requireCapacity(idHash, timeMs);
     const result = this.append(batch, context);
     const expiresAtMs = idExpiryOf(timeMs, dueAtMs, uniqueForMs, command.isHeld);
@@ -680,6 +717,7 @@ export class PartitionMachine implements StateMachine {
         return this.close(command, context);
       case "evict_senders":
         this.senders.producers.evictEarly(context.timeMs);
+        this.duplicates.evictEarly(context.timeMs);
         return this.senders.requests.evictEarly(context.timeMs);
       case "time_step":
         return this.postpone(command);
@@ -699,6 +737,7 @@ export class PartitionMachine implements StateMachine {
     this.ids.postpone(offset > firstUncompactedOffset ? offset : 0, stepMs);
     this.senders.producers.postpone(fromMs, stepMs);
     this.senders.requests.postpone(fromMs, stepMs);
+    this.duplicates.postpone(fromMs, stepMs);
     this.transactionState.postponeDecisions(fromMs, stepMs);
     this.backups.postponePins(stepMs);
   }

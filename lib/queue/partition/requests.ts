@@ -28,6 +28,15 @@ export function maxRequestsOf({ partitionRequestsBytes }: ServerLimits): number 
   return Math.floor(partitionRequestsBytes / REQUEST_BYTES);
 }
 
+/**
+ * Returns the limits of the table of the retries that were answered with "duplicate". That table is
+ * separate, so that duplicates never take the room of new messages.
+ */
+export function duplicateLimitsOf(serverLimits: ServerLimits): ServerLimits {
+  const partitionRequestsBytes = Math.max(REQUEST_BYTES, serverLimits.partitionRequestsBytes / 4);
+  return { ...serverLimits, partitionRequestsBytes };
+}
+
 export class RequestTable {
   /** The requests, keyed by producer id minus `FIRST_SINGLE_BATCH_PRODUCER_ID`. */
   private readonly requests: RecentRequests<number, RememberedRequest>;
@@ -42,18 +51,35 @@ export class RequestTable {
     return this.requests.size;
   }
 
+  get isEmpty(): boolean {
+    return this.requests.size === 0;
+  }
+
+  find(producerId: number): RememberedRequest | undefined {
+    return this.isEmpty
+      ? undefined
+      : this.requests.get(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID);
+  }
+
+  hasCapacity(timeMs: number): boolean {
+    return this.requests.hasCapacity(timeMs);
+  }
+
   /**
    * Checks a batch with the log append time `timeMs`, without changing the table. Returns null if
    * the batch is new, or the original result if it is a retry. Throws `out_of_order_sequence` if it
    * is not the first batch of its producer, and `overloaded` if the table is full.
    */
   check(header: BatchHeader, timeMs: number): RememberedRequest | null {
-    const { producerId, producerEpoch, baseSequence } = header;
+    const original = this.originalOf(header);
+    if (original === null) this.requireCapacity(header, timeMs);
+    return original;
+  }
+
+  /** Like {@link check}, but a full table is no error. */
+  originalOf({ producerId, producerEpoch, baseSequence }: BatchHeader): RememberedRequest | null {
     if (producerEpoch !== 0 || baseSequence !== 0) throw outOfOrder(producerId, baseSequence, 0);
-    const original = this.requests.get(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID);
-    if (original !== undefined) return original;
-    this.requireCapacity(header, timeMs);
-    return null;
+    return this.find(producerId) ?? null;
   }
 
   /** Throws `overloaded` if the request is new and the table has no capacity for it. */

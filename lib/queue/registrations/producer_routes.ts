@@ -51,6 +51,7 @@ export function producerHandlers(client: ApiClient, registrations: Registrations
           hash.number52,
           remainingMs(),
           pin,
+          exchange.received,
         );
         return success({ partition, offset: (await result).offset });
       });

@@ -14,11 +14,11 @@ export const WAYS = {
 /** Passes each attempt to append through `link`, which may deliver it after its timeout. */
 export function intercept(client, link): void {
   const askLeader = Object.getPrototypeOf(client).askLeader.bind(client);
-  client.askLeader = (route, method, request, timeoutMs) => {
-    if (!("batch" in request)) return askLeader(route, method, request, timeoutMs);
+  client.askLeader = (route, method, request, timeoutMs, attempt) => {
+    if (!("batch" in request)) return askLeader(route, method, request, timeoutMs, attempt);
     const copy = structuredClone(request);
     const bytes = [copy, ...copy.following ?? []].reduce((sum, one) => sum + one.batch.length, 0);
-    const sent = link(() => askLeader(route, method, copy, 3_000), bytes, route);
+    const sent = link(() => askLeader(route, method, copy, 3_000, attempt), bytes, route, attempt);
     return withTimeout(client.clock, timeoutMs, sent, () => errorOf("deadline_exceeded"));
   };
 }

@@ -6,6 +6,7 @@ import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import {
   FOURTH_LEVEL,
   ID_BATCHES_LEVEL,
+  LATE_COPIES_LEVEL,
   SECOND_LEVEL,
   THIRD_LEVEL,
 } from "../../../lib/base/levels.ts";
@@ -18,6 +19,8 @@ import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
 import { resultOrCode } from "../../support/refusals.ts";
 import { Applier, batchOf, sentBy } from "../partition/support.ts";
+import { partsOf } from "../../../lib/cli/inspect/state.ts";
+import { singleMessageBatch } from "../../../lib/queue/client/producer/one_message.ts";
 
 const FIVE_MINUTES_MS = 300_000;
 
@@ -259,4 +262,48 @@ Deno.test("ids: a merged entry either changes nothing or equals its single entri
     for (const one of [merged, single]) one.command({ kind: "stamp" });
   }
   assertEquals(outcomes, new Set(["appended", "overloaded"]));
+});
+
+const requestOf = (identity: number, isRetry = false) => ({
+  batch: singleMessageBatch({ value: null }, 0, identity),
+  isHeld: false,
+  isRetry,
+});
+
+Deno.test("ids: the copy of a retried duplicate takes no freed id, even after a snapshot", () => {
+  const partition = new Partition();
+  partition.level = LATE_COPIES_LEVEL;
+  partition.append("a");
+  partition.append("b");
+  const checksum = partition.machine.checksum();
+  assertEquals(partition.append("a", requestOf(1)), "0 duplicate");
+  assertEquals(partition.machine.checksum(), checksum);
+  assertEquals(partition.append("b", requestOf(2, true)), "1 duplicate");
+  assertEquals(partition.append("a", requestOf(3, true)), "0 duplicate");
+  assertNotEquals(partition.machine.checksum(), checksum);
+  partition.forget(null, 2);
+  const restored = new PartitionMachine();
+  restored.restore(partition.machine.snapshot());
+  assertEquals(restored.checksum(), partition.machine.checksum());
+  assertEquals([...partsOf(restored)].at(-1), { name: "retried duplicates", value: "2" });
+  partition.machine = restored;
+  assertEquals(partition.append("b", requestOf(2)), "1 duplicate");
+  assertEquals(partition.append("a", requestOf(3)), "0 duplicate");
+  assertEquals(partition.append("a", requestOf(4)), "2");
+});
+
+Deno.test("ids: full tables refuse no duplicate, and duplicates take no room from new jobs", () => {
+  const partition = new Partition();
+  partition.level = LATE_COPIES_LEVEL;
+  partition.machine = new PartitionMachine({ ...DEFAULT_LIMITS, partitionRequestsBytes: 120 });
+  partition.append("a");
+  for (const at of [1, 2, 3]) {
+    assertEquals(partition.append("a", requestOf(at, true)), "0 duplicate");
+  }
+  assertEquals(
+    [4, 5, 6, 7, 8].map((at) => partition.append(`${at}`, requestOf(at))),
+    ["1", "2", "3", "4", "overloaded"],
+  );
+  assertEquals(partition.append("a", requestOf(9, true)), "0 duplicate");
+  assertEquals(partition.machine.retriedDuplicateCount, 1);
 });

@@ -9,6 +9,7 @@ import {
   BACKDATED_STATE_LEVEL,
   ID_BATCHES_LEVEL,
   JOB_IDS_LEVEL,
+  LATE_COPIES_LEVEL,
   MERGED_REQUESTS_LEVEL,
   TICK_GAPS_LEVEL,
   WORKFLOWS_LEVEL,
@@ -63,7 +64,7 @@ const LIFETIME = "the lifetime of the job id";
 
 type Request = RequestOf<typeof appendUniqueMethod>;
 type Response = ResponseOf<typeof appendUniqueMethod>;
-type AppendCall = Pick<Call, "caller" | "from" | "signal" | "principal">;
+type AppendCall = Pick<Call, "caller" | "from" | "signal" | "principal" | "received">;
 type Metrics = Pick<BrokerMetrics, "recordProduce" | "recordMerged" | "recordSeparated">;
 type UniqueMessage = Request["following"][number];
 type UniqueCommand = CommandOf<"append_unique">;
@@ -107,6 +108,8 @@ export class JobIds {
     // Requests with ids wait only here, so that none overtakes another. The others must not depend
     // on the coordinators, which a rise of the level needs.
     if (hasIds) await this.requireLevel(partition);
+    // Everything but a large batch is proposed in this turn of the event loop.
+    call.received.requireRecent();
     partition.trace.recordSender(producerOf(batch), call.caller.name, call.from);
     const appended = whole && this.appendWhole(partition, whole, merged!);
     if (appended !== null) return await appended;
@@ -154,7 +157,8 @@ export class JobIds {
   ): Promise<Response> {
     const { batch, idHash } = request;
     // A new partition can hold an id only now that its level has risen.
-    const command = commandOf(partition, request);
+    const isRetry = call.received.isRetry && partition.replica.level >= LATE_COPIES_LEVEL;
+    const command = commandOf(partition, request, isRetry);
     const { machine, replica, trace } = partition;
     const append = async (validated: BatchHeader, stored: Uint8Array) => {
       machine.requireCapacityForId(validated, idHash, replica.logTimeMs());
@@ -163,9 +167,10 @@ export class JobIds {
       partition.requireSpace("produce to", bytes);
       if (header === null) {
         const entries = entriesOfLarge({ ...command, batch: stored });
+        call.received.requireRecent();
         return [(await replica.proposeTogether(entries)).response];
       }
-      const following = acceptedPrefix(partition, request.following, batch.length);
+      const following = acceptedPrefix(partition, request.following, batch.length, isRetry);
       for (const { batch } of following) {
         trace.recordSender(producerOf(batch), call.caller.name, call.from);
       }
@@ -212,7 +217,7 @@ export class JobIds {
     const nowMs = partition.replica.logTimeMs();
     const checked = untilRefusal(messages, (message) => ({
       header: checkBatch(partition, message.batch),
-      command: commandOf(partition, message, nowMs),
+      command: commandOf(partition, message, false, nowMs),
     }));
     const areMergeable = checked.length === messages.length &&
       checked.every(({ header }) => isMergeable(header));
@@ -351,6 +356,7 @@ function requireMemoryForId({ machine, memory, replica }: ServedPartition, idHas
 function commandOf(
   partition: ServedPartition,
   message: UniqueMessage,
+  isRetry: boolean,
   nowMs = partition.replica.logTimeMs(),
 ): UniqueCommand {
   const { batch, idHash, uniqueForMs } = message;
@@ -359,7 +365,7 @@ function commandOf(
   const sentAtMs = message.dueAtMs === 0 ? 0 : readBatchHeader(batch).maxTimestampMs;
   const dueAtMs = dueTimeOf(partition, message.dueAtMs, sentAtMs, nowMs);
   const isHeld = holdsNewIds(partition);
-  return { kind: "append_unique", batch, idHash, dueAtMs, uniqueForMs, isHeld };
+  return { kind: "append_unique", batch, idHash, dueAtMs, uniqueForMs, isHeld, isRetry };
 }
 
 /** Converts the date at which a job is due, or 0 if it has no delay, into log time. */
@@ -386,6 +392,7 @@ function acceptedPrefix(
   partition: ServedPartition,
   messages: readonly UniqueMessage[],
   firstBytes: number,
+  isRetry: boolean,
 ): (UniqueCommand | PlainBatch)[] {
   const { machine, replica } = partition;
   const unappliedEntries = replica.raft.lastIndex - replica.appliedIndex;
@@ -396,7 +403,7 @@ function acceptedPrefix(
   const end = mayIdsFill ? fitting.findIndex(({ idHash }) => idHash.length === 0) : -1;
   return untilRefusal(end < 0 ? fitting : fitting.slice(0, end), (message) => {
     if (message.idHash.length === 0) return plainBatchOf(partition, message.batch);
-    const command = commandOf(partition, message);
+    const command = commandOf(partition, message, isRetry);
     const header = checkBatch(partition, message.batch);
     machine.requireCapacityForId(header, message.idHash, replica.logTimeMs());
     requireMemoryForId(partition, message.idHash);

@@ -30,6 +30,10 @@ import {
 } from "../served_partition.ts";
 import { type RerunCopier, rerunCopierFor } from "./rerun_copies.ts";
 
+type ProduceCall =
+  & Pick<Call, "caller" | "from" | "signal">
+  & Partial<Pick<Call, "principal" | "received">>;
+
 /**
  * Appends one batch. It resolves when the batch is committed or, with `acks: "leader"`, when it is
  * in the leader's log.
@@ -37,7 +41,7 @@ import { type RerunCopier, rerunCopierFor } from "./rerun_copies.ts";
 export async function produce(
   partition: ServedPartition,
   request: RequestOf<typeof produceMethod>,
-  call?: Pick<Call, "caller" | "from" | "signal"> & Partial<Pick<Call, "principal">>,
+  call?: ProduceCall,
 ): Promise<ResponseOf<typeof produceMethod>> {
   // The library's transactions have one batch in flight, so they need neither a retry nor a queue.
   const sender = { connection: request, mayAskForRetry: false };
@@ -48,7 +52,7 @@ export async function produce(
 async function checkAndAppend(
   partition: ServedPartition,
   request: RequestOf<typeof produceMethod>,
-  call?: Pick<Call, "caller" | "from" | "signal"> & Partial<Pick<Call, "principal">>,
+  call?: ProduceCall,
 ): Promise<ResponseOf<typeof produceMethod>> {
   const header = checkUnlessLarge(partition, request.batch);
   if (call !== undefined) {
@@ -56,6 +60,8 @@ async function checkAndAppend(
     partition.trace.recordSender(producerId, call.caller.name, call.from);
   }
   const sender = call?.principal ?? null;
+  // Only large batches and those of transactions wait after this point, and the latter never expire.
+  call?.received?.requireRecent();
   if (header !== null) return await appendChecked(partition, request, header, sender);
   // A server sends only copies, or messages whose size it has checked.
   const source = call?.principal?.kind === "peer" ? "copy" : "trilog";
@@ -65,6 +71,9 @@ async function checkAndAppend(
     sender,
     source,
     call?.signal ?? null,
+    null,
+    null,
+    call?.received,
   );
   return request.acks === "leader" ? { baseOffset: null, timeMs: 0, duplicate: false } : response;
 }
@@ -91,9 +100,18 @@ export function appendLarge(
   signal: AbortSignal | null,
   ticket: BatchTicket | null = null,
   rule: LargeBatchRule | null = null,
+  received?: Call["received"],
 ): Promise<ResponseOf<typeof produceMethod>> {
-  const append = (header: BatchHeader, batch: Uint8Array) =>
-    appendChecked(partition, { batch, acks: "quorum", isLarge: true }, header, sender, ticket);
+  const append = (header: BatchHeader, batch: Uint8Array) => {
+    received?.requireRecent();
+    return appendChecked(
+      partition,
+      { batch, acks: "quorum", isLarge: true },
+      header,
+      sender,
+      ticket,
+    );
+  };
   const copier = copierOfQueue(partition, sender);
   return partition.largeBatches.admit(batch, source, signal, append, rule, copier);
 }

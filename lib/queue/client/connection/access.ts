@@ -80,6 +80,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined;
   /** If set, the request ends with its first failed attempt. */
   readonly isSingleAttempt?: true | undefined;
+  /** Whether an earlier request with the same identity may have had an effect, or may still have one. */
+  readonly isRetry?: boolean | undefined;
   /** If set, the request fails when the topic has been deleted and created again. */
   readonly pin?: PartitionPin | undefined;
   /**

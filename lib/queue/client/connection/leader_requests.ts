@@ -28,9 +28,10 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
   partition: number,
   method: Method<Request, Result>,
   request: Omit<Request, keyof PartitionRequest>,
-  { deadlineMs, signal, pin, group, onUnknownOutcome, attempts, isSingleAttempt, origin }:
-    RequestOptions,
+  options: RequestOptions,
 ): Promise<Result> {
+  const { deadlineMs, signal, pin, group, onUnknownOutcome, attempts, isSingleAttempt, origin } =
+    options;
   let isLost = false;
   if (group !== undefined) {
     const route = await pinnedRoute(client, topic, partition, pin).catch(
@@ -58,7 +59,7 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
     route = await routeWithin(client, remainingMs, topic, partition, pin);
     const held = requestAttempts.admit();
     if (held !== null) await held;
-    const attempt = requestAttempts.next();
+    const attempt = requestAttempts.next(options.isRetry);
     requireSameCluster(client, pinned);
     const timeoutMs = attempts?.start() ?? longPollMs(request) + ATTEMPT_TIMEOUT_MS;
     const attemptMs = Math.min(retry.remainingMs, timeoutMs);

@@ -30,7 +30,7 @@ export class RequestAttempts {
   }
 
   /** Call it immediately before an attempt. It throws if that must not be sent. */
-  next(): Attempt | undefined {
+  next(isResent = false): Attempt | undefined {
     const { effect, retry, origin, id } = this;
     if (!effect.expires) return undefined;
     if (retry.remainingMs < -MAX_OVERDUE_MS) {
@@ -43,7 +43,8 @@ export class RequestAttempts {
     }
     this.count += 1;
     // A gateway stores the outcome of a coordinator's change for the whole route.
-    const isRetry = retry.mayHaveHappened || (!effect.isRecorded && origin?.isRetry === true);
+    const isRetry = isResent || retry.mayHaveHappened ||
+      (!effect.isRecorded && origin?.isRetry === true);
     return { id, isRetry, ageMs: Math.max(0, origin?.ageMs ?? 0) };
   }
 

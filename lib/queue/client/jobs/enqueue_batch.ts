@@ -29,6 +29,8 @@ export interface BatchTransport {
   readonly identityOf: (index: number) => number;
   /** The timeout of each request to a partition. */
   readonly deadlineMs: number;
+  /** Whether these identities may have been sent before, by this process or by another. */
+  readonly isRetry?: boolean;
 }
 
 /** The jobs of one log entry, which are one job with an id or consecutive jobs without ids. */
@@ -157,7 +159,7 @@ async function send(
   topic: string,
   jobs: readonly EncodedJob[],
   appends: readonly Append[],
-  { identityOf, deadlineMs }: BatchTransport,
+  { identityOf, deadlineMs, isRetry: isResent }: BatchTransport,
 ): Promise<UniqueDelivery[]> {
   const nowMs = access.clock.wallMs();
   const [first, ...others] = appends.map(({ partition, indexes }): UniqueJob | PlainJobs => {
@@ -173,7 +175,8 @@ async function send(
   });
   if ("id" in first) {
     const onUnknownOutcome = () => appends.forEach((append) => append.mayBeStored = true);
-    const options = { deadlineMs, onUnknownOutcome };
+    const isRetry = isResent || appends.some(({ mayBeStored }) => mayBeStored);
+    const options = { deadlineMs, onUnknownOutcome, isRetry };
     return await appendUniquePrefix(access, topic, [first, ...others], options);
   }
   const { partition, batch } = first;

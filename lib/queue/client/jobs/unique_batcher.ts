@@ -150,7 +150,8 @@ export class UniqueBatcher {
     const { access, topic } = this;
     const [first, ...others] = entries.map(({ job }) => job);
     const endMs = Math.max(...entries.map(({ pending }) => pending.deadline.endMs));
-    const options = { deadlineMs: endMs - access.clock.monotonicMs(), attempts };
+    const isRetry = entries.some(({ pending }) => pending.uncertainSinceMs < Infinity);
+    const options = { deadlineMs: endMs - access.clock.monotonicMs(), attempts, isRetry };
     const deliveries = await appendUniquePrefix(access, topic, [first, ...others], options);
     for (const [at, { pending, resolve }] of entries.entries()) {
       if (at >= deliveries.length) pending.attemptEnded(null);

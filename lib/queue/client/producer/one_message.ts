@@ -9,6 +9,7 @@ import type { Compression } from "../../batch/compression.ts";
 import type { PartitionPin, PartitionRequests } from "../connection/access.ts";
 import type { Delivered } from "./producer_options.ts";
 import { produceMethod } from "../../protocol/mod.ts";
+import type { ReceivedRequest } from "../../../base/requests/received_request.ts";
 
 /** Room for the header of a batch and the lengths in its record. */
 export const FRAMING_BYTES = 96;
@@ -61,10 +62,11 @@ export async function sendOneMessage(
   identity: number,
   deadlineMs: number,
   pin?: PartitionPin,
+  origin?: ReceivedRequest,
 ): Promise<Delivered> {
   const batch = singleMessageBatch(message, client.clock.wallMs(), identity);
   const request = { batch, acks: "quorum" as const };
-  const requestOptions = { deadlineMs, pin, append: { entries: 1, bytes: batch.length } };
+  const requestOptions = { deadlineMs, pin, origin, append: { entries: 1, bytes: batch.length } };
   const response = await client.partitionRequest(
     topic,
     partition,

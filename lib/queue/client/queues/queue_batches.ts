@@ -73,6 +73,8 @@ export async function sendInChunks(
       identityOf: (index: number) =>
         identityOf(requestIds[start + index] ?? `${requestId}/${index}`),
       deadlineMs: DELIVERY_MS,
+      // A relay cannot know whether another one has sent the same rows.
+      isRetry: requestIds.length > 0,
     };
     const outcomes = await sendChunk(
       client,

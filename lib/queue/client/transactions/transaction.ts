@@ -31,6 +31,10 @@ import {
   type OutgoingMessage,
 } from "../producer/outgoing.ts";
 import type { Partitioner } from "../producer/partitioner.ts";
+import { deduplicatedBy } from "../../../base/requests/effects.ts";
+
+/** These batches carry no send time, so they never expire. */
+const produceInSequence = { ...produceMethod, effect: deduplicatedBy("its sequence number") };
 
 /** The parts of its producer that a transaction uses. */
 export interface TransactionOwner {
@@ -211,7 +215,7 @@ export class OpenTransaction implements Transaction {
     output.sequence += builder.count;
     await output.sending;
     const request = { batch, acks: "quorum" as const };
-    output.sending = this.request(topic, partition, produceMethod, request, pin).then(() => {});
+    output.sending = this.request(topic, partition, produceInSequence, request, pin).then(() => {});
     output.sending.catch(ignoreBecause("the commit reports it"));
   }
 

@@ -13,19 +13,21 @@ import { TopicAdmin } from "../../client/topic_admin.ts";
 import { batchResponse, singleResponse } from "./batches.ts";
 import { callerClient } from "./caller_client.ts";
 import type { MESSAGE_ROUTES, newMessage } from "../declarations/messages.ts";
-import type { ApiClient, Handlers } from "../exchange.ts";
+import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { comparableJson, optionalMs, type ValueOf } from "../schema/schema.ts";
 import { SharedAppends } from "./shared_appends.ts";
 import { stream } from "./streaming.ts";
+import { ReceivedRequest } from "../../../base/requests/received_request.ts";
 
 type NewMessage = ValueOf<typeof newMessage>;
 
 export function messageHandlers(client: ApiClient): Handlers<typeof MESSAGE_ROUTES> {
   const appends = new SharedAppends(client);
   return {
-    async "POST /topics/{topic}/messages"(exchange, { topic, messages, request_id, ...single }) {
+    async "POST /topics/{topic}/messages"(arrived, { topic, messages, request_id, ...single }) {
       const given: readonly NewMessage[] = messages ?? [single];
+      const exchange = withRetryMark(arrived, request_id, given);
       const nowMs = client.clock.wallMs();
       // One invalid message refuses the whole batch before anything is stored.
       const jobs = given.map((message, index) =>
@@ -53,6 +55,26 @@ export function messageHandlers(client: ApiClient): Handlers<typeof MESSAGE_ROUT
       return batchResponse((await enqueueBatch(asCaller, topic, jobs, transport)).map(itemOf));
     },
     "GET /topics/{topic}/stream": (exchange, { from }) => stream(client, exchange, from),
+  };
+}
+
+/**
+ * Corrects the mark that makes a partition store the answer "duplicate". A request without an id has
+ * no recognisable copies, and a relay cannot know whether another one has sent the same rows.
+ */
+function withRetryMark(
+  exchange: Exchange,
+  requestId: string | undefined,
+  messages: readonly NewMessage[],
+): Exchange {
+  const { received } = exchange;
+  const isRetry = (received.isRetry && requestId !== undefined) ||
+    messages.some(({ request_id }) => request_id !== undefined);
+  if (isRetry === received.isRetry || messages.every(({ id }) => id === undefined)) return exchange;
+  const { stalls, id, ageMs, isAbandoned } = received;
+  return {
+    ...exchange,
+    received: new ReceivedRequest(stalls, { id, isRetry, ageMs }, isAbandoned),
   };
 }
 

@@ -18,6 +18,7 @@ import { type MergedJob, mergedRequest, type UniqueDelivery } from "../../client
 import { appendUniqueMethod, MAX_UNIQUE_MESSAGES } from "../../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { ApiClient, Exchange } from "../exchange.ts";
+import type { ReceivedRequest } from "../../../base/requests/received_request.ts";
 
 /** A larger message gains little from sharing. This also keeps a shared batch within the limits. */
 const MAX_SHARED_BYTES = 8 * 1024;
@@ -172,6 +173,8 @@ export class SharedAppends {
       pin: { raftGroupId },
       append: { entries: additions.length, bytes: request.batch.length },
       isSingleAttempt: true,
+      isRetry: additions.some((one) => one.exchange.received.isRetry),
+      origin: oldestRequestOf(additions),
     } as const;
     const { following, ...first } = await delegatedPartitions(
       client,
@@ -185,16 +188,37 @@ export class SharedAppends {
   private async finishAlone({ topic }: Group, addition: Addition, mayBeStored: boolean) {
     const { exchange, message, id, delayMs, dueAtMs, uniqueForMs, identity } = addition;
     const job = { message, id, delayMs, dueAtMs, uniqueForMs };
-    const outcome = await this.sendAlone(exchange, topic, job, identity).catch(toTrilogError);
+    const outcome = await this.sendAlone(exchange, topic, job, identity, mayBeStored).catch(
+      toTrilogError,
+    );
     addition.resolve(
       mayBeStored && outcome instanceof Error ? errorAfterLostAttempt(outcome) : outcome,
     );
   }
 
-  private async sendAlone(exchange: Exchange, topic: string, job: EncodedJob, identity: number) {
-    const transport = { identityOf: () => identity, deadlineMs: exchange.remainingMs() };
+  private async sendAlone(
+    exchange: Exchange,
+    topic: string,
+    job: EncodedJob,
+    identity: number,
+    isRetry = false,
+  ) {
+    const transport = { identityOf: () => identity, deadlineMs: exchange.remainingMs(), isRetry };
     return (await enqueueBatch(callerClient(this.client, exchange), topic, [job], transport))[0];
   }
+}
+
+/** Returns the request that expires first, if any has a send time. */
+function oldestRequestOf(additions: readonly Addition[]): ReceivedRequest | undefined {
+  let oldest: ReceivedRequest | undefined;
+  let oldestAgeMs = -Infinity;
+  for (const { exchange: { received } } of additions) {
+    const { ageMs } = received;
+    if (ageMs === null || ageMs <= oldestAgeMs) continue;
+    oldest = received;
+    oldestAgeMs = ageMs;
+  }
+  return oldest;
 }
 
 /** The leader checks a user's permission, and `trilog why` names the user's host. */
