@@ -39,9 +39,13 @@ export function* partsOf(
 ): Generator<StatePart> {
   if (machine instanceof BankMachine) yield* accountsOf(machine);
   else if (machine instanceof KvMachine) yield* keysOf(machine);
-  else if (machine instanceof MetadataMachine) yield* metadataOf(machine);
-  else if (machine instanceof GroupMachine) yield* committedOffsetsOf(machine);
-  else {
+  else if (machine instanceof MetadataMachine) {
+    yield* metadataOf(machine);
+    yield* refusalsOf(machine.state.refusals);
+  } else if (machine instanceof GroupMachine) {
+    yield* committedOffsetsOf(machine);
+    yield* refusalsOf(machine.members.refusals);
+  } else {
     const described = machine.describe();
     yield { name: "first offset", value: String(described.startOffset) };
     yield { name: "end offset", value: String(described.endOffset) };
@@ -53,6 +57,10 @@ export function* partsOf(
     if (duplicates > 0) yield { name: "retried duplicates", value: String(duplicates) };
     if (withOffsets) yield* offsetParts(described, "");
   }
+}
+
+function* refusalsOf({ size }: { readonly size: number }): Generator<StatePart> {
+  if (size > 0) yield { name: "refused requests", value: String(size) };
 }
 
 type CommittedOffsets = Pick<ReturnType<PartitionMachine["describe"]>, "groups" | "consumers">;

@@ -27,6 +27,7 @@ import {
 } from "../protocol/method.ts";
 import { FORWARDED } from "../../base/requests/effects.ts";
 import type { ReceivedRequest } from "../../base/requests/received_request.ts";
+import { derivedRequestId } from "../protocol/request_outcomes.ts";
 
 /** Sends requests to the managers. `Managers` in `lib/queue/client/connection/managers.ts` implements it. */
 export interface ManagerRequests {
@@ -69,7 +70,7 @@ export const brokerDelegatedMethod = batchMethod(
 /**
  * Returns a wrapper that sends each request to the managers on behalf of a client. If the client's
  * own request `origin` has an id, every gateway derives the same ids from it. Such a request must
- * therefore make at most one successful change with each method.
+ * therefore call each method only once, unless the refusal was temporary or `value_differs`.
  */
 export function delegated(
   managers: ManagerRequests,
@@ -83,7 +84,7 @@ export function delegated(
       const { name, request: codec, answer } = method;
       const derivesId = origin?.id && method.effect.isAdministrative;
       const params = codec.encode(
-        derivesId ? { ...request, requestId: `${origin.id}.${name}` } : request,
+        derivesId ? { ...request, requestId: derivedRequestId(origin.id, name) } : request,
       );
       const wrapped = { ...requester, method: name, params, fingerprint: login.fingerprint };
       const wrapper = carrying(delegatedMethod, method);

@@ -10,7 +10,12 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { concatBytes } from "../../base/encoding/bytes.ts";
-import { BACKDATED_STATE_LEVEL, FIRST_LEVEL, levelOf } from "../../base/levels.ts";
+import {
+  BACKDATED_STATE_LEVEL,
+  FIRST_LEVEL,
+  LATE_COPIES_LEVEL,
+  levelOf,
+} from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import { pack, type Packable, packListHead, unpack } from "../../base/encoding/msgpack.ts";
@@ -177,7 +182,7 @@ export class MetadataMachine implements StateMachine {
     }
   }
 
-  /** Returns the response to a command whose request was refused conclusively, or null. */
+  /** Returns the response to a command whose request was refused conclusively below level 8, or null. */
   earlierRefusal(command: Uint8Array): Uint8Array | null {
     if (this.refused.isEmpty) return null;
     const parts = unpack(command);
@@ -226,6 +231,7 @@ export class MetadataMachine implements StateMachine {
     if (offsetRange > 0) sizes.push(offsetRange, firstOffsets.size);
     if (this.current.isClosed) sizes.push(1);
     if (this.current.chosenReplicas !== null) sizes.push(this.current.chosenReplicas);
+    if (this.current.refusals.size > 0) sizes.push(this.current.refusals.size);
     const routine = backupRoutine ? [backupRoutine.everyMs, backupRoutine.storedAtMs ?? 0] : [];
     return mixOf(version, placementVersion, ...numbers, ...sizes, ...routine);
   }
@@ -267,15 +273,15 @@ export class MetadataMachine implements StateMachine {
       throw malformed("there is no such command");
     }
     const { timeMs } = context;
+    this.current.refusals.refuseCopy(requestId, command.name);
     return this.current.requests.once(requestId, command.name, context, () => {
       refuseFrozenGroupCommand(command, level);
       const fields = command.fields.decode(packedFields, command.name, level);
+      const run = () => command.apply(this.current, fields, context);
       const apply = () =>
-        this.refused.watch(
-          requestId,
-          command.conclusive,
-          () => command.apply(this.current, fields, context),
-        );
+        level >= LATE_COPIES_LEVEL
+          ? this.current.refusals.watch(requestId, command, run)
+          : this.refused.watch(requestId, command.conclusive, run);
       const action = actor === null ? null : command.audit?.(fields, this.current) ?? null;
       const result = action === null
         ? apply()

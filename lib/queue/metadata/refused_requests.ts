@@ -1,6 +1,7 @@
 /**
  * PURE. This module remembers the requests that were refused conclusively, so that a leader can
  * refuse their delayed copies too. It is no part of the replicated state, and no command reads it.
+ * From feature level 8 on, `stored_refusals.ts` takes its place.
  * See "Delayed copies of refused requests" in `../manager/DESIGN.md`.
  */
 

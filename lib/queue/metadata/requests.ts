@@ -1,7 +1,7 @@
 /**
  * MACHINE. This module deduplicates requests, so that a retried command takes effect exactly once.
  * The result of a successful command with a request id is stored, and a retry gets that result. A
- * refusal is not stored, because it changed nothing, so its retry is evaluated again.
+ * refusal is evaluated again, unless `stored_refusals.ts` has kept it.
  *
  * A client stops retrying after seconds, but a copy of its request can wait for hours in a paused
  * manager. The newest results are therefore kept regardless of their age.

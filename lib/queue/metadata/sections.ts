@@ -40,6 +40,7 @@ import {
   tombstoneCodec,
   topicCodec,
 } from "./state.ts";
+import { storedRefusal } from "./stored_refusals.ts";
 
 const clusterCodec = t.record({
   clusterId: t.label,
@@ -125,5 +126,9 @@ export const sections: readonly Section[] = [
   optional(listSection("history", historySample, {
     all: (state) => state.history.list,
     add: (state, sample) => state.history.add(sample),
+  })),
+  optional(listSection("refusals", storedRefusal, {
+    all: (state) => state.refusals.stored(),
+    add: (state, refusal) => state.refusals.add(refusal),
   })),
 ];

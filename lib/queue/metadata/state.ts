@@ -22,6 +22,7 @@ import { LevelOneGroupState } from "./compat/level_1_group_state.ts";
 import { RequestResults } from "./requests.ts";
 import { TopicChanges } from "./topic_changes.ts";
 import { COORDINATOR_TOPIC } from "../protocol/jobs/work.ts";
+import { StoredRefusals } from "./stored_refusals.ts";
 
 export const brokerCodec = t.record({
   /**
@@ -251,6 +252,7 @@ type ReadOnly<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<Key
   : Part extends SampleHistory ? Pick<SampleHistory, "list">
   : Part extends TopicChanges ? Pick<TopicChanges, "since">
   : Part extends RequestResults ? Pick<RequestResults, "size" | "has" | "get" | "stored">
+  : Part extends StoredRefusals ? Pick<StoredRefusals, "size" | "stored">
   : Part;
 
 /** A read-only view of the state, for all code other than commands. */
@@ -304,6 +306,7 @@ export class MetadataState extends LevelOneGroupState {
   readonly deletedTopics = new Map<string, number>();
   readonly tombstones = new Map<string, Tombstone>();
   readonly requests = new RequestResults();
+  readonly refusals = new StoredRefusals();
   /** The registrations by id, which is also the order of their creation. */
   readonly producers = new Map<number, Registration>();
   readonly consumers = new Map<number, Registration>();

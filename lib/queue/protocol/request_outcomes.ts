@@ -53,3 +53,13 @@ export function innerRequestId(routeId: string, ownId: string): string {
 export function routeIdOf(requestId: string): string {
   return requestId.slice(0, Math.max(0, requestId.indexOf("/")));
 }
+
+/** Returns the id under which every gateway calls a method of the managers for its caller's request. */
+export function derivedRequestId(originId: string, method: string): string {
+  return `${originId}.${method}`;
+}
+
+/** State machines decide by this, so the form of such ids belongs to the feature level. */
+export function isDerivedRequestId(requestId: string): boolean {
+  return requestId.includes(".manager.");
+}

@@ -7,6 +7,15 @@ import { RefusedRequests } from "../../../lib/queue/metadata/refused_requests.ts
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { MANAGERS_GROUP } from "../../../lib/server/stored_commands.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
+import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
+import { MembershipState } from "../../../lib/queue/coordinator/consumer_groups/membership_state.ts";
+import { decodeCommandResult, encodeCommand } from "../../../lib/queue/metadata/command.ts";
+import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
+import { deleteGroup } from "../../../lib/queue/metadata/groups/group_removal.ts";
+import { StoredRefusals } from "../../../lib/queue/metadata/stored_refusals.ts";
+import { LATE_COPIES_LEVEL } from "../../../lib/base/levels.ts";
+import { derivedRequestId } from "../../../lib/queue/protocol/request_outcomes.ts";
+import { resultOrCode } from "../../support/refusals.ts";
 
 const { deleteGroupMethod, deleteTopicMethod } = protocol;
 
@@ -97,4 +106,50 @@ Deno.test("refused creations evict only each other", () => {
     ["deletion", "creation 0", "creation 1"].map((id) => refused.refusalOf(id)?.code),
     ["no_such_topic", undefined, "topic_exists"],
   );
+});
+
+const CONTEXT = { index: 1_000, term: 1, timeMs: 1, level: LATE_COPIES_LEVEL };
+
+Deno.test("a manager that starts from a snapshot refuses the copy in its log", async () => {
+  const { cluster, outcomeOf, send } = await start();
+  await outcomeOf(send(deleteTopicMethod, { requestId: "late", name: "t" }));
+  await cluster.settle(cluster.createTopic("t"));
+  const original = new MetadataMachine();
+  original.current = cluster.deployment.metadata;
+  const restored = new MetadataMachine();
+  restored.restore(original.snapshot());
+  assertEquals(restored.checksum(), original.checksum());
+  const response = restored.apply(encodeCommand(deleteTopic, { name: "t" }, "late"), CONTEXT);
+  assertEquals(resultOrCode(() => decodeCommandResult(deleteTopic, response)), "no_such_topic");
+  assertEquals(restored.snapshot(), original.snapshot());
+});
+
+Deno.test("a coordinator's snapshot has its refusals only from level 8 on", () => {
+  const members = new MembershipState();
+  const deletion = encodeCommand(deleteGroup, { group: "g" }, "late");
+  members.run(deletion, { ...CONTEXT, level: LATE_COPIES_LEVEL - 1 });
+  assertEquals(members.refusals.size, 0);
+  const refusal = members.run(deletion, CONTEXT);
+  const restored = MembershipState.restore(members.store());
+  assertEquals(restored.checksum(), members.checksum());
+  restored.groups.set("g", { name: "g", generation: 1, members: [] });
+  assertEquals(restored.run(deletion, CONTEXT), refusal);
+});
+
+Deno.test("a refusal that is not conclusive is stored only for a gateway, and only if final", () => {
+  const refusals = new StoredRefusals();
+  const derived = (id) => derivedRequestId(id, protocol.alterTopicMethod.name);
+  const refuse = (id, code) =>
+    assertThrows(() =>
+      refusals.watch(id, { name: "alter" }, () => {
+        throw new TrilogError(code, "Cannot change topic t");
+      })
+    );
+  for (const code of ["no_such_topic", "value_differs", "unavailable"]) {
+    for (const id of ["", code, derived(code)]) refuse(id, code);
+  }
+  assertEquals(refusals.stored().map(({ requestId }) => requestId), [derived("no_such_topic")]);
+  for (let at = 0; at <= limits.keptRequests; at += 1) refuse(derived(at), "topic_exists");
+  assertEquals(refusals.size, limits.keptRequests + 1);
+  assertThrows(() => refusals.refuseCopy(derived("no_such_topic"), "alter"));
 });

@@ -12,6 +12,7 @@ import {
   COPARTITIONING_LEVEL,
   FIRST_LEVEL,
   LARGE_GROUPS_LEVEL,
+  LATE_COPIES_LEVEL,
   levelOf,
 } from "../../../base/levels.ts";
 import { mixOf } from "../../../base/encoding/mix.ts";
@@ -33,6 +34,7 @@ import { RequestResults, storedRequest } from "../../metadata/requests.ts";
 import { sortedValues } from "../../metadata/state.ts";
 import { AddedPartitions, storedAddedPartitions } from "./added_partitions.ts";
 import type { CommandOf } from "../commands.ts";
+import { storedRefusal, StoredRefusals } from "../../metadata/stored_refusals.ts";
 
 /**
  * The member id under which all members of a classic Kafka group commit offsets, because any of
@@ -67,6 +69,8 @@ export class MembershipState implements GroupsState {
   readonly groups = new Map<string, ConsumerGroup>();
   readonly kafkaGroups = new Map<string, KafkaGroup>();
   readonly requests = new RequestResults();
+  readonly refusals = new StoredRefusals();
+  /** The refusals below feature level 8, which are not replicated. */
   readonly refused = new RefusedRequests();
   /** Whether the import of groups from the managers has finished. */
   isImported = false;
@@ -98,10 +102,13 @@ export class MembershipState implements GroupsState {
       if (command === undefined || (command.since ?? FIRST_LEVEL) > levelOf(context)) {
         throw new TrilogError("malformed", "Cannot change groups: there is no such command");
       }
+      this.refusals.refuseCopy(requestId, name);
       return this.requests.once(requestId, name, context, () => {
         const decoded = command.fields.decode(fields, name, levelOf(context));
         const apply = () => command.apply(this, decoded, context);
-        const result = this.refused.watch(requestId, command.conclusive, apply);
+        const result = levelOf(context) >= LATE_COPIES_LEVEL
+          ? this.refusals.watch(requestId, command, apply)
+          : this.refused.watch(requestId, command.conclusive, apply);
         return encodeSuccess(command.answer.encode(result));
       });
     } catch (thrown) {
@@ -244,7 +251,8 @@ export class MembershipState implements GroupsState {
 
   checksum(): number {
     const { groups, kafkaGroups, topics, nextGeneration, version } = this;
-    return mixOf(groups.size, kafkaGroups.size, topics.size, nextGeneration, version);
+    const sum = mixOf(groups.size, kafkaGroups.size, topics.size, nextGeneration, version);
+    return this.refusals.size === 0 ? sum : mixOf(sum, this.refusals.size);
   }
 
   store(): Packable {
@@ -263,6 +271,7 @@ export class MembershipState implements GroupsState {
       requests: this.requests.stored(),
       added: this.added.store(),
       allowsLargeGroups: this.allowsLargeGroups,
+      refusals: this.refusals.size === 0 ? null : this.refusals.stored(),
     });
   }
 
@@ -275,6 +284,7 @@ export class MembershipState implements GroupsState {
     members.requests.load(stored.requests);
     members.added.load(stored.added);
     members.allowsLargeGroups = stored.allowsLargeGroups;
+    for (const refusal of stored.refusals ?? []) members.refusals.add(refusal);
     return members;
   }
 }
@@ -294,4 +304,5 @@ const storedMembers = t.record({
   requests: t.list(storedRequest),
   added: t.since(ADDED_PARTITIONS_LEVEL, storedAddedPartitions, null),
   allowsLargeGroups: t.since(LARGE_GROUPS_LEVEL, t.flag, false),
+  refusals: t.since(LATE_COPIES_LEVEL, t.nullable(t.list(storedRefusal)), null),
 });
