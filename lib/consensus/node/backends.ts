@@ -14,6 +14,7 @@ import type { GroupService } from "./group_service.ts";
 import type { MemberService } from "./member_service.ts";
 import * as protocol from "./protocol.ts";
 import { type Outcome, TurnBatches } from "./turn_batches.ts";
+import { type Attempt, UNIDENTIFIED } from "../../base/requests/received_request.ts";
 
 /**
  * Access to a replicated state machine. All calls reject with a `TrilogError`, whose
@@ -151,7 +152,8 @@ export class RemoteBackend implements Backend {
   ): Promise<protocol.MemberState> {
     const deadlineMs = this.remoteTimeoutMs(timeoutMs);
     const params = protocol.memberChangeCodec.encode({ ...change, deadlineMs });
-    return await this.call(protocol.MEMBER_METHOD, params, deadlineMs, readMemberState);
+    const attempt = { ...UNIDENTIFIED, ageMs: 0 };
+    return await this.call(protocol.MEMBER_METHOD, params, deadlineMs, readMemberState, attempt);
   }
 
   /** Returns the time that the remote node may take, in whole milliseconds. */
@@ -206,12 +208,15 @@ export class RemoteBackend implements Backend {
     params: Packable,
     remoteTimeoutMs: number,
     read: (result: Packable) => T,
+    attempt?: Attempt,
   ): Promise<T> {
     const nodeIndex = this.currentNodeIndex;
     const address = this.leader ?? this.addresses[nodeIndex];
     const deadlineMs = remoteTimeoutMs + ROUND_TRIP_MS;
     try {
-      const response = read(await this.caller.call(address, method, params, { deadlineMs }));
+      const response = read(
+        await this.caller.call(address, method, params, { deadlineMs, attempt }),
+      );
       this.failures.clear();
       return response;
     } catch (thrown) {

@@ -72,6 +72,8 @@ const MAX_COMMAND_BYTES = limits.peerFrameBytes - limits.appendBytes;
  * whenever memory use is below the limit, even if that request takes the total above it.
  */
 const MAX_PENDING_BYTES = 2 * limits.uncommittedBytes;
+/** A retry that is later than this follows a stall, and its callers may have made newer changes. */
+const MAX_OVERDUE_MS = 100;
 /** The approximate memory overhead of a pending call. */
 const CALL_BYTES = 3 * 1024;
 
@@ -313,7 +315,13 @@ export class GroupService {
     read: (response: Packable) => T,
     endMs: number,
   ): Promise<T> {
-    return this.withRetries(endMs, async () => read(await this.submitOnce(command, endMs)));
+    let attempts = 0;
+    return this.withRetries(endMs, async () => {
+      if (attempts++ > 0 && this.options.clock.monotonicMs() > endMs + MAX_OVERDUE_MS) {
+        throw new TrilogError("unavailable", "Cannot repeat command: its time has run out");
+      }
+      return read(await this.submitOnce(command, endMs));
+    });
   }
 
   private async submitOnce(command: Uint8Array, endMs: number): Promise<Packable> {

@@ -26,6 +26,8 @@ import {
 } from "./protocol.ts";
 import { invitationCommand } from "./sessions.ts";
 import { isChangeRequested, planVoters } from "./voter_plan.ts";
+import { type ReceivedRequest, UNIDENTIFIED } from "../../base/requests/received_request.ts";
+import { errorReason } from "../../base/async/failures.ts";
 
 export interface MemberServiceOptions extends NodeContext {
   readonly rules: plan.MemberRules;
@@ -121,9 +123,13 @@ export class MemberService {
   }
 
   /** Serves {@link MEMBER_METHOD}. */
-  async serve(params: Packable, { signal }: Pick<Call, "signal">): Promise<Packable> {
+  async serve(
+    params: Packable,
+    { signal, received }: Pick<Call, "signal" | "received">,
+  ): Promise<Packable> {
+    received.requireRecent();
     const { deadlineMs, ...change } = memberChangeCodec.decode(params, "member change");
-    return memberStateCodec.encode(await this.change(change, deadlineMs, signal));
+    return memberStateCodec.encode(await this.change(change, deadlineMs, signal, received));
   }
 
   /**
@@ -132,12 +138,14 @@ export class MemberService {
    * completed the change in time, or `outcome_unknown` if a removal may have begun.
    *
    * The work stops when `signal` is aborted. The caller may have retried on another node and
-   * received a refusal, and the change must not take effect after that.
+   * received a refusal, and the change must not take effect after that. After a stall the signal
+   * lags behind, so each step is admitted through `received`.
    */
   async change(
     change: MemberChange,
     timeoutMs: number,
     signal?: AbortSignal,
+    received?: ReceivedRequest,
   ): Promise<MemberState> {
     const { clock } = this.options;
     const endMs = clock.monotonicMs() + timeoutMs;
@@ -148,12 +156,18 @@ export class MemberService {
       plan.refusal(change, state, isRemoval && mayHaveBegun ? "outcome_unknown" : "unavailable");
     let lastError = unavailable("the change is still in progress");
     while (true) {
+      try {
+        const held = received?.admitChange();
+        if (held) await held;
+      } catch (thrown) {
+        throw unavailable(errorReason(toTrilogError(thrown)));
+      }
       const remainingMs = endMs - clock.monotonicMs();
       if (signal?.aborted) throw unavailable("the caller has disconnected");
       try {
         const leader = findLeader(this.options, unavailable);
         const state = typeof leader === "string"
-          ? await this.forward(change, leader, remainingMs, signal)
+          ? await this.forward(change, leader, remainingMs, signal, received?.ageMs ?? 0)
           : await this.advance(change, leader, () => mayHaveBegun = true);
         if (state === "voter" || state === "removed") return state;
         if (remainingMs <= CHECK_INTERVAL_MS && state !== null) return state;
@@ -179,10 +193,12 @@ export class MemberService {
     leader: string,
     remainingMs: number,
     signal: AbortSignal | undefined,
+    ageMs: number,
   ): Promise<MemberState> {
     const deadlineMs = Math.max(1, Math.floor(remainingMs - ROUND_TRIP_MS));
     const params = memberChangeCodec.encode({ ...change, deadlineMs });
-    const options = { deadlineMs: deadlineMs + ROUND_TRIP_MS, signal };
+    const attempt = { ...UNIDENTIFIED, ageMs };
+    const options = { deadlineMs: deadlineMs + ROUND_TRIP_MS, signal, attempt };
     const response = await forwardToLeader(this.options, leader, MEMBER_METHOD, params, options);
     return memberStateCodec.decode(response, "member state");
   }

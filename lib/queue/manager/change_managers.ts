@@ -14,7 +14,8 @@ import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
 import type { GatedContext } from "./gate.ts";
 import { auditRequestId } from "./leadership.ts";
-import { administrative, unprotected } from "../../base/requests/effects.ts";
+import { administrative, deduplicatedBy } from "../../base/requests/effects.ts";
+import { recordAuditEntries } from "../metadata/users.ts";
 
 /**
  * Starts or continues a membership change, and returns the member's current state. The client
@@ -22,7 +23,7 @@ import { administrative, unprotected } from "../../base/requests/effects.ts";
  */
 export const changeManagersMethod = method(
   "manager.change_managers",
-  administrative(unprotected("a copy repeats the change")),
+  administrative(deduplicatedBy("its request id, once the change is complete")),
   prefixed({ requestId: token }, memberChangeCodec),
   memberStateCodec,
 );
@@ -35,18 +36,28 @@ export const MANAGER_LIST_PROPAGATION_MS = 2_500;
 
 export function serveManagerChanges({ rpc, machine, leadership, gate }: GatedContext): void {
   serve(rpc, changeManagersMethod, async ({ requestId, deadlineMs, ...change }, call) => {
-    await leadership.awaitCurrentUsers(call);
+    await leadership.barrier(call);
     gate.cluster(change, call);
+    const action = auditTextOf(change);
+    const isRemoval = change.action === "remove";
+    // An addition is audited when it is accepted, so its completion needs a record of its own.
+    const completionId = auditRequestId(call, action, isRemoval ? "done" : "complete", requestId);
+    if (machine.state.requests.has(completionId)) return isRemoval ? "removed" : "voter";
     /** Records an outcome in the audit log once, however often the request is repeated. */
     const recordOutcome = async (outcome: string) => {
-      const action = auditTextOf(change);
       if (!machine.state.requests.has(auditRequestId(call, action, outcome, requestId))) {
         await leadership.recordInAuditLog(call, action, outcome, requestId);
       }
     };
     try {
-      const state = await leadership.node.membership.change(change, deadlineMs, call.signal);
+      const state = await leadership.node.membership.change(
+        change,
+        deadlineMs,
+        call.signal,
+        call.received,
+      );
       await recordOutcome("done");
+      if (state === "voter") await leadership.run(recordAuditEntries, { acts: [] }, completionId);
       return state;
     } catch (thrown) {
       const { code, retryable } = toTrilogError(thrown);

@@ -47,6 +47,7 @@ import { ClusterViews } from "./cluster_views.ts";
 import type { BrokerRequests } from "./full_disks.ts";
 import { TopicService } from "./topic_service.ts";
 import type { Marks } from "../../base/marks.ts";
+import { rebalanceFence } from "./rebalance_fence.ts";
 
 export interface ManagerOptions {
   readonly node: ManagerNode;
@@ -215,11 +216,14 @@ export class Manager {
     serve(rpc, protocol.nodeNumbersMethod, (_, call) => {
       return leadership.run(numberNodes, {}, "", call);
     }, "peers");
+    const requireNoNewerMove = rebalanceFence(context);
     serve(rpc, protocol.rebalanceMethod, async (_, call) => {
       leadership.require("rebalance");
       await leadership.barrier(call);
+      await call.received?.admitChange();
       gate.cluster(null, call);
       leadership.require("rebalance");
+      requireNoNewerMove(call);
       return this.maintenance.rebalance(leadership.term!);
     });
     serveManagerChanges(context);

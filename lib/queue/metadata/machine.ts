@@ -137,6 +137,7 @@ export class MetadataMachine implements StateMachine {
   private readonly refused = new RefusedRequests();
   private readonly placementListeners: (() => void)[] = [];
   private readonly groupListeners: (() => void)[] = [];
+  private readonly moveListeners: (() => void)[] = [];
   private readonly userListeners: (() => void)[] = [];
 
   /**
@@ -153,6 +154,11 @@ export class MetadataMachine implements StateMachine {
    */
   onPlacement(listener: () => void): void {
     this.placementListeners.push(listener);
+  }
+
+  /** Calls `listener` whenever an operator may have moved a partition. */
+  onOperatorMove(listener: () => void): void {
+    this.moveListeners.push(listener);
   }
 
   /** Calls `listener` whenever a consumer group has changed. */
@@ -248,6 +254,7 @@ export class MetadataMachine implements StateMachine {
     state.topicChanges.forgetThrough(state.version);
     this.current = state;
     this.revision += 1;
+    notify(this.moveListeners);
     notify(this.placementListeners);
     notify(this.groupListeners);
     notify(this.userListeners);
@@ -286,6 +293,7 @@ export class MetadataMachine implements StateMachine {
       const result = action === null
         ? apply()
         : audited(this.current, action, actorCodec.decode(actor, "actor", level), timeMs, apply);
+      if (command === movePartition) notify(this.moveListeners);
       return encodeSuccess(command.answer.encode(result));
     });
   }

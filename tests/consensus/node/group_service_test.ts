@@ -152,3 +152,16 @@ Deno.test("queries that take several event-loop turns are answered under a lease
   const questions = Array.from({ length: 20 }, () => EMPTY_BYTES);
   assertEquals(await clock.settle(service.queries(questions, false, 1_000)), questions);
 });
+
+Deno.test("a command is not repeated after a stall has outlasted its deadline", async () => {
+  const { clock, machine, service, entries } = leadingNode(() => null, 2);
+  const monotonicMs = clock.monotonicMs.bind(clock);
+  // The stall begins during the backoff that follows the refused proposal.
+  let refusedAtMs = Infinity;
+  clock.monotonicMs = () => {
+    if (entries() === 2) refusedAtMs = Math.min(refusedAtMs, monotonicMs());
+    return monotonicMs() + (monotonicMs() > refusedAtMs ? 5_000 : 0);
+  };
+  await rejectsWith("unavailable", () => clock.settle(service.command(utf8("a"), 1_000)));
+  assertEquals(machine.commands, []);
+});

@@ -190,6 +190,7 @@ export class GroupForwarder {
       const bounds = {
         deadlineMs: Math.max(1, call.deadlineMs - RESPONSE_MARGIN_MS),
         signal: call.signal,
+        origin: call.received,
       };
       return callCoordinators(
         coordinatorPartitions,

@@ -213,6 +213,7 @@ export class NativeGroupCoordinator {
     });
     serve(deleteGroupMethod, async (request, call) => {
       await leadership.barrier(call);
+      await call.received?.admitChange();
       const existing = machine.state.groups.get(request.group);
       // A group with no recorded topics may still have committed offsets in any topic, so the
       // caller then needs a cluster-wide permission.

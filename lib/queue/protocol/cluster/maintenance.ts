@@ -13,12 +13,7 @@ import {
   readMethod,
   type ResponseOf,
 } from "../method.ts";
-import {
-  administrative,
-  fencedBy,
-  MANAGERS_CHANGE,
-  unprotected,
-} from "../../../base/requests/effects.ts";
+import { administrative, fencedBy, MANAGERS_CHANGE } from "../../../base/requests/effects.ts";
 
 /** Starts or cancels the draining of a broker. Its replicas are then moved in the background. */
 export const drainBrokerMethod = commandMethod("manager.drain_broker", MANAGERS_CHANGE, {
@@ -47,7 +42,7 @@ export const setReplicaCountMethod = commandMethod(
 
 export const rebalanceMethod = method(
   "manager.rebalance",
-  administrative(unprotected("a copy repeats the change")),
+  administrative(fencedBy("the time of the last move by an operator")),
   t.nullable(t.flag) as t.Codec<null>,
   {
     /** The number of partitions that are being moved. */
