@@ -125,9 +125,9 @@ export class MemberService {
   /** Serves {@link MEMBER_METHOD}. */
   async serve(
     params: Packable,
-    { signal, received }: Pick<Call, "signal" | "received">,
+    { signal, received }: Partial<Pick<Call, "signal" | "received">>,
   ): Promise<Packable> {
-    received.requireRecent();
+    received?.requireRecent();
     const { deadlineMs, ...change } = memberChangeCodec.decode(params, "member change");
     return memberStateCodec.encode(await this.change(change, deadlineMs, signal, received));
   }
