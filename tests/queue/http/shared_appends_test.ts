@@ -29,7 +29,7 @@ async function storedTexts(world): Promise<string[]> {
   return texts;
 }
 
-for (const level of [2, 5, 6, 7]) {
+for (const level of [2, 5, 6, 7, 8]) {
   Deno.test(`concurrent messages get their own offsets at level ${level}, also when repeated`, () =>
     RestWorld.run({ level }, async (world) => {
       await world.ok(SEND, { text: "first", ...level > 2 && { id: "first" } });
@@ -41,7 +41,7 @@ for (const level of [2, 5, 6, 7]) {
       const entriesBefore = leaderOf(world).replica.appliedIndex;
       const answers = await sendAll(world, bodies);
       const entries = leaderOf(world).replica.appliedIndex - entriesBefore;
-      assert(level === 7 ? entries <= 4 : entries >= 20, `${entries} entries`);
+      assert(level >= 7 ? entries <= 4 : entries >= 20, `${entries} entries`);
       const texts = await storedTexts(world);
       assertEquals(answers.map(({ offset }) => texts[offset]), bodies.map(({ text }) => text));
       assertEquals(await sendAll(world, bodies), answers);

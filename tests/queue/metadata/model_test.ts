@@ -13,6 +13,7 @@ import { recordHistorySample } from "../../../lib/queue/metadata/history.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
 import { commandGenerators } from "./random_commands.ts";
 import { clusterOf } from "./fixture.ts";
+import { pack, unpack } from "../../../lib/base/encoding/msgpack.ts";
 
 /** Checks the invariants of a single state. */
 function checkState(state: MetadataView): void {
@@ -126,6 +127,10 @@ function summarise(state: MetadataView): Snapshot {
   };
 }
 
+function withoutRefusals(snapshot: Uint8Array): Uint8Array {
+  return pack(unpack(snapshot.subarray(1)).filter(([section]) => section !== "refusals"));
+}
+
 Deno.test("random commands keep every invariant, and replicas restored at any point stay equal", () => {
   const done = new Map<string, number>();
   for (let seed = 0; seed < 90; seed += 1) {
@@ -152,7 +157,11 @@ Deno.test("random commands keep every invariant, and replicas restored at any po
         done.set(command.name, (done.get(command.name) ?? 0) + 1);
       } catch (thrown) {
         assert(thrown instanceof TrilogError);
-        assertEquals(cluster.machine.snapshot(), snapshot, "a refusal changes nothing");
+        assertEquals(
+          withoutRefusals(cluster.machine.snapshot()),
+          withoutRefusals(snapshot),
+          "a refusal changes nothing else",
+        );
       }
       checkState(cluster.machine.state);
       for (const { raftGroupId } of cluster.machine.state.tombstones.values()) {
