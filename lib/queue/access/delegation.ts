@@ -70,7 +70,8 @@ export const brokerDelegatedMethod = batchMethod(
 /**
  * Returns a wrapper that sends each request to the managers on behalf of a client. If the client's
  * own request `origin` has an id, every gateway derives the same ids from it. Such a request must
- * therefore call each method only once, unless the refusal was temporary or `value_differs`.
+ * therefore call each method only once for each topic, unless the refusal was temporary or
+ * `value_differs`.
  */
 export function delegated(
   managers: ManagerRequests,
@@ -84,7 +85,7 @@ export function delegated(
       const { name, request: codec, answer } = method;
       const derivesId = origin?.id && method.effect.isAdministrative;
       const params = codec.encode(
-        derivesId ? { ...request, requestId: derivedRequestId(origin.id, name) } : request,
+        derivesId ? { ...request, requestId: derivedRequestId(origin.id, name, request) } : request,
       );
       const wrapped = { ...requester, method: name, params, fingerprint: login.fingerprint };
       const wrapper = carrying(delegatedMethod, method);

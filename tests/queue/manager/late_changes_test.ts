@@ -1,4 +1,4 @@
-/** These tests check late copies of the managers' changes that are polled or forwarded. */
+/** These tests check late copies of the managers' changes that are polled, forwarded or delegated. */
 
 import { assert, assertEquals } from "@std/assert";
 import { ReceivedRequest, UNIDENTIFIED } from "../../../lib/base/requests/received_request.ts";
@@ -11,6 +11,7 @@ import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
+import { RestWorld } from "../http/rest_world.ts";
 
 const CHANGE = { address: null, replaces: null, deadlineMs: 3_000 };
 
@@ -96,3 +97,27 @@ Deno.test("a node forwards a member change with its age, unless it is old or aba
   await rejectsWith("unavailable", () => serve(0, true));
   assertEquals(ages, [7_000]);
 });
+
+const WITH_ID = { headers: { "trilog-request-id": "r" } };
+
+Deno.test("an HTTP request with an id creates both topics of a history", () =>
+  RestWorld.run({ brokers: 1 }, async (world) => {
+    const { http, message } = await world.ask("PUT /groups/senders", {
+      topics: ["mail"],
+      history: {},
+    }, WITH_ID);
+    assertEquals(http, 200, message);
+    const { topics } = world.cluster.deployment.metadata;
+    assert(
+      topics.has("senders.history") && topics.has("senders.history.logs"),
+      `${[...topics.keys()]}`,
+    );
+  }));
+
+Deno.test("the copy of a refused HTTP change spares the topic that is created afterwards", () =>
+  RestWorld.run({ brokers: 1 }, async (world) => {
+    const alter = () => world.ask("PATCH /topics/t", { retention_seconds: 60 }, WITH_ID);
+    assertEquals((await alter()).code, "no_such_topic");
+    await world.cluster.createTopic("t");
+    assertEquals((await alter()).code, "no_such_topic");
+  }));
