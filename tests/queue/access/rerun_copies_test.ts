@@ -139,6 +139,7 @@ Deno.test("only the messages that one request can append are searched for reruns
   });
   const jobIds = new JobIds(null, partition.clusterLevel, { recordProduce() {} }, null);
   const call = { caller: { name: "shop" }, from: "", principal: { kind: "user", name: "shop" } };
+  call.received = { isRetry: false, requireRecent() {} };
   const request = { ...first, following, merged: null };
   const response = await world.settle(jobIds.append(partition, request, call));
   assertEquals(1 + response.following.length, MAX_UNIQUE_MESSAGES);
