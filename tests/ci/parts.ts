@@ -47,7 +47,7 @@ export const PARTS: readonly Part[] = [
   { name: "manual", tests: /^clients\/docs\//, unrelated: allBut() },
   { name: "python", tests: /^clients\/python\//, unrelated: allBut(PYTHON) },
   { name: "kafka", tests: /^clients\/kafka\//, unrelated: allBut() },
-  { name: "browsers", tests: /^clients\/browsers\//, unrelated: allBut(COURSE) },
+  { name: "browsers", tests: /^clients\/browsers\//, unrelated: allBut() },
   {
     name: "packaging",
     tests:
@@ -57,7 +57,7 @@ export const PARTS: readonly Part[] = [
   {
     name: "course-and-applications",
     tests: /^(course|scenarios|e2e\/applications)\//,
-    unrelated: allBut(COURSE),
+    unrelated: allBut(),
   },
   {
     name: "old-releases",
@@ -74,12 +74,16 @@ export const PARTS: readonly Part[] = [
 
 /** These tests search the repository or run other tests, so nothing is unrelated to them. */
 const READS_EVERYTHING =
-  /^tests\/(ci|mutants|reference|runner|site|tidy)\/|\/(site|without_programs|python_lint|requirements)_test\.ts$/;
+  /^tests\/(ci|reference|runner|site|tidy)\/|\/(site|without_programs|requirements)_test\.ts$/;
+
+/** These tests search or copy the code of all areas, but read no page. */
+const READS_ALL_CODE = /^tests\/mutants\/|\/(python_lint|time_kinds_slow)_test\.ts$/;
 
 export function partOf(test: string): Part {
   return PARTS.find(({ tests }) => tests.test(moduleOfTest(test).slice("tests/".length)))!;
 }
 
 export function unrelatedTo(test: string): readonly Area[] {
+  if (READS_ALL_CODE.test(test)) return [MANUAL];
   return READS_EVERYTHING.test(test) ? [] : partOf(test).unrelated;
 }

@@ -122,7 +122,7 @@ function api(server: string, method: string, path: string, body?: unknown) {
 /** Installs the application, and starts it with three servers from the same package. */
 async function startApplication(harness: Harness) {
   const project = harness.temporaryPath("words");
-  copySync(join(ROOT, "docs", "example"), project);
+  copySync(join(ROOT, "docs/example"), project);
   const quiet = ["--no-audit", "--no-fund", "--prefer-offline"];
   await runOk(harness, project, npm!, "install", ...quiet, await archive(harness));
 

@@ -11,7 +11,7 @@ import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
 
 /** Returns the shell blocks of the steps, with the test's ports instead of 9001 to 9013. */
 function documentedBlocks(basePort: number): string[] {
-  const text = Deno.readTextFileSync(join(ROOT, "docs", "operations", "move-to-server.md"));
+  const text = Deno.readTextFileSync(join(ROOT, "docs/operations/move-to-server.md"));
   const [, section] = text.split("\n## ");
   return [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) =>
     block.replaceAll(/:90(\d\d)/g, (_, offset) => `:${basePort + Number(offset)}`)

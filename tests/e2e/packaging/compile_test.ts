@@ -60,7 +60,7 @@ function copiedSources(harness: Harness, script: string) {
     "package.json",
     "README.md",
   ];
-  for (const name of [...files, "lib", "cmd", "tests", "tools", "docs", "deploy"]) {
+  for (const name of [...files, "lib", "cmd", "tests", "tools", "docs/course", "deploy"]) {
     copySync(join(ROOT, name), join(copy, name));
   }
   const deno = join(copy, "deno");
