@@ -1,6 +1,7 @@
 """What a program has declared about a queue or a subscription, and the creation of its parts."""
 
 import contextlib
+import dataclasses
 import logging
 from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -14,7 +15,7 @@ from ._errors import TrilogError, invalid
 from ._invalid_input import InvalidInputGrace
 from ._middleware import Middleware
 from ._options import Duration, Fields
-from ._requests import Operation, Request, is_outage, path_of
+from ._requests import Operation, Request, change, is_outage, path_of
 from ._shell_words import argument_word, flag_word
 from ._terms import in_queue_terms
 
@@ -146,6 +147,8 @@ class Definition:
         except TrilogError as error:
             if error.code not in ("no_such_topic", "no_such_group"):
                 raise
+            if error._follows_lost_response and request.kind == "addition":
+                request = dataclasses.replace(request, is_retry=True)
         self.reset()
         yield from self.create()
         try:
@@ -260,7 +263,7 @@ class Definition:
         if if_missing or fields.get("reset_omitted") is False:
             fields.pop("reset_omitted", None)
         with self._requiring_workflows():
-            return (yield Request("PUT", self.group_path(), fields))
+            return (yield change("PUT", self.group_path(), fields))
 
     def apply_settings(self, subject: str) -> Operation[list[str]]:
         """Returns the lines that `subject`, such as a worker, logs about the result."""
@@ -322,7 +325,7 @@ def _create_topic(name: str, **settings: object) -> Operation[None]:
     if (yield from topic_exists(name, allows_stale=True)):
         return
     try:
-        yield Request("POST", "/topics", {"name": name, **settings})
+        yield change("POST", "/topics", {"name": name, **settings})
     except TrilogError as error:
         if error.code != "topic_exists":
             raise

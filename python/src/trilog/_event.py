@@ -14,7 +14,7 @@ from ._errors import TrilogError, invalid
 from ._options import AddOptions, Duration, Fields, Settings, fields_of, message_of
 from ._queue import AsyncManagedQueue, BaseQueue, ManagedQueue, ensure_deleted, own_history_topics
 from ._records import Input, Output
-from ._requests import Operation, Request, request_id
+from ._requests import Operation, Request, addition, change
 from ._terms import in_queue_terms
 from ._transport import Transport
 from ._workflow import as_workflow
@@ -190,7 +190,7 @@ class BaseEvent(Generic[Input]):
 
     def _store(self, message: Fields) -> Operation[Fields]:
         path = self._definition.topic_path("messages")
-        return self._definition.send(Request("POST", path, {**message, **request_id()}), "publish")
+        return self._definition.send(addition(path, message), "publish")
 
 
 def declared_events() -> list[BaseEvent[Any]]:
@@ -222,7 +222,7 @@ def _delete_parts(subscription: Definition, event: EventDefinition) -> Operation
         group = yield Request("GET", subscription.group_path())
         history = own_history_topics(subscription.name, group)
         # The group comes first, because its workers may refuse the deletion.
-        yield Request("DELETE", subscription.group_path())
+        yield change("DELETE", subscription.group_path())
     except TrilogError as error:
         if error.code != "no_such_group":
             raise
@@ -232,7 +232,7 @@ def _delete_parts(subscription: Definition, event: EventDefinition) -> Operation
     subscription.is_created = False
     for at, topic in enumerate(history):
         try:
-            yield from ensure_deleted(Request("DELETE", "/topics", {"name": topic}))
+            yield from ensure_deleted(change("DELETE", "/topics", {"name": topic}))
         except TrilogError as error:
             # A repeated call would find no group, and so no history.
             advice = f"Delete {' and '.join(history[at:])} with trilog topic delete"

@@ -213,6 +213,7 @@ class _Handle:
         except TrilogError as error:
             if error.code != "no_such_group":
                 raise
+            request = dataclasses.replace(request, is_retry=error._follows_lost_response)
         # Reading a job must not bring back a queue or a subscription that was deleted.
         if self._queue.event or not (yield from topic_exists(self._queue.name)):
             reason = f"{self._queue.label} does not exist"
@@ -236,7 +237,7 @@ class _Handle:
             return response.get("stored") is False or (is_absent and "id" in self._reference)
 
         path = self._queue.group_path("job", "signal")
-        request = Request("POST", path, fields, is_inconclusive=is_inconclusive)
+        request = Request("POST", path, fields, is_inconclusive=is_inconclusive, kind="addition")
         return bool((yield from self._send(request))["stored"])
 
     def _timeline(self) -> Operation[TimelineDict]:

@@ -30,7 +30,7 @@ from ._options import (
     require_key_not_none,
 )
 from ._records import Child, Counts, Ending, Input, JobResult, KeyList, NewJob, Output, Statistics
-from ._requests import RESPONSE_TIMEOUT, Operation, Request, request_id
+from ._requests import RESPONSE_TIMEOUT, Operation, Request, addition, change
 from ._rerun import RerunReport, report_of, rerun_fields, switches
 from ._schedules import AsyncSchedules, Schedules
 from ._search import SearchFilter, SearchPage, filter_fields, page_of, search_request
@@ -207,7 +207,8 @@ class BaseQueue(Generic[Input, Output]):
     def _manage(self, method: str, *path: str, fields: Fields | None = None) -> Operation[Fields]:
         # A filter by key reads the messages of all jobs that meet the other conditions.
         timeout = _BULK_TIMEOUT if fields and "key" in fields else RESPONSE_TIMEOUT
-        request = Request(method, self._definition.group_path(*path), fields, timeout)
+        make = Request if method == "GET" else change
+        request = make(method, self._definition.group_path(*path), fields, timeout)
         return self._definition.send(request)
 
     def _counts(self) -> Operation[Counts]:
@@ -274,7 +275,7 @@ class BaseQueue(Generic[Input, Output]):
             fields = fields_of(selection, Cancellation)
         else:
             fields = {**filter_fields(selection, RetrySelection), **switches(**options)}
-        request = Request("POST", path, fields, _BULK_TIMEOUT)
+        request = change("POST", path, fields, _BULK_TIMEOUT)
         response = yield from self._definition.send(request, has_address="address" in fields)
         self._log_warnings(response)
         return int(response["count"])
@@ -283,7 +284,7 @@ class BaseQueue(Generic[Input, Output]):
         self, job: str | None, id: str | None, tag: str | None, where: Fields, options: Fields
     ) -> Operation[Fields | RerunReport]:
         path, fields = self._definition.group_path("rerun"), rerun_fields(job, id, tag, where)
-        request = Request("POST", path, {**fields, **options}, _BULK_TIMEOUT)
+        request = change("POST", path, {**fields, **options}, _BULK_TIMEOUT)
         response = yield from self._definition.send(request, has_address=job is not None)
         self._log_warnings(response)
         if "address" not in response:
@@ -321,9 +322,7 @@ class AddableQueue(BaseQueue[Input, Output]):
 
     def _send(self, fields: Fields) -> Operation[Fields]:
         path = self._definition.topic_path("messages")
-        return self._definition.send(
-            Request("POST", path, {**fields, **request_id()}), "add jobs to"
-        )
+        return self._definition.send(addition(path, fields), "add jobs to")
 
     def _add(self, job: NewJob[Input]) -> Operation[Fields]:
         message = self._message(job, "add a job with this input")
@@ -393,15 +392,15 @@ class AddableQueue(BaseQueue[Input, Output]):
             raise TrilogError("group_not_empty", f"Cannot delete queue {self.name}: {reason}")
         # If the topic remained without its group, the finished jobs could run again.
         if has_topic := (yield from topic_exists(self.name)):
-            yield from ensure_deleted(Request("DELETE", "/topics", {"name": self.name}))
+            yield from ensure_deleted(change("DELETE", "/topics", {"name": self.name}))
         queue.is_created = False
         if group:
             history = own_history_topics(self.name, group)
             try:
                 # The group comes last, because a repeated call finds the history in its settings.
                 for topic in history:
-                    yield from ensure_deleted(Request("DELETE", "/topics", {"name": topic}))
-                yield from ensure_deleted(Request("DELETE", queue.group_path()))
+                    yield from ensure_deleted(change("DELETE", "/topics", {"name": topic}))
+                yield from ensure_deleted(change("DELETE", queue.group_path()))
             except TrilogError as error:
                 if not has_topic:
                     raise

@@ -1,13 +1,14 @@
 """Registered producers and consumers. The cluster remembers the position of each consumer."""
 
 import base64
+import dataclasses
 
 from . import _redirection
 from ._async_transport import AsyncTransport
 from ._cluster import cluster_of
 from ._options import Fields
 from ._records import Message
-from ._requests import Operation, Request, request_id
+from ._requests import Operation, Request, addition, request_id
 from ._transport import Transport
 
 
@@ -16,8 +17,8 @@ def _only(partition: int | None) -> Fields:
 
 
 def register(role: str, topic: str, partition: int | None = None) -> Operation[int]:
-    fields = {"topic": topic, **_only(partition), **request_id()}
-    return int((yield Request("POST", f"/{role}/register", fields))[f"{role}_id"])
+    fields = {"topic": topic, **_only(partition)}
+    return int((yield addition(f"/{role}/register", fields))[f"{role}_id"])
 
 
 class _Registration:
@@ -29,19 +30,20 @@ class _Registration:
         # A restored cluster has no registrations, and gives their ids to others.
         self._cluster = _redirection.redirected(transport.connection).cluster.id
 
-    def _send(self, method: str, path: str, fields: Fields) -> Operation[Fields]:
-        response = yield Request(method, path, fields, cluster=self._cluster)
+    def _send(self, request: Request) -> Operation[Fields]:
+        response = yield dataclasses.replace(request, cluster=self._cluster)
         self._cluster = cluster_of(response)
         return response
 
     def _enqueue(self, text: str, partition: int | None) -> Operation[Message]:
         fields = {"topic": self.topic, "producer_id": self.id, "message": text, **_only(partition)}
-        response = yield from self._send("POST", "/producer/produce", {**fields, **request_id()})
+        response = yield from self._send(addition("/producer/produce", fields))
         return Message(text, text.encode(), response["partition"], response["offset"])
 
     def _dequeue(self, partition: int | None) -> Operation[Message | None]:
         fields = {"topic": self.topic, "consumer_id": self.id, **_only(partition)}
-        response = yield from self._send("POST", "/consumer/consume", {**fields, **request_id()})
+        request = Request("POST", "/consumer/consume", {**fields, **request_id()})
+        response = yield from self._send(request)
         text, exact = response["message"], response.get("message_base64")
         if text is None:
             return None
@@ -51,10 +53,10 @@ class _Registration:
 
     def _size(self, partition: int | None) -> Operation[int]:
         fields = {"topic": self.topic, "consumer_id": self.id, **_only(partition)}
-        return int((yield from self._send("GET", "/size", fields))["size"])
+        return int((yield from self._send(Request("GET", "/size", fields)))["size"])
 
     def _unregister(self, role: str) -> Operation[None]:
-        yield from self._send("DELETE", f"/{role}", {f"{role}_id": self.id})
+        yield from self._send(Request("DELETE", f"/{role}", {f"{role}_id": self.id}))
 
 
 class Producer(_Registration):

@@ -7,15 +7,16 @@ blocking transport and the asyncio transport run the same operations.
 import itertools
 import json
 import math
+import os
 import random
 import time
 import uuid
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Literal, TypeVar
 from urllib.parse import quote, urlencode
 
-from . import _redirection
+from . import _clock, _redirection
 from ._cluster import CLUSTER_HEADER, Response
 from ._connection import MAX_TIMEOUT, Connection
 from ._errors import TrilogError, invalid
@@ -42,6 +43,9 @@ _CHANGEABLE_STATUSES = (401, 403, 413)
 _TOO_LARGE_STATUSES = (413, 414, 431)
 #: With these, a proxy's firewall may refuse the content of one request for ever.
 _FILTER_STATUSES = (400, 403)
+#: After this many refusals in a row, an attempt has no send time. No time would suit a very slow
+#: upload, or a load balancer that alternates between servers whose clocks disagree.
+_MAX_EXPIRIES = 2
 
 
 class Deadline:
@@ -81,6 +85,11 @@ class Request:
     #: Whether a server may answer from its own metadata if the managers have no majority.
     allows_stale: bool = False
     headers: Mapping[str, str] | None = None
+    #: Both kinds carry a send time and a retry mark. An administrative "change" also gets a request
+    #: id, whereas an "addition", such as a job or a signal, has one among its fields.
+    kind: Literal["change", "addition"] | None = None
+    #: Whether an earlier request with the same id among its fields may have an effect.
+    is_retry: bool = False
 
 
 @dataclass(frozen=True)
@@ -102,6 +111,17 @@ def request_id() -> Fields:
     return {"request_id": uuid.uuid4().hex}
 
 
+def change(
+    method: str, path: str, fields: Fields | None = None, response_timeout: float = RESPONSE_TIMEOUT
+) -> Request:
+    """Returns an administrative change, which gets a new request id each time it is yielded."""
+    return Request(method, path, fields, response_timeout, kind="change")
+
+
+def addition(path: str, fields: Fields, headers: Mapping[str, str] | None = None) -> Request:
+    return Request("POST", path, {**fields, **request_id()}, headers=headers, kind="addition")
+
+
 def is_outage(error: TrilogError) -> bool:
     return error.code in ("unavailable", "outcome_unknown", "disk_full")
 
@@ -112,12 +132,15 @@ class Servers:
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self.current = 0
+        #: How many milliseconds the cluster's clock is ahead of this machine's.
+        self.correction_ms = 0.0
 
 
 class Attempts:
     """The attempts to get a response to one request."""
 
     def __init__(self, servers: Servers, request: Request) -> None:
+        self._own_servers = servers
         if _redirection.target is not None:
             servers = Servers(_redirection.redirected(servers.connection))
         self._servers = servers
@@ -140,6 +163,10 @@ class Attempts:
         self._internal_errors = 0
         self._untrusted: set[int] = set()
         self._may_have_effect = False
+        # An application's tests may make `uuid4` constant, which would turn changes into copies.
+        self._id = os.urandom(16).hex() if request.kind == "change" else None
+        #: The times that servers have reported in the last consecutive refusals of a send time.
+        self._reported_ms: tuple[int, ...] = ()
         #: The message of the last refusal for a full disk.
         self._disk_full: str | None = None
         #: The results of a batch's items, with every success that any attempt has reported.
@@ -155,12 +182,28 @@ class Attempts:
     @property
     def headers(self) -> dict[str, str]:
         self._expected = self._expected or self._cluster.id
-        headers, cluster = self._servers.connection.headers, self._expected
-        if self._request.headers:
-            headers = {**headers, **self._request.headers}
-        if self._request.allows_stale:
-            headers = {**headers, "trilog-allow-stale": "true"}
-        return headers if cluster is None else {**headers, CLUSTER_HEADER: cluster}
+        request, headers = self._request, self._servers.connection.headers.copy()
+        if request.headers:
+            headers.update(request.headers)
+        if request.allows_stale:
+            headers["trilog-allow-stale"] = "true"
+        if self._expected is not None:
+            headers[CLUSTER_HEADER] = self._expected
+        if request.kind is not None:
+            self._identify(headers)
+        return headers
+
+    def _identify(self, headers: dict[str, str]) -> None:
+        """Adds the headers by which a server recognises a late copy. Old servers ignore them."""
+        if self._id is not None:
+            headers["trilog-request-id"] = self._id
+        if not (self._may_have_effect or self._request.is_retry):
+            headers["trilog-retry"] = "false"
+        if not self._reported_ms:
+            now_ms = _clock.wall() * 1000 + self._own_servers.correction_ms
+            headers["trilog-sent-at"] = str(max(0, int(now_ms)))
+        elif len(self._reported_ms) < _MAX_EXPIRIES:
+            headers["trilog-sent-at"] = str(self._reported_ms[-1])
 
     @property
     def patience(self) -> float:
@@ -206,6 +249,8 @@ class Attempts:
             self._cluster.record_foreign(self._url, self._expected, fields.get("successor"))
             return self.after_failure("another cluster runs there", was_sent=False)
         self._cluster.record_response(cluster)
+        if fields.get("code") == "request_expired":
+            return self._after_expiry(fields)
         is_inconclusive = self._request.is_inconclusive
         if self._may_have_effect and is_inconclusive and is_inconclusive(fields):
             message = fields.get("message", "Cannot complete the request: it has changed nothing")
@@ -237,6 +282,20 @@ class Attempts:
         if causes == {"overloaded"}:
             return self.after_failure(message, was_sent=False, first_pause=_OVERLOAD_PAUSE)
         return self.after_failure(message, was_sent=status != _TOO_MANY_REQUESTS)
+
+    def _after_expiry(self, fields: Fields) -> Pause:
+        """The repetition is free, so that a wrong clock fails no call, even with a timeout of 0."""
+        reason, time_ms = fields.get("message", "the request has expired"), fields.get("time_ms")
+        if not isinstance(time_ms, int) or len(self._reported_ms) == _MAX_EXPIRIES:
+            return self.after_failure(reason)
+        self._own_servers.correction_ms = time_ms - _clock.wall() * 1000
+        self._reported_ms += (time_ms,)
+        # If this process has been suspended, the cluster may have forgotten an earlier attempt.
+        is_overdue = time.monotonic() > self._deadline + RESPONSE_TIMEOUT
+        is_obsolete = self._request.is_obsolete
+        if (self._may_have_effect and is_overdue) or (is_obsolete and is_obsolete()):
+            raise self._last_error(reason)
+        return Pause(0)
 
     def _after_proxy_response(self, status: int) -> Pause:
         """A load balancer without a route responds with 404, which says nothing about the job."""
@@ -270,6 +329,7 @@ class Attempts:
             # The cluster might not recognise a later repetition.
             self._deadline = min(self._deadline, self._attempted_at + MAX_TIMEOUT)
         self._failures += 1
+        self._reported_ms = ()
         self._cluster.require_present(self._servers.connection.urls, self._expected)
         if self._servers.current == self._server:
             self._servers.current = (self._server + 1) % count

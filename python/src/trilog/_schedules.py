@@ -14,7 +14,7 @@ from ._errors import TrilogError, invalid
 from ._json import convert
 from ._options import Duration, Fields, Priority, fields_of
 from ._records import Input, Schedule
-from ._requests import Operation, Request, request_id
+from ._requests import Operation, Request, addition, change
 from ._transport import Transport
 
 
@@ -43,7 +43,8 @@ class _Schedules:
         self._queue = queue
 
     def _send(self, method: str, *path: str, fields: Fields | None = None) -> Operation[Fields]:
-        return self._queue.send(Request(method, self._queue.topic_path("schedules", *path), fields))
+        make = Request if method == "GET" else change
+        return self._queue.send(make(method, self._queue.topic_path("schedules", *path), fields))
 
     def _set(
         self, name: str, cron: str, data: object, more: ScheduleOptions
@@ -76,7 +77,8 @@ class _Schedules:
         return [_schedule_of(fields) for fields in (yield from self._send("GET"))["schedules"]]
 
     def _run_now(self, name: str) -> Operation[str]:
-        return str((yield from self._send("POST", name, "run", fields=request_id()))["address"])
+        request = addition(self._queue.topic_path("schedules", name, "run"), {})
+        return str((yield from self._queue.send(request))["address"])
 
 
 class Schedules(_Schedules, Generic[Input]):

@@ -151,8 +151,12 @@ class Mover:
             reason = f"they were read more than {MAX_READ_AGE_SECONDS} seconds ago"
             raise TrilogError("unavailable", f"Cannot send the rows: {reason}")
         path, fields = self._queue.topic_path("messages"), {"messages": messages}
+        # Another relay may have sent the same rows.
+        request = Request(
+            "POST", path, fields, is_obsolete=is_obsolete, kind="addition", is_retry=True
+        )
         try:
-            self._transport.send(Request("POST", path, fields, is_obsolete=is_obsolete))
+            self._transport.send(request)
         except TrilogError as error:
             # Without this field, only the job's id prevents duplicates.
             if not refuses_request_ids(error) or "request_id" not in messages[0]:
