@@ -83,7 +83,7 @@ export function delegated(
   return {
     async request(method, request, deadlineMs, longPollMs) {
       const { name, request: codec, answer } = method;
-      const derivesId = origin?.id && method.effect.isAdministrative;
+      const derivesId = origin?.id && method.effect.isAdministrative && request !== null;
       const params = codec.encode(
         derivesId ? { ...request, requestId: derivedRequestId(origin.id, name, request) } : request,
       );
