@@ -23,13 +23,19 @@ import {
 import type { ApiClient, Exchange, Route } from "../exchange.ts";
 import { failure, type HttpResponse } from "../message.ts";
 
-export function withStoredResponses(client: ApiClient, route: Route): Route {
+/** `subjectOf` returns the name whose coordinator stores the response. */
+export function withStoredResponses(
+  client: ApiClient,
+  route: Route,
+  subjectOf = (parameters: Exchange["parameters"]) =>
+    parameters.text(route.path.includes("{group}") ? "group" : "topic"),
+): Route {
   if (!route.effect.isRecorded) return route;
   const run = async (exchange: Exchange) => {
     const { principal, parameters, received, received: { id: routeId, isRetry }, remainingMs } =
       exchange;
     if (routeId === "") return await route.run(exchange);
-    const subject = parameters.text(route.path.includes("{group}") ? "group" : "topic");
+    const subject = subjectOf(parameters);
     const key = { user: principal.kind === "user" ? principal.name : "", routeId };
     const { outcome: stored } = await callCoordinatorOf(
       client,
