@@ -113,6 +113,7 @@ export class ClusterApi {
     this.sqs = new SqsService({
       ...shared,
       actions: ACTIONS,
+      stalls: process.stalls,
       client: this.sqsClient,
       topics: this.topics,
       clock,

@@ -10,6 +10,7 @@ import type { ManagerRequests } from "../access/delegation.ts";
 import type { Client } from "../client/client.ts";
 import type { TopicDirectory } from "../client/connection/topic_directory.ts";
 import type { ActionName, SHAPES, ValueOf } from "./shapes.ts";
+import type { ReceivedRequest } from "../../base/requests/received_request.ts";
 
 export type { ActionName, AttributeValue, FailedEntry, SqsMessage } from "./shapes.ts";
 
@@ -42,6 +43,8 @@ export interface ActionContext {
   readonly from: string;
   /** Sends requests as the caller, so that its permissions apply and the audit log names it. */
   readonly managers: ManagerRequests;
+  /** The origin of the changes that the action sends to other servers. */
+  readonly received: ReceivedRequest;
   /** The access key that signed the request, or an empty string. */
   readonly accessKey: string;
   /** The URL under which the caller reached this server, without a trailing slash. */

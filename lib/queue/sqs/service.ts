@@ -31,6 +31,9 @@ import { queryDialect } from "./query_dialect.ts";
 import { queryJsonDialect } from "./query_json_dialect.ts";
 import { mayBeSqsRequest } from "./recognition.ts";
 import { ALGORITHM, signatureOf } from "./signature.ts";
+import { ReceivedRequest, UNIDENTIFIED } from "../../base/requests/received_request.ts";
+import type { StallMonitor } from "../../base/requests/stall_monitor.ts";
+import { ACTION_EFFECTS } from "./effects.ts";
 
 export interface SqsServiceOptions extends AuthenticationOptions {
   readonly actions: Actions;
@@ -38,6 +41,7 @@ export interface SqsServiceOptions extends AuthenticationOptions {
   readonly topics: TopicDirectory;
   /** The connection to the managers, with the permissions of a server. */
   readonly managers: ManagerRequests;
+  readonly stalls: StallMonitor;
   readonly logger: Logger;
   /** The server's own address, for requests without a usable `Host`. */
   readonly address: string;
@@ -109,7 +113,9 @@ export class SqsService {
 
   private run(action: ActionName, input: unknown, context: ActionContext): Promise<unknown> {
     const { actions, clock } = this.options;
-    const output: Promise<unknown> = actions[action](input as never, context);
+    const start = (): Promise<unknown> => actions[action](input as never, context);
+    const held = ACTION_EFFECTS[action].isAdministrative ? context.received.admitChange() : null;
+    const output = held === null ? start() : held.then(start);
     const timeoutMs = action === "ReceiveMessage" ? RECEIVE_MS : ACTION_MS;
     // Requests whose timeouts end at the same tick share one of the runtime's costly timers.
     return withTimeout(clock, clock.sharedDelay?.(timeoutMs) ?? timeoutMs, output, () => {
@@ -119,11 +125,12 @@ export class SqsService {
   }
 
   private contextOf(request: HttpRequest, dialect: Dialect, origin: string): ActionContext {
-    const { access, client, topics, clock, managers } = this.options;
+    const { access, client, topics, clock, managers, stalls } = this.options;
     const signature = signatureOf(request);
     const principal = this.authentication.principalOf(request, signature);
     const login = new AuthenticatedLogin(access, principal);
     const { from, signal, isServerStopping = () => false } = request;
+    const received = new ReceivedRequest(stalls, UNIDENTIFIED, () => signal.aborted);
     const region = signature?.region ?? "";
     const authorize: ActionContext["authorize"] = (permission, topic) => {
       if (!login.isValid) throw requestError("unauthorized", "its key is no longer valid");
@@ -135,7 +142,8 @@ export class SqsService {
       clock,
       principal,
       from,
-      managers: delegated(managers, login, from),
+      managers: delegated(managers, login, from, received),
+      received,
       accessKey: signature?.accessKey ?? "",
       baseUrl: origin + endpointPathOf(request),
       account: ACCOUNT,

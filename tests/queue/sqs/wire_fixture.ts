@@ -10,6 +10,7 @@ import type { ActionContext, Actions } from "../../../lib/queue/sqs/action.ts";
 import { SqsService, type SqsServiceOptions } from "../../../lib/queue/sqs/service.ts";
 import { SHAPES } from "../../../lib/queue/sqs/shapes.ts";
 import { outcomeOf } from "./requests.ts";
+import { StallMonitor } from "../../../lib/base/requests/stall_monitor.ts";
 
 export const PEER_KEY = clusterKeys("cluster-token").peer;
 
@@ -46,6 +47,7 @@ export class WireFixture {
       managers: { request: () => Promise.reject(new Error("no test asks the managers")) },
       access: this.access,
       clock,
+      stalls: new StallMonitor(clock),
       clientToken: "",
       peerKey: () => PEER_KEY,
       logger: silentLogger,

@@ -35,6 +35,7 @@ import type { Client } from "../client.ts";
 import { callCoordinatorPartition, coordinatorPartitionOf } from "../connection/coordinators.ts";
 import { flushDeadLetters } from "./dead_letters.ts";
 import { forgetJobIdsBefore } from "./job_ids.ts";
+import type { ReceivedRequest } from "../../../base/requests/received_request.ts";
 
 export type { MessageCounts, MoveTask, QueueSettings, Receipt, ReceiptResult };
 
@@ -79,7 +80,12 @@ const RELEASE_MS = 60_000;
  * with `no_such_topic` if the queue does not exist.
  */
 export class SqsQueue {
-  constructor(private readonly client: Client, private readonly settings: QueueSettings) {}
+  /** After a stall, administrative changes are dropped if the caller of `origin` has gone. */
+  constructor(
+    private readonly client: Client,
+    private readonly settings: QueueSettings,
+    private readonly origin?: ReceivedRequest,
+  ) {}
 
   /** Creates the queue's work group or updates its settings. The topic must exist. */
   async configure(): Promise<void> {
@@ -285,7 +291,8 @@ export class SqsQueue {
   ): Promise<Result> {
     const { client, settings: { name } } = this;
     const partition = coordinatorPartitionOf(sqsGroupOf(name));
-    return callCoordinatorPartition(client, partition, method, request, options, [name]);
+    const bounds = method.effect.isAdministrative ? { ...options, origin: this.origin } : options;
+    return callCoordinatorPartition(client, partition, method, request, bounds, [name]);
   }
 }
 

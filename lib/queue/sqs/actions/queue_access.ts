@@ -56,9 +56,9 @@ export function currentQueue(
   return queuesOf(context).current(authorizedName(context, permission, nameInUrl(url)));
 }
 
-export function messagesOf({ client }: ActionContext, queue: Queue): SqsQueue {
+export function messagesOf({ client, received }: ActionContext, queue: Queue): SqsQueue {
   const { name, isFifo, retentionMs, redrive } = queue;
-  return new SqsQueue(client, { name, isFifo, retentionMs, redrive });
+  return new SqsQueue(client, { name, isFifo, retentionMs, redrive }, received);
 }
 
 export function timestampOf({ clock }: ActionContext): string {

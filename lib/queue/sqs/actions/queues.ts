@@ -54,7 +54,7 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
     // Remove what remains of a deleted queue with this name. This call fails if a foreign group has
     // the name or the feature level is too low for SQS, so no unusable queue is created.
     const settings = { name, isFifo: false, retentionMs: 0, redrive: null };
-    await new SqsQueue(context.client, settings).remove();
+    await new SqsQueue(context.client, settings, context.received).remove();
     if (existing !== undefined) {
       return existingQueue(await store(context, catalog, name, values), name);
     }
