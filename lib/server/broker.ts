@@ -51,6 +51,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       clock: broker.process.calendar,
       addresses: () => ({ address: broker.address, publicAddress: options.publicAddress }),
       appends: broker.process.appends,
+      stalls: broker.process.stalls,
       clientsBufferBytes: mux.clients.maxBytes,
       managers: broker.client.managers,
       // The data directory's feature level is a lower bound even while no manager responds.

@@ -32,6 +32,8 @@ const IDLE_MS = 10 * 60_000;
 /** Reading pauses when the number or total size of unanswered requests reaches these limits. */
 const MAX_PENDING_REQUESTS = 64;
 const MAX_PENDING_BYTES = 2 * limits.kafkaRequestBytes;
+/** After a stall, a change must see the end of the stream behind the requests that follow it. */
+const MAX_PENDING_AFTER_STALL = 1_024;
 /**
  * A request above this size lists thousands of items. Once parsed, such a request occupies about
  * `PARSED_SIZE_FACTOR` times its size in memory.
@@ -156,12 +158,17 @@ export class KafkaConnection {
         if (starting !== null) await starting;
       }
       this.reportMemoryUse();
-      while (
-        this.pending.length >= MAX_PENDING_REQUESTS || this.pendingBytes > MAX_PENDING_BYTES
-      ) {
+      while (this.isFull()) {
         await new Promise<void>((resolve) => this.resumeReading = resolve);
       }
     }
+  }
+
+  private isFull(): boolean {
+    const { isChanging, stalls } = this.options.peer;
+    const readsAhead = isChanging && stalls.hasStalledSince(-Infinity);
+    const maxRequests = readsAhead ? MAX_PENDING_AFTER_STALL : MAX_PENDING_REQUESTS;
+    return this.pending.length >= maxRequests || this.pendingBytes > MAX_PENDING_BYTES;
   }
 
   /** Returns null, or a promise that must resolve before the connection reads the next request. */

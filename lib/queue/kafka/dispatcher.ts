@@ -32,6 +32,10 @@ import type { Login } from "./security/login.ts";
 import type { ProduceOrder } from "./time_slicing.ts";
 import type { RequestTickets } from "./transactions/tickets.ts";
 import { WireReader, WireWriter } from "./wire/wire.ts";
+import { ReceivedRequest, UNIDENTIFIED } from "../../base/requests/received_request.ts";
+import type { StallMonitor } from "../../base/requests/stall_monitor.ts";
+import { API_EFFECTS } from "./effects.ts";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 
 /** The APIs that a client may use before it has logged in. */
 const apisBeforeLogin: readonly ApiName[] = ["ApiVersions", "SaslHandshake", "SaslAuthenticate"];
@@ -45,6 +49,11 @@ export interface KafkaPeer {
   /** Aborted when the connection closes, so that handlers can stop waiting. */
   readonly signal: AbortSignal;
   readonly login: Login;
+  readonly stalls: StallMonitor;
+  /** It is set in the view of the connection that the handler of an administrative change gets. */
+  readonly received?: ReceivedRequest;
+  /** Whether an administrative change is in progress, which needs to know of a disconnect. */
+  isChanging?: boolean;
   /** Keeps the connection's Produce requests in order. */
   readonly order: ProduceOrder;
   /** Reports when a response has been sent. The connection sets it when it starts. */
@@ -205,7 +214,10 @@ export class Dispatcher {
     const { clientId, request } = readRequestBody(reader, name, header.version);
     const buffersToRelease: Uint8Array[] = [];
     const context = { version: header.version, clientId, peer, buffersToRelease, tickets };
-    const response = await handler(request, context);
+    const response =
+      await (API_EFFECTS[name].isAdministrative
+        ? runChange(name, handler, request, context)
+        : handler(request, context));
     const responseFrame = response === null ? null : writeResponse(name, header, response);
     for (const buffer of buffersToRelease) releaseBuffer(buffer);
     return responseFrame;
@@ -223,6 +235,33 @@ export class Dispatcher {
     });
     apiKeys.sort((left, right) => left.apiKey - right.apiKey);
     return { ...featuresAt(level), errorCode, apiKeys };
+  }
+}
+
+/**
+ * Runs an administrative change, unless the server has stalled and the client has gone. There is no
+ * response then, because the failure of its write would discard a commit that waits behind it.
+ */
+async function runChange(
+  name: ApiName,
+  handler: Handler<ApiName>,
+  request: KafkaRequest<ApiName>,
+  { peer, ...context }: RequestContext,
+): Promise<KafkaResponse<ApiName> | null> {
+  const received = new ReceivedRequest(peer.stalls, UNIDENTIFIED, () => peer.signal.aborted);
+  peer.isChanging = true;
+  try {
+    // DeleteRecords waits by itself once it has found the end, which a later Produce would move.
+    const held = name === "DeleteRecords" ? null : received.admitChange();
+    if (held !== null) {
+      await held.catch(ignoreBecause("the client has gone"));
+      if (received.isAbandoned()) return null;
+      requireLogin(peer);
+    }
+    const view: KafkaPeer = Object.create(peer, { received: { value: received } });
+    return await handler(request, { ...context, peer: view });
+  } finally {
+    peer.isChanging = false;
   }
 }
 

@@ -186,11 +186,12 @@ export class KafkaGateway implements OtherProtocol {
       origin: connection.origin,
       signal,
       login,
+      stalls: this.host.stalls,
       order: new ProduceOrder(clock, signal),
       allows: (right, topic) => this.host.allows(login.principal!, right, topic),
       audit,
       get managers() {
-        return delegated(managers, login.authenticated!, socket.remote);
+        return delegated(managers, login.authenticated!, socket.remote, this.received);
       },
       get groups() {
         return groups.onBehalfOf(requesterOf(login.principal!, socket.remote));

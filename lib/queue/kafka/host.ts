@@ -14,6 +14,7 @@ import type { GroupRequests } from "../client/consumer/group_requests.ts";
 import type { Managers } from "../client/connection/managers.ts";
 import type { ServedReplica } from "../replica/served_replica.ts";
 import type { ServerLimits } from "../../base/server_limits.ts";
+import type { StallMonitor } from "../../base/requests/stall_monitor.ts";
 
 /** A permission for a topic. `admin` includes the other two. */
 export type TopicPermission = "produce" | "consume" | "admin";
@@ -55,6 +56,7 @@ export interface KafkaHost {
   readonly clock: Clock;
   /** Delays Produce requests while the server is short of processor time. */
   readonly appends?: AppendQueue;
+  readonly stalls: StallMonitor;
   readonly random: Random;
   readonly logger: Logger;
   readonly managers: Pick<Managers, "request">;

@@ -21,6 +21,7 @@ import type {
 } from "../../../lib/queue/kafka/messages/mod.ts";
 import { ProduceOrder } from "../../../lib/queue/kafka/time_slicing.ts";
 import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire/wire.ts";
+import { StallMonitor } from "../../../lib/base/requests/stall_monitor.ts";
 
 /** Returns the server side of a login for these users, with a fixed nonce and salt. */
 export function loginAgainst(
@@ -50,6 +51,7 @@ export const PEER: KafkaPeer = {
   origin: { isOutside: false, host: "localhost" },
   signal,
   login,
+  stalls: new StallMonitor(systemClock),
   order: new ProduceOrder(systemClock, signal),
   allows: () => true,
   audit: () => Promise.resolve(),
@@ -66,6 +68,7 @@ export const HOST: KafkaHost = {
   freeBytes: () => 1_000,
   managersLog: () => Promise.resolve(null),
   clock: systemClock,
+  stalls: PEER.stalls,
   random: new Prng(1),
   logger: silentLogger,
   newRequestId: randomIdentity,

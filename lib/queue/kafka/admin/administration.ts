@@ -89,10 +89,9 @@ export function administrationHandlers(host: KafkaHost, view: ClusterView): Hand
           // A partition at feature level 1 can delete only whole batches, so it is upgraded first
           // if the cluster's level allows that.
           await host.upgradeFromLevel1(partition);
-          return deleteBefore(
-            partition,
-            offset === END_OFFSET ? partition.machine.endOffset : offset,
-          );
+          const before = offset === END_OFFSET ? partition.machine.endOffset : offset;
+          await context.peer.received?.admitChange();
+          return deleteBefore(partition, before);
         }, -1);
         const action = `delete messages of ${name}/${partitionIndex}`;
         if (errorCode === kafkaError.none) {

@@ -77,9 +77,14 @@ export function coordinatorAccess(
  */
 export function coordinatorAccessFor(
   { client, managers }: Pick<GroupsHost, "client" | "managers">,
-  { login, host }: KafkaPeer,
+  { login, host, received: origin }: KafkaPeer,
 ): CoordinatorAccess {
-  return { ...delegatedPartitions(client, login.principal!, host), managers };
+  const partitions = delegatedPartitions(client, login.principal!, host);
+  return {
+    managers,
+    partitionRequest: (topic, partition, method, request, options) =>
+      partitions.partitionRequest(topic, partition, method, request, { ...options, origin }),
+  };
 }
 
 /**

@@ -364,7 +364,10 @@ export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
     return {
       errorCode: kafkaError.none,
       topics: await mapInSlices(timeSlice, topics, async ({ name, partitions }) => {
+        // Commits use the same methods, which therefore do not check for a stall themselves.
+        await context.peer.received?.admitChange();
         const commitGeneration = await commitGenerationFor(name);
+        await context.peer.received?.admitChange();
         const noOffset = { offset: null, metadata: null, leaderEpoch: null };
         return {
           name,

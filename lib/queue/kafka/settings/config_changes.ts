@@ -141,7 +141,9 @@ async function changeGroup(
 ): Promise<void> {
   requirePermission(context, "admin", "*");
   const changes = configs.map((change) => settingAfter(NO_CONFIG, change));
-  if (!validateOnly) return await changeShareGroup(host, resourceName, changes);
+  if (!validateOnly) {
+    return await changeShareGroup(host, resourceName, changes, context.peer.received);
+  }
   requireName(resourceName);
   changes.forEach(parseSetting);
 }

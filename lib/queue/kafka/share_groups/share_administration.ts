@@ -223,7 +223,9 @@ function alterHandler(host: GroupsHost): Handler<"AlterShareGroupOffsets"> {
       const existing = await describeWork(coordinatorAccessFor(host, context.peer), group);
       if (existing === null) await requireUnusedName(host, groupId);
       // The offsets of a group may be set before its first member joins.
-      if (existing === null && partitionRefs.length > 0) await changeShareGroup(host, groupId, []);
+      if (existing === null && partitionRefs.length > 0) {
+        await changeShareGroup(host, groupId, [], context.peer.received);
+      }
       if (existing !== null || partitionRefs.length > 0) {
         await reset(host, groupId, partitionRefs, context);
       }

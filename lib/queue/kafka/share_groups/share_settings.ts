@@ -21,6 +21,7 @@ import { kafkaError, KafkaRefusal } from "../wire/error_codes.ts";
 import { coordinatorAccess, REQUEST_TIMEOUT_MS } from "../groups/host.ts";
 import type { KafkaHost } from "../host.ts";
 import { SettingType } from "../settings/topic_settings.ts";
+import type { ReceivedRequest } from "../../../base/requests/received_request.ts";
 
 interface CoordinatorAccess {
   readonly client: Pick<KafkaHost["client"], "partitionRequest">;
@@ -107,6 +108,7 @@ export async function changeShareGroup(
   host: Pick<KafkaHost, "client" | "managers" | "newRequestId">,
   name: string,
   changes: readonly Setting[],
+  origin: ReceivedRequest | undefined,
 ): Promise<void> {
   const group = requireName(name);
   const parsed = changes.map(parseSetting);
@@ -126,6 +128,7 @@ export async function changeShareGroup(
   // The settings are sent in the request of a temporary worker. That worker holds no deliveries
   // (`leased`) and requests none, so it leaves the group immediately.
   const request = { ...worker, ...NO_JOBS, fromEnd: true, settings, results: [], leased: [] };
+  await origin?.admitChange();
   await callCoordinatorPartition(
     coordinatorAccess(host),
     coordinatorPartitionOf(group),
