@@ -57,6 +57,7 @@ import components from "./page/shared/components.js" with { type: "text" };
 import dialog from "./page/shared/dialog.js" with { type: "text" };
 import formatters from "./page/shared/formatters.js" with { type: "text" };
 import frame from "./page/shared/frame.js" with { type: "text" };
+import requestIds from "./page/shared/request_ids.js" with { type: "text" };
 import requests from "./page/shared/requests.js" with { type: "text" };
 import table from "./page/shared/table.js" with { type: "text" };
 import groups from "./page/topics/groups.js" with { type: "text" };
@@ -126,6 +127,7 @@ const FILES: Readonly<Record<string, string>> = {
   "shared/dialog.js": dialog,
   "shared/formatters.js": formatters,
   "shared/frame.js": frame,
+  "shared/request_ids.js": requestIds,
   "shared/requests.js": requests,
   "shared/table.js": table,
   "topics/groups.js": groups,

@@ -25,7 +25,8 @@ import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
 import { displayGroupName } from "../../queue/protocol/groups/group_names.ts";
 import { withBootstrapFlag } from "../explain/remedies/bootstrap_flag.ts";
-import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
+import { COORDINATOR_CHANGE, MANAGERS_CHANGE } from "../../base/requests/effects.ts";
+import { withStoredResponses } from "../../queue/http/routes/stored_responses.ts";
 
 interface Operation {
   readonly command: string;
@@ -35,12 +36,30 @@ interface Operation {
   run(): Promise<string>;
 }
 
+/**
+ * These operations are not single commands of the managers, so a coordinator stores their responses.
+ * The others must work while no coordinator does.
+ */
+const STORED_OPERATIONS = ["rebalance", "reset_group"];
+
 export function operationsRoute(client: Client): Route {
+  const route = directRoute(client);
+  const stored = withStoredResponses(
+    client,
+    { ...route, effect: COORDINATOR_CHANGE },
+    (parameters) => parameters.text("operation") === "reset_group" ? parameters.text("group") : "",
+  );
+  const isStored = ({ parameters }: Exchange) =>
+    STORED_OPERATIONS.includes(parameters.text("operation")) && !parameters.flag("preview");
+  return { ...route, run: (exchange) => (isStored(exchange) ? stored : route).run(exchange) };
+}
+
+function directRoute(client: Client): Route {
   return {
     method: "POST",
     effect: MANAGERS_CHANGE,
     path: "/dashboard/operation",
-    async run({ parameters, managers, remainingMs }: Exchange) {
+    async run({ parameters, managers, received, remainingMs }: Exchange) {
       const name = parameters.text("operation");
       if (!Object.hasOwn(OPERATIONS, name)) {
         throw new TrilogError(
@@ -48,8 +67,8 @@ export function operationsRoute(client: Client): Route {
           "Cannot run the operation: there is no operation with this name",
         );
       }
-      const requestId = client.newRequestId();
-      const context = { client, managers, parameters, requestId, remainingMs };
+      const requestId = received.id || client.newRequestId();
+      const context = { client, managers, parameters, received, requestId, remainingMs };
       const operation = await OPERATIONS[name](context);
       const { effect, isRefused = false } = operation;
       const command = withBootstrapFlag(
@@ -63,7 +82,8 @@ export function operationsRoute(client: Client): Route {
 }
 
 /** The context from which an operation is built. */
-interface OperationContext extends Pick<Exchange, "managers" | "parameters" | "remainingMs"> {
+interface OperationContext
+  extends Pick<Exchange, "managers" | "parameters" | "received" | "remainingMs"> {
   readonly client: Client;
   readonly requestId: string;
 }
@@ -122,7 +142,8 @@ export const OPERATIONS: Readonly<
       done: `${partitionLabel(topicPartition)} is being moved`,
     });
   },
-  reset_group({ client, managers, parameters }) {
+  reset_group(context) {
+    const { client, parameters } = context;
     const [group, topic] = [parameters.text("group"), parameters.text("topic")];
     const to = parameters.text("to");
     if (to !== "earliest" && to !== "latest") {
@@ -139,12 +160,28 @@ export const OPERATIONS: Readonly<
         `${flagWord("topic", topic)} --to ${to}`,
       effect: `Group ${group} ${effect}. The group must have no members.`,
       run: async () => {
+        const managers = managersForReset(context);
         const partitions = await resetGroup(client, group, topic, { kind: to }, { managers });
         return `Group ${group} was reset in ${partitions.length} partitions`;
       },
     };
   },
 };
+
+/**
+ * A reset reserves a generation with the method that commits use, which is not administrative. All
+ * copies get the same generation, so a later reset or a new member fences them.
+ */
+function managersForReset(
+  { managers, received, requestId }: OperationContext,
+): Exchange["managers"] {
+  return {
+    async request(method, request, deadlineMs) {
+      await received.admitChange();
+      return await managers.request(method, { ...request, requestId }, deadlineMs);
+    },
+  };
+}
 
 function setDraining(
   { managers, requestId, remainingMs }: OperationContext,

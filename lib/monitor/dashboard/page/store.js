@@ -3,6 +3,7 @@
 
 import { useEffect, useState } from "./preact.js";
 import { parseExactly } from "./jobs/job_text.js";
+import { sendChange } from "./shared/request_ids.js";
 
 /** The connection counts as lost after this long without an update. */
 const CONNECTION_TIMEOUT_MS = 4_000;
@@ -168,15 +169,18 @@ function fieldsOf(response, parse = JSON.parse) {
 
 /** Calls the API. Throws an error with the server's message and `code` on failure. */
 export function callApi(path, body, method = "POST") {
-  return request(path, optionsOf(body, method));
+  const send = (headers) => request(path, optionsOf(body, method, headers));
+  const isRead = body === undefined || body.preview || path === "/jobs/search";
+  return isRead ? send() : sendChange(method, path, body, send);
 }
 
 /** Fetches a response that embeds users' JSON. A `body` is sent with POST. */
 export const readExactly = (path, body) => request(path, optionsOf(body, "POST"), parseExactly);
 
-function optionsOf(body, method) {
+function optionsOf(body, method, more = {}) {
   if (body === undefined) return {};
-  return { method, headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+  const headers = { "content-type": "application/json", ...more };
+  return { method, headers, body: JSON.stringify(body) };
 }
 
 async function request(path, options, parse) {
@@ -188,7 +192,7 @@ async function request(path, options, parse) {
   }
   const fields = await fieldsOf(response, parse);
   if (fields.status !== "success") {
-    throw Object.assign(new Error(fields.message), { code: fields.code });
+    throw Object.assign(new Error(fields.message), { code: fields.code, status: response.status });
   }
   return fields;
 }

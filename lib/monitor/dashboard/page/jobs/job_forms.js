@@ -8,6 +8,7 @@ import { formatInteger, linkTo } from "../shared/formatters.js";
 import { Dialog, Field } from "../shared/dialog.js";
 import { jsonError, parseHeaders, parseSeconds, printable } from "./job_text.js";
 import { groupPath } from "../queues/queues.js";
+import { newRequestId } from "../shared/request_ids.js";
 
 /** The label of the retry button, for each state in which a job can be retried. */
 export const RETRY_LABELS = { dead: "Retry", delayed: "Run now", suspended: "Run now" };
@@ -166,7 +167,7 @@ export function messageOf({ text, isJson, key, headers, priority }) {
 export function requestIdFor(last, fields) {
   const content = JSON.stringify(fields);
   if (last.current?.content !== content) {
-    last.current = { content, id: crypto.getRandomValues(new Uint32Array(4)).join("-") };
+    last.current = { content, id: newRequestId() };
   }
   return last.current.id;
 }
