@@ -37,6 +37,8 @@ export interface HttpRequest {
     readonly "if-none-match"?: string | undefined;
     readonly "trilog-cluster"?: string | string[] | undefined;
     readonly "trilog-knows-failures"?: string | string[] | undefined;
+    readonly "trilog-pin"?: string | string[] | undefined;
+    readonly "trilog-partition-id"?: string | string[] | undefined;
     readonly "trilog-allow-stale"?: string | string[] | undefined;
     readonly "trilog-request-id"?: string | string[] | undefined;
     readonly "trilog-retry"?: string | string[] | undefined;

@@ -26,6 +26,8 @@ _HISTORY_TIMEOUT = 35
 _SHORT_POLL_SECONDS = 0.05
 #: The offsets of a queue jump by this much when a routine backup is restored.
 _OFFSET_JUMP = 10**12
+#: Asks for the ids of partitions. Servers up to 0.8.0 ignore it.
+PIN_HEADERS = {"trilog-pin": "true"}
 
 
 def reference_of(address: str | None, id: str | None) -> Fields:
@@ -53,24 +55,36 @@ class _Pin:
     """The cluster in which an address names its job, or None before the first response."""
 
     cluster: str | None = None
+    #: It distinguishes an added job from one at its address in a later topic of the same name.
+    partition_id: str | None = None
+
+    def apply(self, request: Request) -> Request:
+        headers = {"trilog-partition-id": self.partition_id} if self.partition_id else None
+        return dataclasses.replace(request, cluster=self.cluster, headers=headers)
 
     def follow_restore(self, address: str, error: ClusterRestoredError) -> Operation[None]:
         """Raises `no_such_job` if the backup lacked the job, whose address another may have now."""
         if (match := re.fullmatch(r"([^/]+)/(\d+)/(\d+)", address)) is None:
             raise error
         topic, partition, offset = match.groups()
-        origin = yield Request("GET", path_of("topics", topic, "origin"))
+        origin = yield Request("GET", path_of("topics", topic, "origin"), headers=PIN_HEADERS)
         # After a second restore, only the backup of the cluster in between is known.
         if origin["restored_from"] not in (None, error.lost):
             raise error
         end = dict(enumerate(origin["end_offsets"])).get(int(partition))
         # An address that was given as text may come from a client that found the restore earlier.
         is_new_job = self.cluster is None and int(offset) - (end or 0) >= _OFFSET_JUMP
-        if int(offset) >= (end or 0) and not is_new_job:
+        lost_ids, ids = origin.get("lost_partition_ids", []), origin.get("partition_ids", [])
+        is_other_topic = self.partition_id and lost_ids and self.partition_id not in lost_ids
+        if self.partition_id and self.cluster == cluster_of(origin):
+            # A concurrent call has moved this pin already.
+            return
+        if is_other_topic or (int(offset) >= (end or 0) and not is_new_job):
             self.cluster = error.lost
             reason = "the cluster was restored from a backup that does not have it. Add it again"
             raise TrilogError("no_such_job", f"Cannot find job {address}: {reason}") from None
-        self.cluster = cluster_of(origin)
+        partition_id = dict(zip(lost_ids, ids, strict=False)).get(self.partition_id)
+        self.cluster, self.partition_id = cluster_of(origin), partition_id
 
 
 class _Wait:
@@ -195,7 +209,7 @@ class _Handle:
         """Repeats the request in a restored cluster that has the same job."""
         address, pin = (request.fields or {}).get("address"), pin or self._pin
         while True:
-            pinned = dataclasses.replace(request, cluster=pin.cluster)
+            pinned = pin.apply(request)
             try:
                 with self._queue.own_errors():
                     response = yield from self._send_with_group(pinned)
@@ -344,7 +358,7 @@ class AddedJob(JobHandle[Output]):
 
     def __init__(self, transport: Transport, queue: Definition, stored: Fields) -> None:
         super().__init__(transport, queue, {"address": stored["address"]}, stored["id"])
-        self._pin = _Pin(stored.get("cluster"))
+        self._pin = _Pin(stored.get("cluster"), stored.get("partition_id"))
         #: The address of the job, as `topic/partition/offset`.
         self.address: str = stored["address"]
         #: Whether a job with the same id already existed, so that none was added.
@@ -358,7 +372,7 @@ class AsyncAddedJob(AsyncJobHandle[Output]):
 
     def __init__(self, transport: AsyncTransport, queue: Definition, stored: Fields) -> None:
         super().__init__(transport, queue, {"address": stored["address"]}, stored["id"])
-        self._pin = _Pin(stored.get("cluster"))
+        self._pin = _Pin(stored.get("cluster"), stored.get("partition_id"))
         #: The address of the job, as `topic/partition/offset`.
         self.address: str = stored["address"]
         #: Whether a job with the same id already existed, so that none was added.

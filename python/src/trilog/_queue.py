@@ -15,7 +15,7 @@ from ._deadline import within
 from ._definition import Definition, topic_exists
 from ._dictionaries import JobDict, QueueDict
 from ._errors import TrilogError, invalid
-from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, reference_of
+from ._handle import PIN_HEADERS, AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, reference_of
 from ._job import AsyncJob, Job
 from ._json import convert
 from ._middleware import DeclaredMiddleware, declare_middleware
@@ -284,7 +284,9 @@ class BaseQueue(Generic[Input, Output]):
         self, job: str | None, id: str | None, tag: str | None, where: Fields, options: Fields
     ) -> Operation[Fields | RerunReport]:
         path, fields = self._definition.group_path("rerun"), rerun_fields(job, id, tag, where)
-        request = change("POST", path, {**fields, **options}, _BULK_TIMEOUT)
+        request = Request(
+            "POST", path, {**fields, **options}, _BULK_TIMEOUT, headers=PIN_HEADERS, kind="change"
+        )
         response = yield from self._definition.send(request, has_address=job is not None)
         self._log_warnings(response)
         if "address" not in response:
@@ -322,7 +324,7 @@ class AddableQueue(BaseQueue[Input, Output]):
 
     def _send(self, fields: Fields) -> Operation[Fields]:
         path = self._definition.topic_path("messages")
-        return self._definition.send(addition(path, fields), "add jobs to")
+        return self._definition.send(addition(path, fields, PIN_HEADERS), "add jobs to")
 
     def _add(self, job: NewJob[Input]) -> Operation[Fields]:
         message = self._message(job, "add a job with this input")

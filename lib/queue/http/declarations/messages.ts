@@ -52,6 +52,14 @@ export const jobAddress = matching(
 );
 export const addressField = required(text, "The address of the job, as TOPIC/PARTITION/OFFSET.");
 
+export const pinHeader = {
+  "Trilog-Pin": optional(text, "With `true`, the response has the ids of partitions."),
+};
+export const partitionId = optional(
+  text,
+  "With `Trilog-Pin`, an id that no partition of a later topic has. Pass it as `Trilog-Partition-Id`.",
+);
+
 /** The fields of a message that a client sends or schedules. */
 export const content = {
   json: optional(json, "The body as any JSON value. It is stored as JSON text."),
@@ -114,6 +122,7 @@ export const resultFields = {
 const sent = allOptional({
   address: addressField,
   partition: partitionField,
+  partition_id: partitionId,
   offset: offsetField,
   duplicate: required(flag, "Whether a job with this id already existed, at this address."),
 });
@@ -128,6 +137,7 @@ export const MESSAGE_ROUTES = {
     effect: BY_REQUEST_ID,
     does: "send a message or job, or a batch of them",
     path: { topic: topicField },
+    headers: pinHeader,
     takes: {
       ...messageFields,
       messages: optional(list(newMessage, MAX_BATCH), "A batch, instead of one message."),

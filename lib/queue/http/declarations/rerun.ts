@@ -4,7 +4,7 @@ import { RERUN_TAG, RETIREMENT_OBSTACLES } from "../../protocol/jobs/reruns.ts";
 import { type Declarations, groupField } from "../schema/declaration.ts";
 import { optional, record, required } from "../schema/object_schema.ts";
 import { flag, list, matching, text, whole, word } from "../schema/schema.ts";
-import { jobAddress, jobId } from "./messages.ts";
+import { jobAddress, jobId, partitionId, pinHeader } from "./messages.ts";
 import { searchConditions, searchOmission } from "./search.ts";
 import { reported, skipReported, warnings } from "./groups.ts";
 import { COORDINATOR_CHANGE } from "../../../base/requests/effects.ts";
@@ -51,6 +51,7 @@ export const RERUN_ROUTES = {
     does:
       "add a new job with the input of a finished or dead one, or of each that matches a filter",
     path: { group: groupField },
+    headers: pinHeader,
     takes: {
       address: optional(jobAddress, "The address of one job, which must meet any conditions."),
       id: optional(
@@ -86,6 +87,7 @@ export const RERUN_ROUTES = {
       left_out: required(list(leftOutJobs), "The jobs that matched the filter and were left out."),
       omissions: required(list(searchOmission), "What the search could not examine."),
       address: optional(text, "For one job, the address of the new job."),
+      partition_id: partitionId,
       id: optional(text, "For one job, the id of the new job."),
     },
   },

@@ -65,6 +65,12 @@ export const percentiles = record("Percentiles", {
 
 export const oneJob = {
   path,
+  headers: {
+    "Trilog-Partition-Id": optional(
+      text,
+      "The `partition_id` of the job at `address`. A job of a later topic with the same name is then not found.",
+    ),
+  },
   takes: {
     address: optional(jobAddress, "The address of the job."),
     id: optional(jobId, "The id of the job. It names the newest job that has it."),

@@ -6,6 +6,7 @@ import { optional, required, withDefault } from "../schema/object_schema.ts";
 import { flag, integer, list, nullable, seconds, text, whole } from "../schema/schema.ts";
 import { stale } from "./cluster.ts";
 import { MANAGERS_CHANGE, READ } from "../../../base/requests/effects.ts";
+import { pinHeader } from "./messages.ts";
 
 const partitions = integer(1, limits.topicPartitions);
 const PARTITIONS = "The number of partitions, which can only be increased.";
@@ -82,6 +83,7 @@ export const TOPIC_ROUTES = {
     effect: READ,
     does: "say which addresses of a lost cluster still name the same messages after its restore",
     path: { topic: topicField },
+    headers: pinHeader,
     answers: {
       restored_from: required(
         nullable(text),
@@ -91,6 +93,11 @@ export const TOPIC_ROUTES = {
         list(whole, undefined, 0),
         "For each partition, the first offset that the backup lacks.",
       ),
+      lost_partition_ids: optional(
+        list(text),
+        "With `Trilog-Pin`, the id of each partition in the lost cluster.",
+      ),
+      partition_ids: optional(list(text), "With `Trilog-Pin`, the present id of each partition."),
     },
   },
   "PATCH /topics/{topic}": {

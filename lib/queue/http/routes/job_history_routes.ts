@@ -1,6 +1,5 @@
 /** This module implements the HTTP route that returns all that is stored about one job. */
 
-import { targetOf } from "../../client/jobs/job_status_reader.ts";
 import { readJobHistory } from "../../client/search/job_history.ts";
 import { callerClient } from "./caller_client.ts";
 import type { JOB_HISTORY_ROUTES } from "../declarations/job_history.ts";
@@ -9,6 +8,7 @@ import { timeOf } from "./job_fields.ts";
 import { success } from "../message.ts";
 import { foundJobFields } from "./search_routes.ts";
 import { timelineFields } from "./step_fields.ts";
+import { pinnedTargetOf } from "./pinned_jobs.ts";
 
 export function jobHistoryHandlers(client: ApiClient): Handlers<typeof JOB_HISTORY_ROUTES> {
   return {
@@ -16,7 +16,7 @@ export function jobHistoryHandlers(client: ApiClient): Handlers<typeof JOB_HISTO
       const { job, timeline, details, lines, areLinesHidden } = await readJobHistory(
         callerClient(client, exchange),
         group,
-        targetOf(address ?? { id: id! }),
+        pinnedTargetOf(exchange, address, id),
       );
       return success({
         job: foundJobFields(job),

@@ -14,6 +14,8 @@ import { batchResponse, singleResponse } from "./batches.ts";
 import { callerClient } from "./caller_client.ts";
 import type { MESSAGE_ROUTES, newMessage } from "../declarations/messages.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
+import type { ApiClient, Handlers } from "../exchange.ts";
+import { pinFields, wantsPins } from "./pinned_jobs.ts";
 import { RequestHash } from "./identities.ts";
 import { comparableJson, optionalMs, type ValueOf } from "../schema/schema.ts";
 import { SharedAppends } from "./shared_appends.ts";
@@ -42,17 +44,26 @@ export function messageHandlers(client: ApiClient): Handlers<typeof MESSAGE_ROUT
         : new RequestHash(caller, request_id, contentOf(given)).id;
       const identityAt = (index: number) =>
         ownIdentityOf(given[index]) ?? new RequestHash("send", seed, index).number52;
-      const itemOf = (result: UniqueDelivery | TrilogError) =>
-        result instanceof TrilogError
-          ? result
-          : { address: formatJobAddress({ topic, ...result }), ...result };
+      const itemsOf = async (results: readonly (UniqueDelivery | TrilogError)[]) => {
+        const isPinned = wantsPins(exchange) &&
+          results.some((one) => !(one instanceof TrilogError));
+        const pinOf = isPinned ? await pinFields(client, topic) : null;
+        return results.map((result) =>
+          result instanceof TrilogError ? result : {
+            address: formatJobAddress({ topic, ...result }),
+            ...result,
+            ...pinOf?.(result.partition),
+          }
+        );
+      };
       if (messages === undefined) {
-        return singleResponse(itemOf(await appends.add(exchange, topic, jobs[0], identityAt(0))));
+        const [item] = await itemsOf([await appends.add(exchange, topic, jobs[0], identityAt(0))]);
+        return singleResponse(item);
       }
       const asCaller = callerClient(client, exchange);
       await checkSizes(asCaller, topic, jobs);
       const transport = { identityOf: identityAt, deadlineMs: exchange.remainingMs() };
-      return batchResponse((await enqueueBatch(asCaller, topic, jobs, transport)).map(itemOf));
+      return batchResponse(await itemsOf(await enqueueBatch(asCaller, topic, jobs, transport)));
     },
     "GET /topics/{topic}/stream": (exchange, { from }) => stream(client, exchange, from),
   };

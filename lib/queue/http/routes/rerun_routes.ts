@@ -9,6 +9,7 @@ import type { ApiClient, Handlers } from "../exchange.ts";
 import { success } from "../message.ts";
 import { omissionFields, searchFilterOf } from "./search_routes.ts";
 import { reportedWarning } from "../../client/jobs/reported_children.ts";
+import { pinFields, wantsPins } from "./pinned_jobs.ts";
 
 export function rerunHandlers(client: ApiClient): Handlers<typeof RERUN_ROUTES> {
   return {
@@ -28,6 +29,7 @@ export function rerunHandlers(client: ApiClient): Handlers<typeof RERUN_ROUTES> 
           left_out: [],
           omissions: [],
           address: formatJobAddress(rerun),
+          ...wantsPins(exchange) && (await pinFields(client, rerun.topic))(rerun.partition),
           id: rerun.id,
         });
       }

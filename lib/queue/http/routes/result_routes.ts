@@ -9,7 +9,6 @@ import { JobGroup } from "../../client/jobs/job_group.ts";
 import {
   JobStatusReader,
   type StatusResponse,
-  targetOf,
   type WaitBounds,
 } from "../../client/jobs/job_status_reader.ts";
 import { hasEnded, type Percentiles, type WireJobStatus } from "../../protocol/mod.ts";
@@ -20,6 +19,7 @@ import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
 import { resultFields, statusFields } from "./job_fields.ts";
 import { failureEvent, type HttpResponse, success } from "../message.ts";
 import { longPollMs } from "./work_routes.ts";
+import { pinnedTargetOf } from "./pinned_jobs.ts";
 
 interface OneJob {
   readonly group: string;
@@ -79,7 +79,7 @@ function readerOf(client: ApiClient, exchange: Exchange, { group, address, id }:
   return new JobStatusReader(
     callerClient(client, exchange),
     group,
-    targetOf(address ?? { id: id! }),
+    pinnedTargetOf(exchange, address, id),
   );
 }
 

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { isErrorCode, TrilogError } from "../../../base/errors.ts";
 import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
 import { readTimeline, sendSignal } from "../../client/steps/job_signals.ts";
-import { JobStatusReader, targetOf } from "../../client/jobs/job_status_reader.ts";
+import { JobStatusReader } from "../../client/jobs/job_status_reader.ts";
 import {
   bytesOfAllSent,
   clippedStepError,
@@ -24,6 +24,7 @@ import { success } from "../message.ts";
 import { optionalMs } from "../schema/schema.ts";
 import { sentMessageOf, timelineFields } from "./step_fields.ts";
 import { parseJobName } from "./work_requests.ts";
+import { pinnedTargetOf } from "./pinned_jobs.ts";
 
 interface StepInput {
   readonly group: string;
@@ -96,14 +97,21 @@ export function stepHandlers(client: ApiClient): Handlers<typeof STEP_ROUTES> {
       const requestId = request_id === undefined
         ? client.newRequestId()
         : createHash("sha256").update(`${name}\n${request_id}`).digest("hex").slice(0, 32);
-      const [asCaller, target] = [callerClient(client, exchange), targetOf(address ?? { id: id! })];
+      const [asCaller, target] = [
+        callerClient(client, exchange),
+        pinnedTargetOf(exchange, address, id),
+      ];
       return success({
         stored: await sendSignal(asCaller, group, target, { name, value, requestId }),
       });
     },
     async "GET /groups/{group}/job/timeline"(exchange, { group, address, id }) {
       const asCaller = callerClient(client, exchange);
-      const { job } = await new JobStatusReader(asCaller, group, targetOf(address ?? { id: id! }))
+      const { job } = await new JobStatusReader(
+        asCaller,
+        group,
+        pinnedTargetOf(exchange, address, id),
+      )
         .read();
       return success(timelineFields(await readTimeline(asCaller, group, job)));
     },

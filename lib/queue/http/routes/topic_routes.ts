@@ -10,6 +10,7 @@ import { type ApiClient, consistencyOf, type Exchange, type Handlers } from "../
 import { success } from "../message.ts";
 import type { ValuesOf } from "../schema/object_schema.ts";
 import { millisecondsOf } from "../schema/schema.ts";
+import { wantsPins } from "./pinned_jobs.ts";
 
 type Settings = Omit<InputOf<typeof TOPIC_ROUTES["PATCH /topics/{topic}"]>, "topic">;
 
@@ -43,11 +44,18 @@ export function topicHandlers(client: ApiClient): Handlers<typeof TOPIC_ROUTES> 
       if (details !== undefined) return success(fieldsOf(details));
       throw new TrilogError("no_such_topic", `Cannot show topic ${topic}: there is no such topic`);
     },
-    async "GET /topics/{topic}/origin"({ managers, remainingMs }, request) {
+    async "GET /topics/{topic}/origin"(exchange, request) {
+      const { managers, remainingMs } = exchange;
       const { topic } = await managers.request(originMethod, request, remainingMs());
       return success({
         restored_from: topic?.clusterId ?? null,
         end_offsets: topic?.partitions.map(({ endOffset }) => endOffset) ?? [],
+        ...topic !== null && wantsPins(exchange) && {
+          lost_partition_ids: topic.partitions.map(({ raftGroupId }) => raftGroupId),
+          partition_ids: (await client.topic(request.topic)).partitions.map(({ raftGroupId }) =>
+            raftGroupId
+          ),
+        },
       });
     },
     async "PATCH /topics/{topic}"(exchange, input) {
