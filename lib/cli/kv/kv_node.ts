@@ -19,6 +19,7 @@ import { NodePrompt } from "../apps/node_prompt.ts";
 import { serve } from "../server/serving.ts";
 import { CLOCK_ERROR_RATIO, kv, type KvContext, replOf, sessionOf } from "./kv.ts";
 import { kvRoutes } from "./kv_http.ts";
+import { READ } from "../../base/requests/effects.ts";
 
 /** Runs the node until it stops, and returns the exit status. */
 export async function runNode(context: KvContext): Promise<number> {
@@ -39,6 +40,7 @@ export async function runNode(context: KvContext): Promise<number> {
       node.replica ? expiryToDate(node.replica, logTimeMs) : logTimeMs;
     const { clock, logger } = options;
     const watchService = new WatchService({ clock, machine, replica: () => node.replica });
+    node.process.rpc.effects.set(WATCH_METHOD, READ);
     node.process.rpc.handle(
       WATCH_METHOD,
       (params, { signal }) => watchService.serve(params, signal),

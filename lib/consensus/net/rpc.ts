@@ -22,6 +22,7 @@ import {
   UNIDENTIFIED,
 } from "../../base/requests/received_request.ts";
 import { StallMonitor } from "../../base/requests/stall_monitor.ts";
+import type { Effect } from "../../base/requests/effects.ts";
 
 /** The context that a handler receives with the parameters of a call. */
 export interface Call {
@@ -72,6 +73,8 @@ export interface LargeRequest {
 export class RpcServer {
   private readonly largeMethods = new Set<string>();
   private readonly methods = new Map<string, { handler: Handler; reach: AllowedCallers }>();
+  /** A method keeps its effect when its handler is wrapped. A test requires one for each method. */
+  readonly effects = new Map<string, Effect>();
   /** The number of running calls on all connections. */
   running = 0;
   /**

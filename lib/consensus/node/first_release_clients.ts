@@ -10,6 +10,8 @@ import type { Handler, RpcServer } from "../net/rpc.ts";
 import type { Node } from "./node.ts";
 import { MEMBER_METHOD, STATUS_METHOD, timeoutCodec } from "./protocol.ts";
 import { responseOf } from "./turn_batches.ts";
+import { READ } from "../../base/requests/effects.ts";
+import { MACHINE_COMMAND } from "./method_effects.ts";
 
 const commandCodec = record({ command: binary, deadlineMs: timeoutCodec });
 const queryCodec = record({ query: binary, stale: flag, deadlineMs: timeoutCodec });
@@ -26,6 +28,7 @@ export function serveFirstReleaseClients(
   { process: { rpc }, service }: Node,
   ...packedMethods: readonly string[]
 ): void {
+  rpc.effects.set("group.command", MACHINE_COMMAND).set("group.query", READ);
   rpc.handle("group.command", async (params) => {
     const { command, deadlineMs } = commandCodec.decode(params, "command");
     return pack(responseOf(await service.commands([command], deadlineMs)));

@@ -48,6 +48,7 @@ import { SessionMachine } from "./sessions.ts";
 import type { Outcome } from "./turn_batches.ts";
 import type { StateMachine } from "../multiraft/state_machine.ts";
 import { EventLog, type RequestFormatter } from "./event_log.ts";
+import { NODE_EFFECTS } from "./method_effects.ts";
 
 /** A state machine that may deduplicate its clients' requests. */
 export type DeduplicatingMachine = StateMachine & {
@@ -290,6 +291,7 @@ export class Node {
 
   private serve(): void {
     const { rpc } = this.process;
+    for (const [name, effect] of Object.entries(NODE_EFFECTS)) rpc.effects.set(name, effect);
     rpc.handle(HELLO_METHOD, (_, { caller }) => this.bootstrap.hello(caller), "peers");
     rpc.handle(PREPARE_METHOD, (params) => this.bootstrap.prepare(params), "peers");
     rpc.handle(

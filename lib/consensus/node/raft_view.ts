@@ -98,6 +98,7 @@ export function serveRaftView(
   describe: DescribeEntry,
   mayRead: (principal: Principal, group: string) => boolean,
 ) {
+  rpc.effects.set(raftViewMethod.name, raftViewMethod.effect);
   rpc.handle(raftViewMethod.name, (params, { principal }) => {
     const { group, after } = request.decode(params, raftViewMethod.name);
     const replica = host.replica(group);

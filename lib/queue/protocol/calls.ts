@@ -13,6 +13,7 @@ import type { Packable } from "../../base/encoding/msgpack.ts";
 import { firstReleaseFormat } from "./compat/first_release_messages.ts";
 import type { Method } from "./method.ts";
 import type { Attempt, ReceivedRequest } from "../../base/requests/received_request.ts";
+import type { Effect } from "../../base/requests/effects.ts";
 
 /** The part of an RPC client that makes calls. */
 export interface Calls {
@@ -121,6 +122,7 @@ export interface Handlers<Call> {
     handler: (params: Packable, call: Call) => Packable | Promise<Packable>,
     allowedCallers?: AllowedCallers,
   ): void;
+  readonly effects?: Map<string, Effect>;
   acceptLargeRequests?(name: string): void;
 }
 
@@ -176,5 +178,6 @@ export function serve<Request, Reply, Call extends ServedCall>(
       : call.received?.requireRecent();
     return held ? held.then(() => handler(params, call)) : handler(params, call);
   }, allowedCallers);
+  rpc.effects?.set(method.name, method.effect);
   if (method.mayBeLarge) rpc.acceptLargeRequests?.(method.name);
 }

@@ -11,7 +11,7 @@ import {
   WORKFLOWS_LEVEL,
 } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
-import { fencedBy, FORWARDED, harmlessBecause } from "../../base/requests/effects.ts";
+import { FORWARDED, harmlessBecause, unprotected } from "../../base/requests/effects.ts";
 
 const COORDINATOR_FEATURE = {
   since: COORDINATOR_LEVEL,
@@ -47,7 +47,7 @@ export type OffsetChange = t.Decoded<typeof offsetChange>;
 
 export const changeOffsetsMethod = method(
   "groups.change_positions",
-  fencedBy("the member's generation"),
+  unprotected("a copy can move the offset back, but only within its generation"),
   { ...partitionFields, changes: t.list(offsetChange) },
   {
     /** One response per change, encoded as the partition would have encoded it. */

@@ -20,7 +20,7 @@ import {
   type ResponseOf,
   withConclusive,
 } from "./method.ts";
-import { fencedBy } from "../../base/requests/effects.ts";
+import { fencedBy, unprotected } from "../../base/requests/effects.ts";
 
 const TRANSACTIONS = { since: TRANSACTIONS_LEVEL, act: "use transactions" } as const;
 
@@ -95,7 +95,7 @@ export const beginProducerMethod = withConclusive(
   "all",
   method(
     "transactions.begin_producer",
-    fencedBy("the producer's epoch"),
+    unprotected("a copy without a former epoch fences the present producer"),
     {
       ...partitionFields,
       ...requesterField,

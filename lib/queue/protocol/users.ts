@@ -7,7 +7,7 @@ import { CLOSED_CLUSTERS_LEVEL, INSPECT_PERMISSION_LEVEL, SQS_LEVEL } from "../.
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { queryMethod } from "./metadata.ts";
 import { changed, commandMethod, method, readMethod } from "./method.ts";
-import { BY_REQUEST_ID, harmlessBecause, MANAGERS_CHANGE } from "../../base/requests/effects.ts";
+import { harmlessBecause, MANAGERS_CHANGE, unprotected } from "../../base/requests/effects.ts";
 
 /**
  * A permission. `produce` allows appending messages. `inspect` allows reading work groups and the
@@ -227,7 +227,7 @@ export const auditMethod = queryMethod("manager.audit", {
  */
 export const recordAuditMethod = method(
   "manager.note_act",
-  BY_REQUEST_ID,
+  unprotected("a copy adds a second entry to the audit log"),
   { requestId: t.token, ...auditFields },
   {},
 );

@@ -37,7 +37,7 @@ import {
 } from "../schema/schema.ts";
 import { sentMessages } from "./job_messages.ts";
 import { addressField, delay, deliveredContent, resultFields } from "./messages.ts";
-import { fencedBy } from "../../../base/requests/effects.ts";
+import { fencedBy, unprotected } from "../../../base/requests/effects.ts";
 
 /** The longest time for which a request waits for a job. Proxies end requests after 30 seconds. */
 export const MAX_WAIT_SECONDS = 20;
@@ -193,7 +193,7 @@ function withDetails<Details extends Fields>(title: string, details: Details) {
 export const WORKER_ROUTES = {
   "POST /topics/{topic}/groups/{group}/take": {
     operation: "takeJobs",
-    effect: fencedBy("the worker's identity"),
+    effect: unprotected("a copy can create the group, and lease jobs unless it names its worker"),
     does: "lease the next jobs of a queue or work group",
     path,
     // Earlier releases would refuse a parameter, but ignore a header.

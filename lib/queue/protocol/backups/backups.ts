@@ -31,7 +31,12 @@ import { createConfiguredTopicMethod } from "../topics/topic_options.ts";
 import { userRecord } from "../users.ts";
 import { savedSharePartition, workSettings } from "../jobs/work.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
-import { fencedBy, harmlessBecause } from "../../../base/requests/effects.ts";
+import {
+  administrative,
+  fencedBy,
+  harmlessBecause,
+  unprotected,
+} from "../../../base/requests/effects.ts";
 
 const BACKUP = { since: CONSISTENT_BACKUPS_LEVEL, act: "take a consistent backup" } as const;
 const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore" } as const;
@@ -146,7 +151,7 @@ export const saveJobsMethod = readMethod(
  */
 export const restoreJobsMethod = method(
   "groups.restore_jobs",
-  fencedBy("the position of its data"),
+  administrative(unprotected("a copy creates a deleted group again")),
   {
     ...partitionFields,
     group: t.name,
@@ -260,7 +265,7 @@ export const backupIdsMethod = readMethod(
  */
 export const restoreIdsMethod = method(
   "broker.restore_ids",
-  fencedBy("the position of its data"),
+  fencedBy("the opening of its topic"),
   { ...partitionFields, ids: t.binary },
   {
     /** The number of ids for which the partition or its servers' memory had no room. */
@@ -272,7 +277,7 @@ export const restoreIdsMethod = method(
 /** Creates a topic that is closed to clients, retention and compaction. It is idempotent. */
 export const createClosedTopicMethod = method(
   "manager.create_closed_topic",
-  fencedBy("the id of the restore"),
+  administrative(unprotected("a copy creates a deleted topic again, closed and empty")),
   t.prefixed({ restoreId: t.token }, createConfiguredTopicMethod.fields),
   changed,
   RESTORE,
@@ -281,7 +286,7 @@ export const createClosedTopicMethod = method(
 /** Stores users who will be added when the restore opens its topics. It is idempotent. */
 export const stageUsersMethod = method(
   "manager.stage_users",
-  fencedBy("the id of the restore"),
+  harmlessBecause("staged users cannot log in"),
   { restoreId: t.token, users: t.list(userRecord) },
   changed,
   RESTORE,
@@ -294,7 +299,7 @@ export const stageUsersMethod = method(
  */
 export const openRestoreMethod = method(
   "manager.open_restore",
-  fencedBy("the id of the restore"),
+  administrative(unprotected("a copy can open a later restore of the same file")),
   {
     restoreId: t.token,
     topics: t.whole,
@@ -315,7 +320,7 @@ export const openRestoreMethod = method(
 /** Ends a restore. It deletes the topics that are still closed, and keeps open ones. */
 export const endRestoreMethod = method(
   "manager.end_restore",
-  fencedBy("the id of the restore"),
+  administrative(unprotected("a copy abandons a later restore of the same file")),
   { restoreId: t.token },
   changed,
   RESTORE,

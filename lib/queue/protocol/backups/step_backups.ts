@@ -134,7 +134,7 @@ export const readStepsViewMethod = readMethod(
  */
 export const restoreStepsMethod = method(
   "groups.restore_steps",
-  fencedBy("the position of its data"),
+  fencedBy("the opening of its topic"),
   { ...partitionFields, page: stepsPage },
   {},
   { ...BACKUP, act: "restore jobs with steps" },

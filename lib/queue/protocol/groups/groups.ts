@@ -18,7 +18,12 @@ import {
   type ResponseOf,
   withConclusive,
 } from "../method.ts";
-import { BY_REQUEST_ID, fencedBy, MANAGERS_CHANGE } from "../../../base/requests/effects.ts";
+import {
+  BY_REQUEST_ID,
+  fencedBy,
+  MANAGERS_CHANGE,
+  unprotected,
+} from "../../../base/requests/effects.ts";
 
 /**
  * How partitions are assigned to members. `range` divides each topic separately, and topics with
@@ -54,7 +59,7 @@ export const joinGroupMethod = withConclusive(
   "all",
   withOptional(
     "exclusive",
-    method("manager.join_group", fencedBy("the member's generation"), {
+    method("manager.join_group", unprotected("a copy adds a member until its session ends"), {
       ...memberFields,
       /** The name of the application, for display. */
       client: t.label,
@@ -153,7 +158,12 @@ export type AssignedPartition = GroupAssignment["partitions"][number];
 
 export const leaveGroupMethod = withConclusive(
   "all",
-  method("manager.leave_group", fencedBy("the member's generation"), memberFields, groupGeneration),
+  method(
+    "manager.leave_group",
+    unprotected("a copy makes a member that has returned join again"),
+    memberFields,
+    groupGeneration,
+  ),
 );
 export type LeaveGroupRequest = RequestOf<typeof leaveGroupMethod>;
 

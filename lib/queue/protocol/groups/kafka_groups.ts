@@ -21,7 +21,7 @@ import {
   type ResponseOf,
   withConclusive,
 } from "../method.ts";
-import { fencedBy } from "../../../base/requests/effects.ts";
+import { fencedBy, unprotected } from "../../../base/requests/effects.ts";
 
 /** The reason why a member's request is refused, or `none` if it is accepted. */
 const refusal = t.word(
@@ -47,7 +47,7 @@ export const joinKafkaGroupMethod = withConclusive(
   "all",
   withOptional(
     ["canSkipAssignment", "user"],
-    method("manager.join_kafka_group", fencedBy("the member's generation"), {
+    method("manager.join_kafka_group", unprotected("a copy adds a member until its session ends"), {
       group: t.name,
       member: t.text,
       /**
@@ -139,7 +139,7 @@ export const leaveKafkaGroupMethod = withConclusive(
   "all",
   method(
     "manager.leave_kafka_group",
-    fencedBy("the member's generation"),
+    unprotected("a copy makes a member that has returned join again"),
     { group: t.name, members: t.list(t.record({ id: t.text, instance })) },
     { refusals: t.list(refusal) },
   ),
@@ -193,17 +193,22 @@ const offsetFields = { ...partitionFields, group: t.name, born: t.whole };
  */
 export const storeOffsetMethod = withConclusive(
   ["fenced"],
-  method("broker.keep_offset", fencedBy("the member's generation"), {
-    ...offsetFields,
-    generation: t.whole,
-    offset: t.nullable(t.whole),
-    /** The metadata string that the client commits with the offset. */
-    metadata: t.nullable(t.text),
-    /** The member that owns the partition, or "" if the members assign partitions themselves. */
-    member: t.since(COORDINATOR_LEVEL, t.label, ""),
-    /** The leader epoch of the last message that the client has read. */
-    leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
-  }, { offset: t.nullable(t.whole) }),
+  method(
+    "broker.keep_offset",
+    unprotected("a copy can move the offset back, but only within its generation"),
+    {
+      ...offsetFields,
+      generation: t.whole,
+      offset: t.nullable(t.whole),
+      /** The metadata string that the client commits with the offset. */
+      metadata: t.nullable(t.text),
+      /** The member that owns the partition, or "" if the members assign partitions themselves. */
+      member: t.since(COORDINATOR_LEVEL, t.label, ""),
+      /** The leader epoch of the last message that the client has read. */
+      leaderEpoch: t.since(COORDINATOR_LEVEL, t.nullable(t.whole), null),
+    },
+    { offset: t.nullable(t.whole) },
+  ),
 );
 
 /**

@@ -10,7 +10,7 @@ import { DEBOUNCE_LEVEL, JOB_HISTORY_LEVEL, JOB_RESULTS_LEVEL } from "../../../b
 import { failedAttempt, JOB_STATES } from "./jobs.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
 import { imitationField } from "./reruns.ts";
-import { fencedBy } from "../../../base/requests/effects.ts";
+import { harmlessBecause } from "../../../base/requests/effects.ts";
 
 const RESULTS = { since: JOB_RESULTS_LEVEL, act: "read the results of jobs" } as const;
 
@@ -282,7 +282,7 @@ export const saveIdsMethod = readMethod(
 /** Restores results and ids after the states of their jobs. A repeated request changes nothing. */
 export const restoreResultsMethod = method(
   "groups.restore_results",
-  fencedBy("the position of its data"),
+  harmlessBecause("it only adds results that are missing"),
   { ...partitionFields, group: t.name, page: resultPage },
   {},
   { ...RESULTS, act: "restore the results of jobs" },

@@ -35,7 +35,11 @@ import {
 } from "../method.ts";
 import { receiver } from "../topics/partitions.ts";
 import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
-import { COORDINATOR_CHANGE, fencedBy, harmlessBecause } from "../../../base/requests/effects.ts";
+import {
+  COORDINATOR_CHANGE,
+  harmlessBecause,
+  unprotected,
+} from "../../../base/requests/effects.ts";
 
 /**
  * The header that holds the time before which a job must not be delivered, in milliseconds since
@@ -333,110 +337,120 @@ export type WorkJob = t.Decoded<typeof job>;
 
 export const EARLY_REPORT_MS = 400;
 
-export const workMethod = omittingLaterFields(method("groups.work", fencedBy("the delivery id"), {
-  ...partitionFields,
-  group: t.name,
-  /** The worker's id, which is random and never reused. */
-  worker: t.token,
-  /** The name of the application, for display. */
-  client: t.label,
-  topics: t.list(t.name),
-  /** The partitions to take jobs from, or null for all partitions of the topics. */
-  partitionRefs: t.nullable(t.list(t.record({ topic: t.name, partition: t.whole }))),
-  /** Whether the group starts at the end of a new topic, instead of at its first message. */
-  fromEnd: t.flag,
-  /**
-   * The settings to apply. They take effect in the worker's first request, or if the group does not
-   * exist.
-   */
-  settings: settingsUpdate,
-  results: t.list(workResult),
-  /**
-   * The sequence number among the worker's requests for jobs, or 0 if it requests none. A retry
-   * with the same number gets the same jobs, and a request below the worker's highest number ends
-   * without jobs. A worker that leaves sends the next number if a request is still pending, which
-   * releases the jobs of that request.
-   */
-  sequence: t.whole,
-  /** The maximum number of jobs to return. The next field limits their size in bytes. */
-  maxJobs: t.whole,
-  maxBytes: t.whole,
-  /**
-   * All deliveries that the worker holds, or null if it does not report them in this request.
-   * Reporting them preserves their leases when the coordinator changes. A worker that holds no
-   * deliveries and requests no jobs leaves the group.
-   */
-  leased: t.nullable(t.list(delivery)),
-  /** How long the coordinator may wait for a job before it responds. */
-  maxWaitMs: t.whole,
-  /**
-   * How many of the returned jobs start at once, or null if all do. These come first in the
-   * response. The others are prefetched, and lose no attempt if their lease expires.
-   */
-  immediate: t.since(SUSPECT_JOBS_LEVEL, t.nullable(t.whole), null),
-  /** The progress of some deliveries in `leased`, as JSON text. */
-  progress: t.since(
-    JOB_RESULTS_LEVEL,
-    t.nullable(t.list(t.record({ ...deliveryFields, value: t.text }))),
-    null,
+export const workMethod = omittingLaterFields(
+  method(
+    "groups.work",
+    unprotected("its reports are fenced, but a copy can create the group or repeat settings"),
+    {
+      ...partitionFields,
+      group: t.name,
+      /** The worker's id, which is random and never reused. */
+      worker: t.token,
+      /** The name of the application, for display. */
+      client: t.label,
+      topics: t.list(t.name),
+      /** The partitions to take jobs from, or null for all partitions of the topics. */
+      partitionRefs: t.nullable(t.list(t.record({ topic: t.name, partition: t.whole }))),
+      /** Whether the group starts at the end of a new topic, instead of at its first message. */
+      fromEnd: t.flag,
+      /**
+       * The settings to apply. They take effect in the worker's first request, or if the group does not
+       * exist.
+       */
+      settings: settingsUpdate,
+      results: t.list(workResult),
+      /**
+       * The sequence number among the worker's requests for jobs, or 0 if it requests none. A retry
+       * with the same number gets the same jobs, and a request below the worker's highest number ends
+       * without jobs. A worker that leaves sends the next number if a request is still pending, which
+       * releases the jobs of that request.
+       */
+      sequence: t.whole,
+      /** The maximum number of jobs to return. The next field limits their size in bytes. */
+      maxJobs: t.whole,
+      maxBytes: t.whole,
+      /**
+       * All deliveries that the worker holds, or null if it does not report them in this request.
+       * Reporting them preserves their leases when the coordinator changes. A worker that holds no
+       * deliveries and requests no jobs leaves the group.
+       */
+      leased: t.nullable(t.list(delivery)),
+      /** How long the coordinator may wait for a job before it responds. */
+      maxWaitMs: t.whole,
+      /**
+       * How many of the returned jobs start at once, or null if all do. These come first in the
+       * response. The others are prefetched, and lose no attempt if their lease expires.
+       */
+      immediate: t.since(SUSPECT_JOBS_LEVEL, t.nullable(t.whole), null),
+      /** The progress of some deliveries in `leased`, as JSON text. */
+      progress: t.since(
+        JOB_RESULTS_LEVEL,
+        t.nullable(t.list(t.record({ ...deliveryFields, value: t.text }))),
+        null,
+      ),
+      /** Whether the worker may get the jobs of a group with steps. */
+      knowsSteps: t.since(JOB_STEPS_LEVEL, t.flag, false),
+      /** Whether the worker acts on `isEarly` in a response. */
+      acceptsEarly: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
+      /** Whether the worker may get jobs that have a stored failure among their steps. */
+      knowsFailures: t.since(WORKFLOWS_LEVEL, t.flag, false),
+    },
+    {
+      jobs: t.list(job),
+      leaseMs: t.whole,
+      /**
+       * The deliveries in `leased` that have ended, because the lease expired or the job timed out or
+       * was cancelled. Other workers may now have those jobs.
+       */
+      lost: t.list(delivery),
+      /** The time for which a job may run, or 0 if there is no limit. */
+      timeoutMs: t.since(JOB_LIMITS_LEVEL, t.whole, 0),
+      /** Whether the worker may request jobs that it does not start at once. */
+      mayPrefetch: t.since(JOB_LIMITS_LEVEL, t.flag, true),
+      /** The group's setting. It is null only from a server of an earlier release. */
+      retries: t.since(JOB_RESULTS_LEVEL, t.nullable(t.whole), null),
+      keepsResults: t.since(JOB_RESULTS_LEVEL, t.flag, false),
+      /** The jobs in `results` that are dead, each with the number of its last attempt. */
+      dead: t.since(
+        JOB_RESULTS_LEVEL,
+        t.nullable(
+          t.list(t.record({ sharePartition: t.whole, offset: t.whole, attempt: t.whole })),
+        ),
+        null,
+      ),
+      /** The jobs in `results` whose attempts have failed, because their messages were refused. */
+      refused: t.since(
+        JOB_STEPS_LEVEL,
+        t.nullable(t.list(t.record({ ...deliveryFields, code: t.token, message: t.text }))),
+        null,
+      ),
+      /**
+       * Whether the delivery of the jobs was not yet committed. The worker must then report them within
+       * {@link EARLY_REPORT_MS}, in `results` or `leased`, because the next coordinator may not know them.
+       */
+      isEarly: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
+      /**
+       * The worker's highest sequence number before this request, if the request's own is not higher,
+       * and otherwise 0. Only identified workers get it, because older clients cannot decode it.
+       */
+      highestSequence: t.since(WORKER_IDENTITY_LEVEL, t.whole, 0),
+      /** The topic for the log lines of `jobs`, and the Raft groups of their partitions, or null. */
+      log: t.since(
+        JOB_HISTORY_LEVEL,
+        t.nullable(t.record({
+          topic: t.name,
+          partitions: t.list(t.record({ sharePartition: t.whole, raftGroupId: t.token })),
+        })),
+        null,
+      ),
+      /** Whether the group has the setting `perKey`, whose turns prefetched jobs would delay. */
+      isFair: t.since(PER_KEY_LEVEL, t.flag, false),
+      /** A line for the worker's log. Every response repeats it while its cause lasts. */
+      warning: t.since(WORKER_WARNINGS_LEVEL, t.nullable(t.text), null),
+    },
+    WORK,
   ),
-  /** Whether the worker may get the jobs of a group with steps. */
-  knowsSteps: t.since(JOB_STEPS_LEVEL, t.flag, false),
-  /** Whether the worker acts on `isEarly` in a response. */
-  acceptsEarly: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
-  /** Whether the worker may get jobs that have a stored failure among their steps. */
-  knowsFailures: t.since(WORKFLOWS_LEVEL, t.flag, false),
-}, {
-  jobs: t.list(job),
-  leaseMs: t.whole,
-  /**
-   * The deliveries in `leased` that have ended, because the lease expired or the job timed out or
-   * was cancelled. Other workers may now have those jobs.
-   */
-  lost: t.list(delivery),
-  /** The time for which a job may run, or 0 if there is no limit. */
-  timeoutMs: t.since(JOB_LIMITS_LEVEL, t.whole, 0),
-  /** Whether the worker may request jobs that it does not start at once. */
-  mayPrefetch: t.since(JOB_LIMITS_LEVEL, t.flag, true),
-  /** The group's setting. It is null only from a server of an earlier release. */
-  retries: t.since(JOB_RESULTS_LEVEL, t.nullable(t.whole), null),
-  keepsResults: t.since(JOB_RESULTS_LEVEL, t.flag, false),
-  /** The jobs in `results` that are dead, each with the number of its last attempt. */
-  dead: t.since(
-    JOB_RESULTS_LEVEL,
-    t.nullable(t.list(t.record({ sharePartition: t.whole, offset: t.whole, attempt: t.whole }))),
-    null,
-  ),
-  /** The jobs in `results` whose attempts have failed, because their messages were refused. */
-  refused: t.since(
-    JOB_STEPS_LEVEL,
-    t.nullable(t.list(t.record({ ...deliveryFields, code: t.token, message: t.text }))),
-    null,
-  ),
-  /**
-   * Whether the delivery of the jobs was not yet committed. The worker must then report them within
-   * {@link EARLY_REPORT_MS}, in `results` or `leased`, because the next coordinator may not know them.
-   */
-  isEarly: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
-  /**
-   * The worker's highest sequence number before this request, if the request's own is not higher,
-   * and otherwise 0. Only identified workers get it, because older clients cannot decode it.
-   */
-  highestSequence: t.since(WORKER_IDENTITY_LEVEL, t.whole, 0),
-  /** The topic for the log lines of `jobs`, and the Raft groups of their partitions, or null. */
-  log: t.since(
-    JOB_HISTORY_LEVEL,
-    t.nullable(t.record({
-      topic: t.name,
-      partitions: t.list(t.record({ sharePartition: t.whole, raftGroupId: t.token })),
-    })),
-    null,
-  ),
-  /** Whether the group has the setting `perKey`, whose turns prefetched jobs would delay. */
-  isFair: t.since(PER_KEY_LEVEL, t.flag, false),
-  /** A line for the worker's log. Every response repeats it while its cause lasts. */
-  warning: t.since(WORKER_WARNINGS_LEVEL, t.nullable(t.text), null),
-}, WORK));
+);
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkResponse = ResponseOf<typeof workMethod>;
 

@@ -33,29 +33,34 @@ export const registerMethod = commandMethod(
 /** Looks up a registration. The read is linearizable. */
 export const registrationMethod = withConclusive(
   "all",
-  method("manager.registration", harmlessBecause("a copy changes nothing more"), {
-    kind,
-    id: t.whole,
-    /**
-     * The expected topic. The request fails with `wrong_topic` if the registration belongs to another
-     * one.
-     */
-    topic: t.text,
-  }, {
-    /** The partition that was given at registration. */
-    partition: t.nullable(t.whole),
-    /**
-     * The number of partitions at registration. `partitions` is the current number, which is never
-     * lower.
-     */
-    registeredPartitions: t.whole,
-    partitions: t.whole,
-    /**
-     * The Raft group id of partition 0. It shows whether cached metadata belongs to this topic or to
-     * a deleted one with the same name.
-     */
-    firstGroupId: t.token,
-  }),
+  method(
+    "manager.registration",
+    harmlessBecause("it only postpones the expiry of the registration"),
+    {
+      kind,
+      id: t.whole,
+      /**
+       * The expected topic. The request fails with `wrong_topic` if the registration belongs to another
+       * one.
+       */
+      topic: t.text,
+    },
+    {
+      /** The partition that was given at registration. */
+      partition: t.nullable(t.whole),
+      /**
+       * The number of partitions at registration. `partitions` is the current number, which is never
+       * lower.
+       */
+      registeredPartitions: t.whole,
+      partitions: t.whole,
+      /**
+       * The Raft group id of partition 0. It shows whether cached metadata belongs to this topic or to
+       * a deleted one with the same name.
+       */
+      firstGroupId: t.token,
+    },
+  ),
 );
 export type RegistrationResponse = ResponseOf<typeof registrationMethod>;
 

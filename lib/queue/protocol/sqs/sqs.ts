@@ -8,7 +8,12 @@ import * as t from "../../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { SQS_LEVEL } from "../../../base/levels.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
-import { COORDINATOR_CHANGE, deduplicatedBy, fencedBy } from "../../../base/requests/effects.ts";
+import {
+  COORDINATOR_CHANGE,
+  deduplicatedBy,
+  fencedBy,
+  unprotected,
+} from "../../../base/requests/effects.ts";
 
 const SQS = { since: SQS_LEVEL, act: "use SQS queues" } as const;
 
@@ -127,7 +132,7 @@ export const receiveMessagesMethod = method(
 /** Makes a waiting receive request return without messages. */
 export const endReceiveMethod = method(
   "groups.end_receive",
-  deduplicatedBy("its request id"),
+  fencedBy("the id of the receive"),
   { ...partitionFields, name: t.name, requestId: t.token },
   {},
   SQS,
@@ -147,7 +152,7 @@ export type MessageChange = t.Decoded<typeof messageChange>;
 
 export const changeMessagesMethod = method(
   "groups.change_messages",
-  fencedBy("the delivery id"),
+  unprotected("a copy can repeat a change of visibility within one delivery"),
   { ...partitionFields, name: t.name, changes: t.list(messageChange) },
   { results: t.list(receiptResult) },
   SQS,

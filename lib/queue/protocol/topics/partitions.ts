@@ -18,7 +18,7 @@ import {
   type ResponseOf,
   withConclusive,
 } from "../method.ts";
-import { BY_REQUEST_ID, fencedBy } from "../../../base/requests/effects.ts";
+import { BY_REQUEST_ID, fencedBy, unprotected } from "../../../base/requests/effects.ts";
 
 /**
  * When a message is acknowledged. With `quorum`, the default, it is durable on a majority of
@@ -219,14 +219,19 @@ export const claimMethod = withConclusive(
 
 export const commitMethod = withConclusive(
   ["fenced"],
-  method("broker.commit", fencedBy("the member's generation"), {
-    ...partitionFields,
-    group: t.name,
-    generation: t.whole,
-    member: t.token,
-    /** The offset of the next message to consume. */
-    offset: t.whole,
-  }, claimMethod.answer),
+  method(
+    "broker.commit",
+    unprotected("a copy can move the offset back, but only within its generation"),
+    {
+      ...partitionFields,
+      group: t.name,
+      generation: t.whole,
+      member: t.token,
+      /** The offset of the next message to consume. */
+      offset: t.whole,
+    },
+    claimMethod.answer,
+  ),
 );
 
 const knownLeader = t.record({ raftGroupId: t.token, address: t.token, term: t.whole });

@@ -32,6 +32,10 @@ import {
   saveKeysMethod,
 } from "../../../../lib/queue/protocol/backups/store_backups.ts";
 import { storeCommands, storeQueries } from "../../../../lib/queue/protocol/store_format.ts";
+import {
+  findOutcomeMethod,
+  storeOutcomeMethod,
+} from "../../../../lib/queue/protocol/request_outcomes.ts";
 
 /** The fields that {@link row} fills in unless the request has them. */
 type Filled = "requestId" | "raftGroupId" | "epoch" | "asker";
@@ -592,11 +596,15 @@ const sqsQueueRows: readonly Row[] = [
   protocol.cancelMoveMethod,
 ].map(({ name }) => internal(name));
 
+const outcome = { user: "root", routeId: "r", isRetry: true, outcome: batch };
+
 const internalRows: readonly Row[] = [
   row("server", brokerDelegatedMethod, {
     ...{ kind: "user", user: "root", from: "" } as const,
     ...{ method: protocol.leadersMethod.name, params: [[]] },
   }, { note: "or the clients' token; runs a request with a user's permissions" }),
+  row("server", findOutcomeMethod, outcome, { note: "or the clients' token" }),
+  row("server", storeOutcomeMethod, outcome, { note: "or the clients' token" }),
   ...[
     "broker.close_transactions",
     "broker.kept_positions",
