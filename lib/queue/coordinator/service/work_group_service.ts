@@ -46,6 +46,7 @@ import { countJobs, listJobCounts, listKeys } from "../work_groups/service/job_c
 import { withSpaceForReports } from "../work_groups/steps/service/step_space.ts";
 import { levelOf, TOPIC_RETENTION_LEVEL } from "../../../base/levels.ts";
 import { withTopicRetention } from "../../client/jobs/group_configuration.ts";
+import { changesSettings } from "../work_groups/service/work_permissions.ts";
 
 export interface WorkGroupServiceOptions extends StepServiceOptions {
   readonly logger: Logger;
@@ -262,6 +263,11 @@ export class WorkGroupService {
   private async work(group: GroupCall, request: WorkRequest): Promise<WorkResponse> {
     const { partition, coordinator, permissions, call } = group;
     const { sentMessages } = this.options;
+    // Creating the group or changing its settings is administrative, but no report may be dropped.
+    const configures = request.results.length === 0 && changesSettings(request);
+    const held = (configures || partition.machine.group(group.name) === undefined) &&
+      call.received.admitChange();
+    if (held) await held;
     const authorize = await group.authorizeWork(request);
     const checked = request.results.some(({ completion }) => completion?.messages)
       ? await sentMessages.checkedReports(
