@@ -48,6 +48,7 @@ import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
+import { lateCopyMutants } from "./late_copies.ts";
 import { upgradeMutants } from "./upgrades.ts";
 import { workerMutants } from "./workers.ts";
 import { writeBufferMutants } from "./write_buffers.ts";
@@ -83,6 +84,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqsWireMutants,
   ...sqsDeliveryMutants,
   ...transactionMutants,
+  ...lateCopyMutants,
   ...upgradeMutants,
   ...jobFailureMutants,
   ...deadLetterMutants,

@@ -168,7 +168,7 @@ export const STEP_ROUTES = {
   "POST /groups/{group}/job/signal": {
     ...oneJob,
     operation: "signalJob",
-    effect: BY_REQUEST_ID,
+    effect: { ...BY_REQUEST_ID, detail: "its request id, within the job that has stored it" },
     does: "send a signal to a job, whether or not it waits for it yet",
     takes: {
       ...oneJob.takes,

@@ -164,7 +164,10 @@ export const storeStepsMethod = method(
 );
 
 /** Sends a signal to a job, which is named by its address or else by its id. */
-export const signalJobMethod = method("groups.signal_job", BY_REQUEST_ID, {
+export const signalJobMethod = method("groups.signal_job", {
+  ...BY_REQUEST_ID,
+  detail: "its request id, within the job that has stored it",
+}, {
   ...partitionFields,
   group: t.name,
   address: t.nullable(pinnedAddress),

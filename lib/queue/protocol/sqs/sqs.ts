@@ -8,12 +8,7 @@ import * as t from "../../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { SQS_LEVEL } from "../../../base/levels.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
-import {
-  COORDINATOR_CHANGE,
-  deduplicatedBy,
-  fencedBy,
-  unprotected,
-} from "../../../base/requests/effects.ts";
+import { COORDINATOR_CHANGE, fencedBy, unprotected } from "../../../base/requests/effects.ts";
 
 const SQS = { since: SQS_LEVEL, act: "use SQS queues" } as const;
 
@@ -107,7 +102,7 @@ export const removeQueueMethod = method(
 /** Returns messages, and hides them from other requests for `visibilityMs`. */
 export const receiveMessagesMethod = method(
   "groups.receive_messages",
-  deduplicatedBy("its request id"),
+  unprotected("a copy can hide newer messages for one visibility timeout"),
   {
     ...queueFields,
     /**
