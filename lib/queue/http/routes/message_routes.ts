@@ -14,7 +14,6 @@ import { batchResponse, singleResponse } from "./batches.ts";
 import { callerClient } from "./caller_client.ts";
 import type { MESSAGE_ROUTES, newMessage } from "../declarations/messages.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
-import type { ApiClient, Handlers } from "../exchange.ts";
 import { pinFields, wantsPins } from "./pinned_jobs.ts";
 import { RequestHash } from "./identities.ts";
 import { comparableJson, optionalMs, type ValueOf } from "../schema/schema.ts";
