@@ -277,6 +277,50 @@ export const EXCUSES = {
     page: "reference/errors.md",
     sentence: "Too many wrong passwords have come from your IP address.",
   },
+  unfair_turns: {
+    page: "jobs/fairness.md",
+    sentence: "has read the keys of the backlog, however, turns may be unfair",
+  },
+  crowded_keys: {
+    page: "operations/memory.md",
+    sentence: "The later jobs of the largest keys wait in the order of their offsets.",
+  },
+  cancelled_slot: {
+    page: "jobs/fairness.md",
+    sentence: "Cancelled jobs [count for a while]",
+  },
+  split_burst: {
+    page: "jobs/debounce.md",
+    sentence: "Earlier jobs of a burst may run too",
+  },
+  former_quiet_time: {
+    page: "jobs/debounce.md",
+    sentence: "**A shorter quiet time applies to new jobs.**",
+  },
+  rejected_batch: {
+    page: "kafka/transactions.md",
+    sentence: "After a reconnect or an abort, a broker may reject a transactional request once",
+  },
+  fatal_abort: {
+    page: "kafka/transactions.md",
+    sentence: "An abort fails with error 48 if the transaction may have been committed.",
+  },
 } as const satisfies Readonly<Record<string, Excuse>>;
 
-export type ExcuseName = keyof typeof EXCUSES;
+/**
+ * In these cases a judge cannot tell whether a promise was kept. They allow the product nothing, so
+ * they have a reason instead of a sentence of the manual. They are counted like excuses.
+ */
+export const BLIND_SPOTS = {
+  clock_tolerance: "A time misses its bound by less than clocks drift or servers round.",
+  failed_read: "A read has failed, so there is nothing to check. An audit repeats its reads.",
+  moving_state: "The state may have changed while it was read, or only a part of it was read.",
+  fault_nearby: "A fault may have delayed what the judge measures, or have made it outdated.",
+  changed_key_settings: "The judge cannot tell which starts count towards a rate that has changed.",
+  slow_transaction: "A fenced transaction has lasted so long that it may have timed out.",
+  traceless_transaction: "The messages that would show an unknown outcome may have been deleted.",
+  reordered_offsets: "Retries may reorder a transaction's offsets, so the last is sent again.",
+  omitted_final_fault: "A final fault is left out, because the cluster is no longer intact.",
+} as const satisfies Readonly<Record<string, string>>;
+
+export type ExcuseName = keyof typeof EXCUSES | keyof typeof BLIND_SPOTS;

@@ -20,6 +20,8 @@ export interface CallDescription {
   /** The topic, group or key on which it acts. */
   readonly subject: string;
   readonly via?: FrontEnd;
+  /** Whether a judge checks its value, so that its failure skips a check. */
+  readonly isRead?: boolean;
   /** The arguments that other judges need, such as the new value of a setting. */
   readonly details?: Readonly<Record<string, unknown>>;
   /** The permissions without which it must not take effect, each with its topic. */

@@ -39,6 +39,11 @@ export class Judge {
     return Boolean(excuse);
   }
 
+  /** Returns whether a bound is kept, or is missed by no more than a tolerance, which it counts. */
+  tolerates(excessMs: number, toleranceMs: number): boolean {
+    return excessMs <= 0 || this.accepts(excessMs <= toleranceMs && "clock_tolerance");
+  }
+
   excuse(name: ExcuseName): void {
     this.excuses.add(name);
   }

@@ -157,14 +157,15 @@ export class MessageLedger {
 
   /** Returns whether a retention limit may have deleted a message that was sent at `sentAtMs`. */
   mayHaveExpired(topic: string, sentAtMs: number): boolean {
-    const { clocks, nowMs } = this.world;
+    const { clocks, judge, nowMs } = this.world;
     const jump = this.unnoticedJump;
     const datedMs = jump !== null && sentAtMs <= jump.toMs
       ? Math.min(sentAtMs, jump.fromMs)
       : sentAtMs;
-    const ageMs = clocks.dateAt(nowMs) - clocks.dateAt(datedMs - 1) + AGE_TOLERANCE_MS;
+    const ageMs = clocks.dateAt(nowMs) - clocks.dateAt(datedMs - 1);
     return (this.cleanups.get(topic) ?? []).some(({ retentionBytes = 0, retentionMs = 0 }) =>
-      retentionBytes > 0 || (retentionMs > 0 && ageMs > retentionMs)
+      retentionBytes > 0 ||
+      (retentionMs > 0 && judge.tolerates(retentionMs - ageMs, AGE_TOLERANCE_MS))
     );
   }
 

@@ -123,6 +123,7 @@ export class Session extends ClientProcess {
       call.outcome = "done";
     } catch (thrown) {
       call.error = toTrilogError(thrown);
+      if (call.isRead) judge.excuse("failed_read");
       if (!call.error.outcomeUnknown) call.outcome = "refused";
       if (call.error.code === "internal") {
         const { cause } = call.error;

@@ -42,6 +42,7 @@ export class Bursts {
 
   /** The leader may forget its bursts when the settings change, or when an entry fails. */
   forget(): void {
+    if (this.newest.size > 0) this.judge.excuse("split_burst");
     this.newest.clear();
   }
 
@@ -111,7 +112,7 @@ export class Bursts {
     const isWaiting = left?.stored && !left.stored.wasDelivered && !left.hasRecord &&
       (left.stored.dueAtMs > nowMs || this.runningSlots.has(slot));
     this.judge.require(
-      !isWaiting || !hasRoom,
+      !isWaiting || this.judge.accepts(!hasRoom && "split_burst"),
       "A new job supersedes the waiting job of its key",
       () => `job ${left!.address} of ${message.key} still waits beside ${address}`,
     );
@@ -122,12 +123,16 @@ export class Bursts {
     );
     this.judge.require(
       // A job stays behind those that have got a longer quiet time before a change of the setting.
-      stored.dueAtMs <= Math.max(dueMs + ROUNDING_MS, this.view.group!.formerQuietEndMs),
+      this.judge.tolerates(stored.dueAtMs - dueMs, ROUNDING_MS) ||
+        this.judge.accepts(
+          stored.dueAtMs <= this.view.group!.formerQuietEndMs && "former_quiet_time",
+        ),
       "A burst is due by its deadline",
       () => `job ${address} is due in ${stored.dueAtMs - nowMs} ms, not in ${dueMs - nowMs} ms`,
     );
     this.judge.require(
-      Math.max(nowMs, stored.dueAtMs) >= dueMs - ROUNDING_MS || mayBeOlder || !hasRoom,
+      this.judge.tolerates(dueMs - Math.max(nowMs, stored.dueAtMs), ROUNDING_MS) ||
+        this.judge.accepts((mayBeOlder || !hasRoom) && "split_burst"),
       "A debounced job waits for its quiet time",
       () => `job ${address} is due in ${stored.dueAtMs - nowMs} ms, not in ${dueMs - nowMs} ms`,
     );

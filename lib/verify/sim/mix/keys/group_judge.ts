@@ -15,6 +15,7 @@ import { Bursts } from "./bursts.ts";
 import { DELIVERY_KINDS, type GroupView, type JobView } from "./group_view.ts";
 import { KeyLimits } from "./key_limits.ts";
 import { Turns } from "./turns.ts";
+import type { ExcuseName } from "../excuses.ts";
 
 /** The time within which a leader notices that a job has become due. */
 const DUE_GRACE_MS = 120;
@@ -94,7 +95,7 @@ export class GroupJudge {
     );
     if (changes.length > 0) {
       this.entries += 1;
-      const isFair = perKey !== null && this.knowsAllLines(REBUILD_MS);
+      const isFair = perKey !== null && !this.world.judge.accepts(this.excuseForMissingLines());
       this.turns.judgeRound(
         isFair ? this.idleJobs() : [],
         changes,
@@ -181,21 +182,23 @@ export class GroupJudge {
     this.bursts.forget();
   }
 
-  private knowsAllLines(afterMs: number): boolean {
+  private excuseForMissingLines(): ExcuseName | null {
+    if (!this.hasRoom) return "crowded_keys";
     const sinceMs = Math.max(this.resetMs, this.leadership.lastSlowReadMs());
-    return this.hasRoom && this.nowMs - sinceMs >= afterMs;
+    return this.nowMs - sinceMs < REBUILD_MS ? "unfair_turns" : null;
   }
 
   /** Returns whether nothing but the keys can keep the group's jobs from its workers. */
   private mustDeliver(): boolean {
-    const { world: { history, nowMs }, view: { group }, leadership: { coordinator } } = this;
-    if (group === undefined || !this.knowsAllLines(REBUILD_MS)) return false;
+    const { world: { history, judge, nowMs }, view: { group }, leadership: { coordinator } } = this;
+    if (group === undefined) return false;
     const { perKey, debounce, concurrency, rateLimit } = group.settings;
+    const isRecovering = coordinator.early.isOnHold(group.name) ||
+      history.faultsBetween(nowMs - LONGEST_STALL_MS, nowMs).length > 0;
     return (perKey ?? debounce ?? null) !== null && concurrency === null && rateLimit === 0 &&
-      !coordinator.early.isOnHold(group.name) &&
-      coordinator.steps.limits.pressureOn(group) === null &&
-      history.periodsBetween(null, nowMs - LONGEST_STALL_MS, nowMs)
-        .every(({ kind }) => kind.endsWith("_program"));
+      !judge.accepts(this.excuseForMissingLines()) &&
+      !judge.accepts(coordinator.steps.limits.pressureOn(group) !== null && "room_for_steps") &&
+      !judge.accepts(isRecovering && "fault_nearby");
   }
 
   /** Returns whether the round's requests have asked for all partitions, unlike those of Kafka. */
@@ -233,12 +236,13 @@ export class GroupJudge {
     const { perKey } = view.group!.settings;
     const jobs = view.openJobs();
     const busy = limits.busyKeys(jobs, nowMs);
-    if (busy.includes(undefined)) return [];
-    const dueByMs = this.leadership.options.logTimeMs() - DUE_GRACE_MS;
+    if (this.world.judge.accepts(busy.includes(undefined) && "moving_state")) return [];
+    const logMs = this.leadership.options.logTimeMs();
     return jobs.filter((job) => {
       const { stored, message } = job;
       if (message === null || message.hasExpiry) return false;
-      if (stored!.state === "leased" || stored!.dueAtMs > dueByMs) return false;
+      if (stored!.state === "leased") return false;
+      if (this.world.judge.tolerates(logMs - stored!.dueAtMs, DUE_GRACE_MS)) return false;
       const { key } = message;
       if (!perKey) {
         if (this.isBehindBlockedJobs(job)) return false;

@@ -7,8 +7,8 @@ import type { ChangedJob, GroupView, JobView } from "./group_view.ts";
 
 /** The leader and the judge read the clock at slightly different moments of a round. */
 const TOLERANCE_MS = 5;
-/** A counter may release a start this much later than one period after it. */
-const RATE_SLACK = 1.2;
+/** A counter may release a start late by this part of a period. */
+const RATE_SLACK = 0.2;
 
 /** A job that was cancelled while it ran. */
 interface CancelledRun {
@@ -41,6 +41,7 @@ export class KeyLimits {
 
   /** A counter need not outlast a change of its limit. */
   onSettingsChanged(): void {
+    if (this.starts.size > 0) this.judge.excuse("changed_key_settings");
     this.starts.clear();
     this.cancelledRuns = this.cancelledRuns.map((run) => ({ ...run, isRunning: () => false }));
   }
@@ -49,18 +50,20 @@ export class KeyLimits {
   busyKeys(jobs: readonly JobView[], nowMs: number): (string | null | undefined)[] {
     const leased = jobs.filter(({ stored }) => stored!.state === "leased");
     const cancelled = this.cancelledRuns.filter(({ latestEndMs }) => latestEndMs > nowMs);
+    if (cancelled.length > 0) this.judge.excuse("cancelled_slot");
     return [...leased.map(({ message }) => message?.key), ...cancelled.map(({ key }) => key)];
   }
 
   /** Such a job affects only the turns, because jobs without a key have no limit. */
   mayRunCancelledJobWithoutKey(nowMs: number): boolean {
-    return this.keylessRunEndMs > nowMs;
+    return this.judge.accepts(this.keylessRunEndMs > nowMs && "cancelled_slot");
   }
 
   /** Returns whether the rate certainly lets a job of a key start. */
   hasRateLeft(key: string | null, { rate }: PerKeySetting, nowMs: number): boolean {
     if (key === null || rate === null) return true;
-    return nowMs - (this.lastStartMs.get(key) ?? -Infinity) > rate.periodMs * RATE_SLACK;
+    const idleMs = nowMs - (this.lastStartMs.get(key) ?? -Infinity);
+    return !this.judge.tolerates(idleMs - rate.periodMs, rate.periodMs * RATE_SLACK);
   }
 
   /** Is called before the entry is proposed. The result must be called when it is committed. */
@@ -123,7 +126,7 @@ export class KeyLimits {
     const firstMs = starts.at(-rate.limit) ?? -Infinity;
     starts.push(nowMs);
     this.judge.require(
-      nowMs - firstMs >= rate.periodMs - TOLERANCE_MS,
+      this.judge.tolerates(firstMs + rate.periodMs - nowMs, TOLERANCE_MS),
       "No period of one leadership exceeds the rate of a key",
       () =>
         `${key} in ${this.view.name} has the rate ${rate.limit}/${rate.periodMs} ms, but ` +
@@ -150,7 +153,7 @@ export class KeyLimits {
       const isRunning = (atMs: number) =>
         isSilent && worker.lastContactMs === lastContactMs &&
         coordinator.workersOf(name).includes(worker) &&
-        atMs < lastContactMs + lease.leaseMs - TOLERANCE_MS &&
+        !this.judge.tolerates(lastContactMs + lease.leaseMs - atMs, TOLERANCE_MS) &&
         requests.every((pending) => requestsOf().includes(pending));
       return { key, isRunning, latestEndMs };
     }

@@ -61,17 +61,21 @@ export class KeyWatch {
   async listKeys(session: Session, group: string): Promise<Call> {
     const { history, judge } = this.world;
     const before = this.countsOf(group);
-    const description = { kind: "list_job_keys", subject: group };
+    const description = { kind: "list_job_keys", isRead: true, subject: group };
     const call = await session.call(description, () => session.client.jobs(group).keys());
     const after = this.countsOf(group);
-    if (!call.value?.isComplete || before === null || after?.judge !== before.judge) return call;
+    if (call.value === undefined) return call;
+    if (!call.value.isComplete || before === null || after?.judge !== before.judge) {
+      judge.excuse("moving_state");
+      return call;
+    }
     const [listed, expected, later] = [call.value, before, after].map(({ keys }) =>
       keys.map(({ key, waiting, running }) => `${key} ${waiting}/${running}`).sort().join()
     );
-    const isStill = before.entries === after.entries && expected === later &&
-      history.periodsBetween(null, call.startMs, call.endMs).length === 0;
+    const isStill = before.entries === after.entries && expected === later;
+    const hasFault = history.periodsBetween(null, call.startMs, call.endMs).length > 0;
     judge.require(
-      !isStill || listed === expected,
+      listed === expected || judge.accepts(isStill ? hasFault && "fault_nearby" : "moving_state"),
       "The list of keys agrees with the jobs",
       () => `${group} lists [${listed}], but has [${expected}]`,
     );

@@ -12,13 +12,15 @@ const POLL_MS = 250;
  * the cluster still has all its servers and all its data, and no other fault stays.
  */
 export async function awaitIntactCluster(world: MixWorld): Promise<boolean> {
-  const { deployment, plan } = world;
+  const { deployment, judge, plan } = world;
   await new Promise<void>((resolve) => world.atHealing(resolve));
   const isRestored = plan.events.some(({ kind }) => kind === "restore");
-  if (isRestored || deployment.damagedGroups.size > 0 || world.lastingFault !== null) return false;
+  const isUnfit = isRestored || deployment.damagedGroups.size > 0 || world.lastingFault !== null;
+  if (judge.accepts(isUnfit && "omitted_final_fault")) return false;
   await world.sleep(REQUEST_TIMEOUT_MS + POLL_MS);
   while (isOperatorBusy(world)) await world.sleep(POLL_MS);
-  if (world.memberBrokers.length < plan.cluster.brokers) return false;
+  const hasShrunk = world.memberBrokers.length < plan.cluster.brokers;
+  if (judge.accepts(hasShrunk && "omitted_final_fault")) return false;
   await awaitHealth(world);
   return true;
 }

@@ -68,7 +68,8 @@ class Growth implements RunningWorkload {
     const isDamaged = deployment.damagedGroups.size > 0 ||
       plan.events.some(({ kind }) => kind === "restore");
     const isComplete = world.members.length === plan.cluster.brokers;
-    if (isPinned || isDamaged || !isComplete || world.lastingFault !== null) return false;
+    const isUnfit = isPinned || isDamaged || !isComplete || world.lastingFault !== null;
+    if (world.judge.accepts(isUnfit && "omitted_final_fault")) return false;
     await this.awaitSpread();
     world.updateClients();
     const lost = world.memberBrokers.filter(({ rack }) => rack === zone);

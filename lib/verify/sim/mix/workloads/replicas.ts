@@ -111,10 +111,9 @@ class Replicas implements RunningWorkload {
 
   private unlowered(lost: readonly BrokerMachine[]): string[] {
     const { deployment } = this.world;
+    if (deployment.metadata === null) return ["no manager has the metadata"];
     const lostIds = lost.flatMap((one) => [one.lastReplicaId, one.lastIdIn(METADATA_GROUP)]);
-    const groups = (deployment.metadata?.sortedTopics() ?? []).flatMap(({ partitions }) =>
-      partitions
-    )
+    const groups = deployment.metadata.sortedTopics().flatMap(({ partitions }) => partitions)
       .map(({ raftGroupId, voters }) => ({ name: raftGroupId, voters }));
     if (deployment.options.growth !== null) {
       const voters = deployment.leader(METADATA_GROUP)?.replica.raft.membership.voters ?? [];

@@ -147,7 +147,7 @@ class Room implements RunningWorkload {
   /** `groups` are those that the broker had before the managers wanted to copy anything. */
   private requireNoHarm(machine: BrokerMachine, groups: ReadonlySet<string>): void {
     const { usedBytes, freeBytes } = machine.broker!.space.usage();
-    if (usedBytes === null || freeBytes === null) return;
+    if (usedBytes === null || freeBytes === null) return this.world.judge.excuse("failed_read");
     const copiedBytes = machine.replicas().filter(({ group }) => !groups.has(group))
       .reduce((sum, { store }) => sum + store.bytes(), 0);
     const totalBytes = usedBytes + freeBytes;
@@ -163,7 +163,8 @@ class Room implements RunningWorkload {
   }
 
   private uncopied(leaving: BrokerMachine | null): string[] {
-    const partitions = this.world.deployment.metadata?.topics.get(BALLAST.topic)?.partitions ?? [];
+    const partitions = this.world.deployment.metadata?.topics.get(BALLAST.topic)?.partitions;
+    if (partitions === undefined) return [`no manager knows the topic ${BALLAST.topic}`];
     return partitions.filter(({ voters }) =>
       leaving === null
         ? voters.length < limits.maxPartitionReplicas

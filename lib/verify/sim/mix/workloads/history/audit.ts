@@ -146,7 +146,10 @@ export class HistoryAudit {
     const hasEntry = this.entries.values().some(({ summary: { partition, offset, count } }) =>
       partition === address.partition && offset <= address.offset && address.offset < offset + count
     );
-    if (hasEntry || this.gaps.some(({ toMs }) => toMs >= clocks.dateAt(startMs) - TOLERANCE_MS)) {
+    if (
+      hasEntry ||
+      this.gaps.some(({ toMs }) => judge.tolerates(clocks.dateAt(startMs) - toMs, TOLERANCE_MS))
+    ) {
       return;
     }
     // A job that is still listed as dead has not ended.

@@ -35,7 +35,7 @@ export class OrderLogs {
   }
 
   read(session: Session, queue: Orders, address: string): Promise<Call<string[]>> {
-    return session.call({ kind: "read_order_log", subject: QUEUE }, async () => {
+    return session.call({ kind: "read_order_log", isRead: true, subject: QUEUE }, async () => {
       const texts = (await queue.job(address).history()).lines.map(({ text }) => text);
       const own = this.logged.get(address) ?? [];
       this.world.operations.add("log_lines", texts.length);

@@ -20,6 +20,7 @@ import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";
 import type { Ending } from "./replicas.ts";
 import { HISTORY, type OrderPlan, QUEUE, type Settings } from "./settings.ts";
+import type { Judge } from "../../judge.ts";
 
 const COMPLETE = "A search lists every matching job, or says what it has left out";
 const ONCE = "A search lists each job once";
@@ -83,7 +84,7 @@ export class JudgedSearch {
   /** A search of all queues does not name those that its user may not see, so the operator runs it. */
   run(user: Session): Promise<Call> {
     const session = this.plan.isEverywhere ? this.world.operator : user;
-    return session.call({ kind: "search_orders", subject: QUEUE }, async () => {
+    return session.call({ kind: "search_orders", isRead: true, subject: QUEUE }, async () => {
       await this.readPages(session);
       this.world.operations.add("found_jobs", this.jobs.length);
       this.judgeListed();
@@ -143,7 +144,7 @@ export class JudgedSearch {
       return listedPartition === partition && first <= offset && offset < first + count;
     });
     if (isListed || !this.mustMatch(message, ending)) return;
-    if (this.omissions.some((omission) => mayConcern(omission, ending))) {
+    if (this.omissions.some((omission) => mayConcern(omission, ending, this.world.judge))) {
       return this.world.operations.add("search_omissions");
     }
     const evidence = () => `${this.label} lacks ${message.id} at ${addressOf(message)}`;
@@ -180,11 +181,18 @@ export class JudgedSearch {
 }
 
 /** An omission with a period explains only the jobs that have ended in it. */
-function mayConcern(omission: JobSearchOmission, ending: Ending | undefined): boolean {
+function mayConcern(
+  omission: JobSearchOmission,
+  ending: Ending | undefined,
+  judge: Judge,
+): boolean {
   // `mustMatch` knows exactly which entries lack their inputs.
   if (omission.message === partialEntries(QUEUE).message) return false;
   const { fromMs, toMs } = omission;
   const endedAtMs = ending?.result.endedAtMs;
   return endedAtMs === undefined ||
-    (endedAtMs >= (fromMs ?? 0) - TOLERANCE_MS && endedAtMs <= (toMs ?? Infinity) + TOLERANCE_MS);
+    judge.tolerates(
+      Math.max((fromMs ?? 0) - endedAtMs, endedAtMs - (toMs ?? Infinity)),
+      TOLERANCE_MS,
+    );
 }

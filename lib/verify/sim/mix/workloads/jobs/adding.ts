@@ -141,7 +141,10 @@ export class JobAdder {
       const storedByMs = this.ledger.world.messages.storedByMs(message);
       const { delayMs = 0, uniqueForMs = HOUR_MS } = holder.plan!;
       const { startMs } = holder.message.call;
-      return startMs + delayMs + uniqueForMs - TOLERANCE_MS <= storedByMs ||
+      return this.ledger.world.judge.tolerates(
+        startMs + delayMs + uniqueForMs - storedByMs,
+        TOLERANCE_MS,
+      ) ||
         this.ledger.commandsFor(holder, "cancel_job").some(({ call, selection }) =>
           selection.freeId && call.startMs <= storedByMs
         );

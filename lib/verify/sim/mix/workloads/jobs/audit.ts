@@ -154,7 +154,8 @@ class JobAudit {
 
   private mayKeepNoResult({ message: { call: { startMs } } }: Job, atMs: number): boolean {
     const keptMs = Math.min(...this.ledger.valuesOf("keepResultsMs", startMs, atMs));
-    return startMs + keptMs - TOLERANCE_MS <= atMs;
+    return atMs === Infinity ||
+      this.ledger.world.judge.tolerates(startMs + keptMs - atMs, TOLERANCE_MS);
   }
 
   private excuseForEviction({ message: { call } }: Job, atMs: number): ExcuseName | null {

@@ -58,7 +58,8 @@ export class DeliveryJudge {
 
   mayHaveExpired({ plan, message: { call } }: Job, atMs: number): boolean {
     if (plan?.expiresInMs === undefined) return false;
-    return call.startMs + (plan.delayMs ?? 0) + plan.expiresInMs - TOLERANCE_MS <= atMs ||
+    const expiryMs = call.startMs + (plan.delayMs ?? 0) + plan.expiresInMs;
+    return this.ledger.world.judge.tolerates(expiryMs - atMs, TOLERANCE_MS) ||
       this.ledger.world.judge.accepts(this.hasDoubtfulTime(call.startMs, atMs) && "wrong_clocks");
   }
 
@@ -105,10 +106,14 @@ export class DeliveryJudge {
     const { startMs, effectUntilMs } = job.message.call;
     const earlyMs = startMs + delayMs - receivedMs;
     const requestedMs = this.attempts.requestedMs(delivery);
-    const isLate = requestedMs > effectUntilMs + delayMs + expiresInMs + ROUNDING_MS;
+    const { judge } = this.ledger.world;
+    const isLate = !judge.tolerates(
+      requestedMs - (effectUntilMs + delayMs + expiresInMs),
+      ROUNDING_MS,
+    );
     const isStarted = this.ledger.commandsFor(job, "retry_job", "delayed")
       .some(({ call }) => call.startMs <= receivedMs);
-    if ((earlyMs <= TOLERANCE_MS || isStarted) && !isLate) return;
+    if ((isStarted || judge.tolerates(earlyMs, TOLERANCE_MS)) && !isLate) return;
     this.ledger.world.judge.requireExcuse(
       this.hasDoubtfulTime(isLate ? receivedMs : startMs, receivedMs) ? "wrong_clocks" : null,
       "A job is delivered only between its due time and its expiry",
@@ -206,7 +211,7 @@ export class DeliveryJudge {
       ledger.world.plan.cluster.links.loss === 0;
     ledger.require(
       [job],
-      receivedMs - first.receivedMs > rate.periodMs - TOLERANCE_MS ||
+      ledger.world.judge.tolerates(first.receivedMs + rate.periodMs - receivedMs, TOLERANCE_MS) ||
         ledger.world.judge.accepts(!isSteady && "rate_after_failover"),
       "A group starts no more jobs than its rate allows",
       () => `started ${receivedMs - first.receivedMs} ms after ${first.job.message.id}`,

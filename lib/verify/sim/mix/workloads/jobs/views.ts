@@ -1,6 +1,6 @@
 /** This module reads the counts, lists and results of the workload `jobs` through each front end. */
 
-import { toTrilogError } from "../../../../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import { readContacts, readStatus } from "../../../../../monitor/explain/collect_evidence.ts";
 import { allJobReports } from "../../../../../monitor/explain/reports/job_reports.ts";
 import { JobFailedError } from "../../../../../queue/client/jobs/job_handle.ts";
@@ -133,9 +133,10 @@ export class JobViews {
       return (await operator.http<{ counts: Counts }>(`GET /groups/${group}`)).counts;
     }
     if (view === "metrics") {
-      const { text } = await operator.rawHttp("GET /metrics", "", {
+      const { status, text } = await operator.rawHttp("GET /metrics", "", {
         headers: operator.authorization,
       });
+      if (status !== 200) throw new TrilogError("unavailable", `Cannot read metrics: ${text}`);
       return countsInMetrics(group, text);
     }
     const [status] = await readStatus(client.managers.request.bind(client.managers));
@@ -147,7 +148,7 @@ export class JobViews {
   private read<Value>(session: Session, kind: string, read: () => Promise<Value>) {
     const { world, settings: { group } } = this.ledger;
     world.operations.add("reads");
-    return session.call({ kind, subject: group }, read);
+    return session.call({ kind, isRead: true, subject: group }, read);
   }
 }
 

@@ -110,7 +110,7 @@ export class RunningRelays implements RunningWorkload {
     const forgottenMs = (sends.at(0)?.call.startMs ?? 0) + this.plan.settings.uniqueForMs;
     const isLate = sends.some(({ call, readMs }) =>
       call.startMs - readMs <= MAX_READ_AGE_MS &&
-      this.lastArrivalMs(call) >= forgottenMs - TOLERANCE_MS
+      this.world.judge.tolerates(forgottenMs - this.lastArrivalMs(call), TOLERANCE_MS)
     );
     return isLate ? "late_row" : this.world.history.excuseForForgottenId(QUEUE, sending);
   }

@@ -61,7 +61,7 @@ export class TimeJudge {
     if (!message || !timing) return;
     this.waiting.delete(message);
     const earlyMs = message.call.startMs + (timing.delayMs ?? 0) - nowMs;
-    if (earlyMs <= TOLERANCE_MS) return;
+    if (judge.tolerates(earlyMs, TOLERANCE_MS)) return;
     judge.requireExcuse(
       this.excuseOfClocks(message.call.startMs),
       "A job is delivered only between its due time and its expiry",
@@ -73,7 +73,7 @@ export class TimeJudge {
     const { clocks, nowMs, judge } = this.world;
     const earlyMs = dateMs - clocks.dateAt(nowMs);
     if (isManual || earlyMs < -TOLERANCE_MS) return;
-    if (earlyMs <= TOLERANCE_MS) return void (this.punctualMs = nowMs);
+    if (judge.tolerates(earlyMs, TOLERANCE_MS)) return void (this.punctualMs = nowMs);
     judge.requireExcuse(
       this.excuseOfClocks(0),
       "A tick is never early",

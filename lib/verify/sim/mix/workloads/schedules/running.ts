@@ -107,7 +107,7 @@ export class RunningSchedules implements RunningWorkload {
   async list(): Promise<Call> {
     const { session, topic } = this;
     const call = await session.call(
-      { kind: "list_schedules", subject: topic, via: "library" },
+      { kind: "list_schedules", isRead: true, subject: topic, via: "library" },
       () => this.schedules.list(),
     );
     if (call.value !== undefined) this.judge.judgeList([PULSE, ...NAMES], call.value, call);

@@ -62,7 +62,8 @@ export class SqsJudge {
     const { judge } = this.world;
     const excuse = this.rollbackBetween(earlier.receive.startMs, later.receive.endMs);
     const seenMs = later.receive.endMs;
-    if (seenMs < hiddenUntilMs(earlier, seenMs) && seenMs < hiddenUntilMs(later, seenMs)) {
+    const visibleMs = Math.min(hiddenUntilMs(earlier, seenMs), hiddenUntilMs(later, seenMs));
+    if (!judge.tolerates(visibleMs - seenMs, TOLERANCE_MS)) {
       judge.requireExcuse(
         excuse,
         "A received message stays hidden for its visibility timeout",
@@ -86,7 +87,7 @@ export class SqsJudge {
     const seen = () => `${nameOf(delivery)} was received at ${endMs} ms`;
     judge.require(mayHaveHappened(call), "A refused call has no effect", seen);
     judge.require(
-      endMs >= call.startMs + delayMs - TOLERANCE_MS,
+      judge.tolerates(call.startMs + delayMs - endMs, TOLERANCE_MS),
       "A delayed message is not delivered early",
       () => `${seen()}, but was sent at ${call.startMs} ms with a delay of ${delayMs} ms`,
     );
@@ -139,13 +140,17 @@ export class SqsJudge {
       judge.accepts(this.excuseForLostReceive(message, seenMs));
     const receives = isCredible ? counted : possible;
     // Only a visible message can become a dead letter.
-    const sinceMs = Math.max(
-      message.call.startMs,
-      ...before.flatMap((one) => [one.receive.startMs, hiddenUntilMs(one, seenMs)]),
-    );
+    const sinceMs = (toleranceMs: number) =>
+      Math.max(
+        message.call.startMs,
+        ...before.flatMap((one) => [one.receive.startMs, hiddenUntilMs(one, seenMs) - toleranceMs]),
+      );
     const policies = valuesOf(this.world, queue, "maxReceiveCount");
-    const limits = valuesBetween(policies, Math.min(sinceMs, seenMs), seenMs);
-    if (limits.some((limit) => limit > 0 && receives >= limit)) return;
+    const limits = valuesBetween(policies, Math.min(sinceMs(0), seenMs), seenMs);
+    const isReached = (limit: number) => limit > 0 && receives >= limit;
+    if (limits.some(isReached)) return;
+    const nearby = valuesBetween(policies, Math.min(sinceMs(TOLERANCE_MS), seenMs), seenMs);
+    if (judge.accepts(nearby.some(isReached) && "clock_tolerance")) return;
     judge.requireExcuse(
       this.rollbackBetween(0, seenMs),
       "Only the current redrive policy makes a message a dead letter",
@@ -163,7 +168,7 @@ export class SqsJudge {
     const arrivedMs = Math.min(first.receive.endMs, dueMs);
     const move = this.records.completedMoves
       .find(({ startMs, seenMs }) =>
-        arrivedMs + TOLERANCE_MS < startMs && seenMs < receive.startMs
+        seenMs < receive.startMs && !this.world.judge.tolerates(startMs - arrivedMs, TOLERANCE_MS)
       );
     if (move === undefined) return;
     this.world.judge.requireExcuse(
@@ -225,7 +230,8 @@ export class SqsJudge {
       if (history.possibleCalls(["purge"], name, call.startMs, atMs).length > 0) return "sqs_purge";
       const stored = name === queue ? this.records.storedRetentions : undefined;
       const hasExpired = valuesOf(this.world, name, "retentionMs", stored).some(({ value, toMs }) =>
-        value > 0 && Math.min(toMs, atMs) - call.startMs > value - TOLERANCE_MS
+        value > 0 &&
+        this.world.judge.tolerates(call.startMs + value - Math.min(toMs, atMs), TOLERANCE_MS)
       );
       const hasSizeLimit = history.possibleCalls(["set_retention"], name)
         .some(({ details }) => Number(details!.retentionBytes) > 0);
@@ -239,7 +245,10 @@ export class SqsJudge {
     const { world: { history }, records } = this;
     return records.staleRetentions.some(({ retentionMs, atMs }) =>
       atMs - WATCH_MS <= untilMs &&
-      history.afterRunning(atMs, WATCH_MS) - sentMs > retentionMs - TOLERANCE_MS &&
+      this.world.judge.tolerates(
+        sentMs + retentionMs - history.afterRunning(atMs, WATCH_MS),
+        TOLERANCE_MS,
+      ) &&
       mayBeCutOff(history, atMs, atMs)
     );
   }
@@ -294,5 +303,5 @@ function hiddenUntilMs({ receive, visibilityMs, changes }: Delivery, atMs: numbe
   const begun = changes.filter(({ call }) => mayHaveHappened(call) && call.startMs <= atMs);
   const ends = begun.map(({ call, visibilityMs }) => call.startMs + visibilityMs);
   const isReplaced = begun.some(({ call }) => call.outcome === "done" && call.endMs <= atMs);
-  return Math.min(...ends, isReplaced ? Infinity : receive.startMs + visibilityMs) - TOLERANCE_MS;
+  return Math.min(...ends, isReplaced ? Infinity : receive.startMs + visibilityMs);
 }

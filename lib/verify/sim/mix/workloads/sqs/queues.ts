@@ -81,6 +81,7 @@ export class Queues {
     const input = { QueueUrl: urlOf(queue), AttributeNames: ["All"] };
     const options = optionsOf("count", queue, null);
     const { value } = await callSqs(session, "GetQueueAttributes", options, () => input);
+    if (value === undefined) this.world.judge.excuse("failed_read");
     return value === undefined ? null : ["", "NotVisible", "Delayed"]
       .map((suffix) => Number(value.Attributes![`ApproximateNumberOfMessages${suffix}`]));
   }

@@ -131,7 +131,7 @@ export class Application {
     const isPinned = this.handles.get(session)?.get(job) === handle;
     const isById = !isPinned && referenceOf(job, { via: "library", by }).id !== undefined;
     const waiting = session.call(
-      { kind: "await_result", subject: queue, via: "library" },
+      { kind: "await_result", isRead: true, subject: queue, via: "library" },
       () => handle.result({ timeoutMs }),
     );
     // This read takes the same way as the request with which the wait identifies its job.

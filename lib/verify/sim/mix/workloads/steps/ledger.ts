@@ -253,7 +253,7 @@ export class StepLedger {
     const [part, calledAtMs] = [job.plan.parts[at], job.calledAtMs.get(at)!];
     const earliestMs = this.earliestTimeoutOf(job, at);
     const early = () => `has left wait ${at} after ${Math.round(nowMs - calledAtMs)} ms`;
-    this.require(job, nowMs >= earliestMs, "A wait does not end early", early);
+    this.require(job, this.mayHaveEnded(job, at), "A wait does not end early", early);
     const missed = this.signalsTo(job, part.kind === "signal" ? part.signals : []).find((call) =>
       call.value === true && call.details!.job === job.name && call.endMs < earliestMs &&
       !this.consumers.has(call.details!.nonce as number)
@@ -315,7 +315,15 @@ export class StepLedger {
   private mayHaveTimedOut({ parent, plan }: JobLife): boolean {
     const at = parent!.plan.parts
       .findIndex((part) => part.kind === "children" && part.children.includes(plan));
-    return this.world.nowMs >= this.earliestTimeoutOf(parent!, at);
+    return this.mayHaveEnded(parent!, at);
+  }
+
+  /** Returns whether a wait may have timed out by now. */
+  private mayHaveEnded(job: JobLife, at: number): boolean {
+    const { judge, nowMs } = this.world;
+    if (nowMs < this.earliestTimeoutOf(job, at)) return false;
+    return nowMs >= job.calledAtMs.get(at)! + timeoutOf(job.plan.parts[at])! ||
+      this.signalsTo(job, [WAKE_SIGNAL]).length > 0 || judge.accepts("clock_tolerance");
   }
 
   /** Returns whether a job without retries may have lost its only attempt to a fault. */

@@ -109,7 +109,8 @@ export const SITUATIONS = {
       // Between partitions, the timestamps of two machines decide which job is the newest.
       const hasWrongClock =
         world.history.periodsBetween(["clock", "lasting"], 0, Infinity).length > 0;
-      if (byId === undefined || !await get(child.address!)) return true;
+      const isUnread = byId === undefined || !await get(child.address!);
+      if (world.judge.accepts(isUnread && "failed_read")) return true;
       const evidence = () => `is unfinished, but its id has named ${byId?.address ?? "no job"}`;
       ledger.require(
         child,
@@ -180,7 +181,9 @@ async function checkHeldChildren(running: RunningSteps, queue: string): Promise<
     .some(({ kind, subject, fromMs }) =>
       kind !== "stop_program" || (subject === queue && fromMs > startMs)
     );
-  if (parent === null || timeline === null || isDisturbed) return;
+  if (parent === null) return;
+  if (timeline === null) return world.judge.excuse("failed_read");
+  if (isDisturbed) return world.judge.excuse("fault_nearby");
   const own = new Set(timeline.steps[0]?.children.map(({ address }) => address));
   for (const [partition, offsets] of promotedOffsets(world.deployment, queue)) {
     const count = offsets.filter((offset) => own.has(`${queue}/${partition}/${offset}`)).length;

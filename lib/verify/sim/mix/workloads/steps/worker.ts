@@ -136,7 +136,8 @@ export class WorkflowWorker {
     const timeline = await handle.timeline().catch(
       ignoreBecause("faults make requests fail", null),
     );
-    const stored = timeline?.steps.find((step) => step.name === name)?.value ?? saved;
+    if (timeline === null) return this.world.judge.excuse("failed_read");
+    const stored = timeline.steps.find((step) => step.name === name)?.value ?? saved;
     const evidence = () => `has saved the value ${saved} of cursor ${name}, but shows ${stored}`;
     this.ledger.require(life, Number(stored) >= saved, "A cursor never goes back", evidence);
   }

@@ -99,7 +99,10 @@ export class StoreJudge {
       } else {
         const isExplained = before !== undefined &&
           (change.type === "expire"
-            ? change.seenMs >= this.earliestExpiry(before, before.revision > list.value!.revision)
+            ? judge.tolerates(
+              this.earliestExpiry(before, before.revision > list.value!.revision) - change.seenMs,
+              DRIFT_MS,
+            )
             : this.mayBeDeleted(before, changes, change));
         const promise = change.type === "expire"
           ? "No key expires before its time to live has passed"
@@ -139,7 +142,7 @@ export class StoreJudge {
       renewals.some(({ call }) => one === write || call.startMs > one.call.effectUntilMs);
     const expiries = candidates.filter((one) => !isReplaced(one))
       .map(({ call, ttlMs = Infinity }) => call.startMs + ttlMs);
-    return Math.min(...expiries) - DRIFT_MS;
+    return Math.min(...expiries);
   }
 
   /**

@@ -111,7 +111,7 @@ class Store implements RunningWorkload {
     const isRead = kind === "get" || kind === "list";
     const needs = [[isRead ? "consume" : "produce", `kv:${key}`]] as const;
     const call = await session.call<object | null>(
-      { kind: `${kind}_key`, subject: key, via, needs },
+      { kind: `${kind}_key`, isRead: kind === "get" || kind === "list", subject: key, via, needs },
       (call) => {
         operations.push({ kind, key, value, limit, ...options, call } as Operation);
         if (kind === "get") return access.get(key);
@@ -142,7 +142,10 @@ class Store implements RunningWorkload {
     for (let isForgotten = watches.length === 0;; await session.sleep(RETRY_DELAY_MS)) {
       if (isForgotten) {
         const list: Call<Page> = await session
-          .call({ kind: "list_key", subject: prefix }, () => access.list(prefix, 100));
+          .call(
+            { kind: "list_key", isRead: true, subject: prefix },
+            () => access.list(prefix, 100),
+          );
         if (list.value === undefined) continue;
         watches.push({ prefix, list, changes: [], revision: list.value.revision, completeMs: 0 });
         isForgotten = false;

@@ -192,7 +192,7 @@ class Tenants implements RunningWorkload {
   async checkGroup(group: string): Promise<Call> {
     const { operator, judge, operations } = this.world;
     const call = await operator.call(
-      { kind: "describe_group", subject: group },
+      { kind: "describe_group", isRead: true, subject: group },
       () => operator.client.jobs(group).describe(),
     );
     const { value } = call;

@@ -84,6 +84,7 @@ export class Traffic implements RunningWorkload {
     const { commitMs = 0 } = lastingFault;
     const period = { forMs: 20_000, maxWaitMs: Math.max(MAX_WAIT_MS, MAX_WAIT_COMMITS * commitMs) };
     if (commitMs > 0) return await this.requirePace("on slow disks", period, ADAPTATION_MS);
+    world.judge.excuse("slow_disk_detection");
     await world.sleep(ADAPTATION_MS);
     await this.requirePace("beside a slow disk", period, 0);
   }
@@ -143,6 +144,7 @@ export class Traffic implements RunningWorkload {
       const verdict = await this.observe(period);
       if (verdict === null) return;
       if (isLast) return world.judge.fail(`${verdict[0]} ${when}`, verdict[1]);
+      world.judge.excuse(this.probeAllowance().excuse);
     }
   }
 

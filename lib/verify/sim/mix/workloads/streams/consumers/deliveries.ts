@@ -68,9 +68,9 @@ export class Deliveries {
     for (const [place, sighting] of this.sightings) {
       const { startOffset = 0, values } = contents[sighting.partition] ?? {};
       const stored = values?.get(sighting.offset);
-      if (sighting.offset < startOffset || stored === sighting.body) continue;
+      if (stored === sighting.body) continue;
       this.world.judge.requireExcuse(
-        stored === undefined && this.isCompacted
+        sighting.offset < startOffset || (stored === undefined && this.isCompacted)
           ? "retention"
           : this.excuseForChange(sighting, stored === undefined),
         "Consumers receive only what the log keeps",

@@ -115,17 +115,24 @@ export class Consumers implements RunningWorkload {
     const session = world.session(user);
     const { client } = session;
     const needs = [["consume", topic]] as const;
-    return session.call({ kind: "read", subject: topic, via: "library", needs }, async () => {
-      const partition = number % (await client.topic(topic)).partitions.length;
-      const start = await client.offset(topic, partition, "earliest");
-      const end = await client.offset(topic, partition, "latest");
-      const from = start + Math.max(0, Math.floor(place * (end - start)));
-      const reader = client.reader(topic, partition, { from, maxBytes: 2_000, patienceMs: 3_000 });
-      for (let reads = 0; reader.offset < end && reads < MAX_READS; reads += 1) {
-        const { records } = await reader.next();
-        for (const record of records) deliveries.record("reader", partition, record);
-      }
-    });
+    return session.call(
+      { kind: "read", isRead: true, subject: topic, via: "library", needs },
+      async () => {
+        const partition = number % (await client.topic(topic)).partitions.length;
+        const start = await client.offset(topic, partition, "earliest");
+        const end = await client.offset(topic, partition, "latest");
+        const from = start + Math.max(0, Math.floor(place * (end - start)));
+        const reader = client.reader(topic, partition, {
+          from,
+          maxBytes: 2_000,
+          patienceMs: 3_000,
+        });
+        for (let reads = 0; reader.offset < end && reads < MAX_READS; reads += 1) {
+          const { records } = await reader.next();
+          for (const record of records) deliveries.record("reader", partition, record);
+        }
+      },
+    );
   }
 
   /** Resets a group, or deletes it if `to` is null. Its members first stop for `stopMs`, if any. */

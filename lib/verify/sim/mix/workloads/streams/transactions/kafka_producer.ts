@@ -191,7 +191,9 @@ export class KafkaTransactionalProducer {
     await session.addressOf(groupCoordinator);
     if ((await Promise.all(offsets.map(send))).includes(false)) return false;
     // Retries after other errors change the order in Kafka too.
-    return offsets.length === 1 || this.ledger.isUndisturbed || await send(offsets.at(-1)!);
+    if (offsets.length === 1 || this.ledger.isUndisturbed) return true;
+    this.context.world.judge.excuse("reordered_offsets");
+    return await send(offsets.at(-1)!);
   }
 
   /**
@@ -204,7 +206,11 @@ export class KafkaTransactionalProducer {
     await this.callOnce("AddPartitionsToTxn", this.addPartitionRequest(partition));
     if (disconnects) await this.disconnect();
     const isAborted = await this.end(false);
-    this.ledger.requireWhileUndisturbed(isAborted, `the abort of ${this.transactionalId} is fatal`);
+    this.ledger.requireWhileUndisturbed(
+      isAborted,
+      "fatal_abort",
+      `the abort of ${this.transactionalId} is fatal`,
+    );
   }
 
   /** Makes one attempt to commit, and resolves with whether it is known to have succeeded. */
@@ -276,6 +282,7 @@ export class KafkaTransactionalProducer {
     const isRejected = code === kafkaError.notEnoughReplicas;
     ledger.requireWhileUndisturbed(
       !isRejected,
+      "rejected_batch",
       `a rejected batch would make an abort of ${id} hang`,
     );
   }
@@ -311,9 +318,7 @@ export class KafkaTransactionalProducer {
   /** Returns whether a request succeeded. After any final error, the producer needs a new epoch. */
   private check(code: number): boolean {
     this.needsEpoch ||= code !== kafkaError.none;
-    const mayHaveTimedOut =
-      this.context.world.nowMs - this.beganAtMs > this.transactionTimeoutMs / 2;
-    if (FENCED.includes(code) && !mayHaveTimedOut) this.checkFencing();
+    if (FENCED.includes(code)) this.checkFencing();
     return code === kafkaError.none;
   }
 
@@ -332,8 +337,9 @@ export class KafkaTransactionalProducer {
   /** A delayed copy of the InitProducerId that follows each abort must not fence librdkafka 2. */
   private checkFencing(): void {
     const { isLibrdkafka2, mayFenceItself, context: { world } } = this;
-    if (isLibrdkafka2 && mayFenceItself) world.judge.excuse("fenced_producer");
-    const isExpected = !isLibrdkafka2 || mayFenceItself;
+    const mayHaveTimedOut = world.nowMs - this.beganAtMs > this.transactionTimeoutMs / 2;
+    const isExpected = world.judge.accepts(mayHaveTimedOut && "slow_transaction") ||
+      world.judge.accepts((!isLibrdkafka2 || mayFenceItself) && "fenced_producer");
     this.require(isExpected, "No producer is fenced without a cause", "is fenced");
   }
 

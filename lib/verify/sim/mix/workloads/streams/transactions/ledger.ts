@@ -145,9 +145,10 @@ export class TransactionLedger {
   }
 
   /** Checks a property that Kafka, too, has only while the cluster and the network are healthy. */
-  requireWhileUndisturbed(holds: boolean, evidence: string): void {
+  requireWhileUndisturbed(holds: boolean, excuse: ExcuseName, evidence: string): void {
+    if (holds) return;
     const promise = "A healthy cluster gives a Kafka producer no harmful response";
-    this.world.judge.require(holds || !this.isUndisturbed, promise, () => evidence);
+    this.world.judge.requireExcuse(this.isUndisturbed ? null : excuse, promise, () => evidence);
   }
 
   /** Checks a property that rests on what the servers remember of a producer since `sinceMs`. */
@@ -166,7 +167,10 @@ export class TransactionLedger {
     for (const transaction of this.transactions) {
       const { sending, messages, sinceMs } = transaction;
       if (committed.includes(transaction)) sending.outcome = "done";
-      else if (!mayBeCommitted(transaction) && !this.mayBeUndone(transaction)) {
+      else if (
+        !mayBeCommitted(transaction) &&
+        !this.world.judge.accepts(this.mayBeUndone(transaction) && "partial_transaction")
+      ) {
         sending.outcome = "refused";
       }
       // A participant may learn the outcome long after the program, and may lose it until then.
@@ -215,7 +219,7 @@ export class TransactionLedger {
       mayHide &&
       this.transactions.some(({ outcome, progress }) =>
         outcome === "unknown" && progress?.offsetKey === offsetKey && progress.offset === offset
-      );
+      ) && this.world.judge.accepts("traceless_transaction");
     const ends = new Map([...this.offsets.keys()].map((offsetKey) => [offsetKey, 0]));
     for (const { offsetKey, from, offset } of committed.sort((a, b) => a.offset - b.offset)) {
       const end = ends.get(offsetKey) ?? 0;
