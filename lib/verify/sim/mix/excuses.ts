@@ -103,11 +103,6 @@ export const EXCUSES = {
     sentence: "SQS's `PurgeQueue` frees all ids of its topic.",
   },
   late_retry: { page: "http-api.md", sentence: "repeat it unchanged within a minute" },
-  late_duplicate: {
-    page: "jobs/queue-details.md",
-    sentence:
-      "**A duplicate can still be added** if the network delays its request beyond the retry",
-  },
   late_letter: {
     page: "reference/dead-letters.md",
     sentence: "**A letter can be stored twice**, with the same added headers, if a failure " +
@@ -215,18 +210,14 @@ export const EXCUSES = {
     page: "operations/after-a-restore.md",
     sentence: "Everything that was written after the backup is missing afterwards.",
   },
-  late_setting: {
-    page: "guarantees.md",
-    sentence: "A setting or a schedule that you have since changed can return.",
+  reused_id: {
+    page: "jobs/queue-details.md",
+    sentence: "**The newest job with an id** may be a [child]",
   },
-  late_drain: {
-    page: "guarantees.md",
-    sentence: "A drain can begin again after you have cancelled it.",
-  },
-  late_job_command: {
-    page: "guarantees.md",
-    sentence: "A call that selects jobs by an id or a filter can reach a job that was added " +
-      "later.",
+  late_copy: {
+    page: "operations/upgrade.md",
+    sentence:
+      "**Below level 8**, a request that is delayed beyond its retry can still take effect.",
   },
   refused_manager_change: {
     page: "guarantees.md",

@@ -128,7 +128,8 @@ function drawSetting(seed: number, random: Prng, selection: Selection): Setting 
   const budgeted = selection.workloads
     ? secured
     : { ...withBudgets(seed, secured, names), syncsDirectoriesInBackground: true };
-  return { seed, cluster: budgeted, users, frontEnds, topics, workloads, loadMs };
+  const headerShare = random.pick([0, 0.5, 0.5, 1]);
+  return { seed, cluster: budgeted, users, frontEnds, headerShare, topics, workloads, loadMs };
 }
 
 function drawWorkloads(random: Prng, level = Infinity): string[] {

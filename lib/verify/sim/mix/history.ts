@@ -48,6 +48,9 @@ export interface Call<Value = unknown> extends CallDescription {
   error?: TrilogError;
 }
 
+/** The time during which a call may take effect. */
+type Span = Pick<Call, "startMs" | "effectUntilMs">;
+
 /** The time during which a fault or a state of the cluster was active. */
 export interface Period {
   readonly kind: string;
@@ -84,6 +87,8 @@ export class History {
   readonly calls: Call[] = [];
   readonly periods: Period[] = [];
   readonly losses: Loss[] = [];
+  /** The calls from this time on were made at a feature level at which late copies change nothing. */
+  protectedFromMs = Infinity;
 
   /**
    * Returns the calls of some kinds that may have taken effect between two times. A subject of null
@@ -117,11 +122,21 @@ export class History {
   currentAmong(writes: readonly Call[], atMs: number, judge: Judge): Call[] {
     const done = writes.filter(({ outcome, endMs }) => outcome === "done" && endMs < atMs);
     const replacedMs = Math.max(...done.map(({ startMs }) => startMs));
-    // A request that the library has repeated may still be on its way while a fault lasts.
     return writes.filter(({ startMs, effectUntilMs }) =>
       effectUntilMs >= replacedMs ||
-      judge.accepts(this.periodsBetween(null, startMs, effectUntilMs).length > 0 && "late_setting")
+      judge.accepts(this.excuseForLateCopy({ startMs, effectUntilMs }))
     );
+  }
+
+  /** Returns the reason why a request of a call may take effect after the call has been answered. */
+  excuseForLateCopy({ startMs, effectUntilMs }: Span): ExcuseName | null {
+    if (startMs >= this.protectedFromMs) return null;
+    return this.periodsBetween(null, startMs, effectUntilMs).length > 0 ? "late_copy" : null;
+  }
+
+  /** Returns the reason why a request of a call may be stored again when its id has been forgotten. */
+  excuseForOldCopy(call: Span): ExcuseName | null {
+    return this.mayBeHeldThroughSleep(call) ? this.excuseForLateCopy(call) : null;
   }
 
   /** Returns the first matching loss that had not ended at `sinceMs`. DeleteRecords undoes no state. */
@@ -144,7 +159,7 @@ export class History {
    */
   excuseForForgottenId(
     topic: string,
-    { startMs, effectUntilMs }: Pick<Call, "startMs" | "effectUntilMs">,
+    { startMs, effectUntilMs }: Span,
     toMs = Infinity,
   ): ExcuseName | null {
     // A client or a server may learn of an added partition long after the operator.
@@ -188,13 +203,13 @@ export class History {
   }
 
   /** Returns the last time at which a delayed request of a call may have arrived. */
-  lastArrivalMs({ startMs, effectUntilMs }: Pick<Call, "startMs" | "effectUntilMs">): number {
+  lastArrivalMs({ startMs, effectUntilMs }: Span): number {
     const holds = this.periodsBetween(["hold"], startMs, effectUntilMs);
     return Math.max(effectUntilMs, ...holds.map(({ toMs }) => toMs));
   }
 
   /** Returns whether a request of a call may have arrived only after a sleep or a long pause. */
-  mayBeHeldThroughSleep(call: Pick<Call, "startMs" | "effectUntilMs">): boolean {
+  mayBeHeldThroughSleep(call: Span): boolean {
     return this.periodsBetween(["sleep", "pause"], call.startMs, this.lastArrivalMs(call))
       .some(({ kind, fromMs, toMs }) => kind === "sleep" || toMs - fromMs > limits.requestMemoryMs);
   }

@@ -141,12 +141,17 @@ export class MessageLedger {
 
   /** Returns the last time at which a request may have stored a message. */
   storedByMs({ isDuplicate, call }: Message): number {
-    // A partition recognises the delayed copy of a request only if it has stored its message.
-    return isDuplicate ? this.world.history.lastArrivalMs(call) : call.effectUntilMs;
+    const { history, judge } = this.world;
+    const arrivalMs = history.lastArrivalMs(call);
+    // Below level 8, a partition recognises a copy only if it has stored its message.
+    const mayBeLate = isDuplicate && arrivalMs > call.effectUntilMs;
+    return judge.accepts(mayBeLate && history.excuseForLateCopy(call))
+      ? arrivalMs
+      : call.effectUntilMs;
   }
 
   private excuseForLateDuplicate(message: Message): ExcuseName | null {
-    return this.storedByMs(message) > message.call.effectUntilMs ? "late_duplicate" : null;
+    return this.storedByMs(message) > message.call.effectUntilMs ? "late_copy" : null;
   }
 
   /** Returns the reason why a topic may lack messages that servers have sent to it since a time. */

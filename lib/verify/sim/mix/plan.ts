@@ -59,6 +59,11 @@ export interface Plan {
   /** The users. If there are any, the first is the administrator. */
   readonly users: readonly UserPlan[];
   readonly frontEnds: readonly FrontEnd[];
+  /**
+   * The share of the client machines that send the headers of the Python library over HTTP. The
+   * others send none, like curl. The default is 0.
+   */
+  readonly headerShare?: number;
   readonly topics: readonly TopicPlan[];
   /** Each workload occurs at most once. */
   readonly workloads: readonly WorkloadPlan[];

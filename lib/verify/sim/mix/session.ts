@@ -26,6 +26,8 @@ export interface SessionContext {
   readonly judge: Judge;
   /** The servers to which a load balancer sends nothing, because they fail its health checks. */
   readonly unhealthyServers: readonly string[];
+  sendsHeaders(name: string): boolean;
+  observeLevel(): void;
 }
 
 /** A user and its password, or the cluster's token. A session without either does not log in. */
@@ -40,6 +42,11 @@ export interface HttpOptions {
   readonly address?: string;
   readonly timeoutMs?: number;
   readonly headers?: Readonly<Record<string, string>>;
+  /**
+   * The id that all attempts of a change share, or null to send no headers. By default the plan
+   * decides whether the session sends them.
+   */
+  readonly requestId?: string | null;
 }
 
 /** The failure that the HTTP API has reported, with all fields of its body. */
@@ -47,7 +54,7 @@ export class HttpFailure extends TrilogError {
   constructor(readonly status: number, readonly fields: Readonly<Record<string, unknown>>) {
     super(isErrorCode(fields.code) ? fields.code : "internal", String(fields.message), {
       answered: true,
-      retryable: status === 503,
+      retryable: status === 503 || fields.code === "request_expired",
     });
   }
 }
@@ -55,6 +62,9 @@ export class HttpFailure extends TrilogError {
 export class Session extends ClientProcess {
   readonly user: string;
   private readonly running = new Set<Call>();
+  private readonly sentRequestIds = new Set<string>();
+  /** The difference from this machine's clock to the time in the last `request_expired`. */
+  private correctionMs = 0;
 
   constructor(
     private readonly context: SessionContext,
@@ -87,6 +97,10 @@ export class Session extends ClientProcess {
       .map(({ address }) => address);
   }
 
+  get sendsHeaders(): boolean {
+    return this.context.sendsHeaders(this.name);
+  }
+
   isRunning(call: Call): boolean {
     return this.process.alive && this.running.has(call);
   }
@@ -105,6 +119,7 @@ export class Session extends ClientProcess {
     perform: (call: Call<unknown>) => Promise<Value>,
   ): Promise<Call<Value>> {
     const { history, judge, deployment: { scheduler } } = this.context;
+    this.context.observeLevel();
     const call: Call<Value> = {
       ...description,
       user: this.user,
@@ -182,10 +197,38 @@ export class Session extends ClientProcess {
     options: HttpOptions = {},
   ): Promise<Fields> {
     const body = fields === undefined ? "" : JSON.stringify(fields);
-    const headers = { ...this.authorization, ...options.headers };
-    const { status, text } = await this.rawHttp(route, body, { ...options, headers });
-    if (status >= 400) throw new HttpFailure(status, JSON.parse(text));
-    return JSON.parse(text || "{}");
+    const { requestId = this.requestIdFor(route, fields) } = options;
+    for (let isCorrected = false;; isCorrected = true) {
+      const headers = {
+        ...this.authorization,
+        ...this.attemptHeaders(requestId),
+        ...options.headers,
+      };
+      const { status, text } = await this.rawHttp(route, body, { ...options, headers });
+      if (status < 400) return JSON.parse(text || "{}");
+      const failure = new HttpFailure(status, JSON.parse(text));
+      const { time_ms: timeMs } = failure.fields;
+      if (typeof timeMs !== "number" || isCorrected) throw failure;
+      this.correctionMs = timeMs - this.clock.wallMs();
+    }
+  }
+
+  private requestIdFor(route: string, fields: unknown): string | null {
+    if (!this.sendsHeaders || route.startsWith("GET ")) return null;
+    return (fields as { request_id?: string } | undefined)?.request_id ??
+      this.client.newRequestId();
+  }
+
+  /** Returns the headers that `_requests.py` of the Python library gives the next attempt. */
+  private attemptHeaders(requestId: string | null): Record<string, string> {
+    if (requestId === null) return {};
+    const isFirst = !this.sentRequestIds.has(requestId);
+    this.sentRequestIds.add(requestId);
+    return {
+      "trilog-request-id": requestId,
+      "trilog-sent-at": `${Math.round(this.clock.wallMs() + this.correctionMs)}`,
+      ...isFirst && { "trilog-retry": "false" },
+    };
   }
 
   /**

@@ -1,6 +1,6 @@
 /** This module defines what the workloads and actions of one run of the mix share. */
 
-import { levelOf } from "../../../base/levels.ts";
+import { LATE_COPIES_LEVEL, levelOf } from "../../../base/levels.ts";
 import { Prng } from "../../../base/prng.ts";
 import { Counts } from "../counts.ts";
 import { Deployment } from "../deployment/deployment.ts";
@@ -15,7 +15,7 @@ import { type Call, History, type Period } from "./history.ts";
 import { Judge } from "./judge.ts";
 import { KeyWatch } from "./keys/watch.ts";
 import { MessageLedger } from "./messages.ts";
-import type { Plan } from "./plan.ts";
+import { firstLevelOf, type Plan } from "./plan.ts";
 import { Program, type ProgramDefinition, type ProgramRole } from "./programs.ts";
 import { type Login, Session } from "./session.ts";
 import { Users } from "./users.ts";
@@ -69,6 +69,7 @@ export class MixWorld {
   /** The processes that may still be alive. */
   private sessions: Session[] = [];
   private readonly sharedSessions = new Map<string, Session>();
+  private readonly headerChoices = new Map<string, boolean>();
   private readonly generators = new Counts();
   private readonly healers: (() => void)[] = [];
   private isApplicationStopped = false;
@@ -82,6 +83,7 @@ export class MixWorld {
     this.clocks = new Clocks(this.deployment);
     this.injector = new Injector(this.deployment, () => this.clientNames());
     this.requests = new RequestWatch(this.deployment);
+    if (firstLevelOf(plan.cluster) >= LATE_COPIES_LEVEL) this.history.protectedFromMs = 0;
   }
 
   get nowMs(): number {
@@ -132,6 +134,21 @@ export class MixWorld {
     const hash = new TraceHash();
     hash.text(`${this.plan.seed} ${name} ${this.generators.get(name)}`);
     return new Prng(parseInt(hash.digest().slice(0, 12), 16));
+  }
+
+  /** Returns whether the HTTP client of a machine identifies its attempts. */
+  sendsHeaders(name: string): boolean {
+    const draw = () => this.newRandom(`headers of ${name}`).chance(this.plan.headerShare ?? 0);
+    return this.headerChoices.getOrInsertComputed(name, draw);
+  }
+
+  /** Records the end of an upgrade. Each Raft group raises its own level, after the managers. */
+  observeLevel(): void {
+    const { history } = this;
+    if (history.protectedFromMs < Infinity || this.level < LATE_COPIES_LEVEL) return;
+    const isRaised = (machine: Machine) =>
+      machine.running && machine.replicas().every(({ level }) => level >= LATE_COPIES_LEVEL);
+    if (this.members.every(isRaised)) history.protectedFromMs = this.nowMs;
   }
 
   /** Returns the long-lived session with this name, and starts it if it is not running. */

@@ -102,6 +102,20 @@ export function cancelDraining(world: MixWorld, broker: string): Promise<void> {
   return insist(world, () => setDraining(world, broker, false), "no_such_broker");
 }
 
+/** Checks that no broker is drained against the last acknowledged command, on a healthy cluster. */
+export function judgeDrains({ deployment, history, judge, nowMs }: MixWorld): void {
+  const { metadata } = deployment;
+  if (metadata === null) return judge.fail("The final state can be read", "no manager runs");
+  for (const name of metadata.draining.values().map((id) => deployment.nameOf(id))) {
+    const commands = history.possibleCalls(["drain", "undrain"], name);
+    judge.require(
+      history.currentAmong(commands, nowMs, judge).some(({ kind }) => kind === "drain"),
+      "The last acknowledged change stays",
+      () => `${name} is drained after ${commands.map(({ kind }) => kind).join(", ")}`,
+    );
+  }
+}
+
 const hasSeveralBrokers = ({ cluster }: Setting) => cluster.brokers > 1;
 
 const move = sharedAction({

@@ -12,6 +12,7 @@ import { drawDuration } from "../faults/machines.ts";
 import {
   cancelDraining,
   choosePartition,
+  judgeDrains,
   movePartition,
   setDraining,
   setReplicaCount,
@@ -90,11 +91,10 @@ class Room implements RunningWorkload {
   async crowd({ percent, cause, number }: Crowding): Promise<string | false> {
     const { world } = this;
     if (!await awaitIntactCluster(world)) return false;
-    // A delayed drain can take effect after its cancellation, and would make a further one illegal.
-    const { metadata } = world.deployment;
-    if (metadata === null || world.judge.accepts(metadata.draining.size > 0 && "late_drain")) {
-      return false;
-    }
+    judgeDrains(world);
+    // A drain with an unknown outcome may have stayed, and would make a further one illegal.
+    const isDraining = world.deployment.metadata?.draining.size !== 0;
+    if (world.judge.accepts(isDraining && "omitted_final_fault")) return false;
     world.updateClients();
     const brokers = world.memberBrokers;
     const leaving = cause === "raise" ? null : brokers[number % brokers.length];

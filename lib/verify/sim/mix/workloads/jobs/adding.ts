@@ -16,6 +16,7 @@ import { kafkaClientOf, queueOf, requireSuccess } from "./front_ends.ts";
 import { TOLERANCE_MS } from "./judge.ts";
 import type { Job, JobLedger } from "./ledger.ts";
 import { HOUR_MS, type JobPlan, type Via } from "./settings.ts";
+import { limits } from "../../../../../base/limits.ts";
 
 const APPENDS: readonly string[] = ["broker.produce", "broker.append_unique"];
 /** Each loss takes its share of a fault's time, because a thousand retries show no more than these. */
@@ -36,6 +37,8 @@ type ItemResult = Partial<Enqueued> & { readonly code?: string };
 
 export class JobAdder {
   private readonly additions: Addition[] = [];
+  /** The messages that an HTTP client has repeated without a send time, or too late. */
+  private readonly exposedRetries = new Set<Message>();
 
   constructor(private readonly ledger: JobLedger, private readonly session: () => Session) {}
 
@@ -159,7 +162,10 @@ export class JobAdder {
   }
 
   private excuseForRepetition(message: Message): ExcuseName | null {
-    if (this.ledger.world.history.mayBeHeldThroughSleep(message.call)) return "late_retry";
+    const { history } = this.ledger.world;
+    const isLate = this.exposedRetries.has(message) && history.mayBeHeldThroughSleep(message.call);
+    const excuse = isLate ? "late_retry" : history.excuseForOldCopy(message.call);
+    if (excuse !== null) return excuse;
     const faults = this.ledger.faultsBetween(message.call.startMs, message.call.effectUntilMs);
     return faults.length === 0 ? null : this.excuseForForgottenId(message, message);
   }
@@ -260,6 +266,7 @@ export class JobAdder {
           this.record(additions[at], result as Enqueued);
         } else if (isCertain(result.code) && !isRepeated) additions[at].outcome = "refused";
       }
+      if (isRepeated) this.recordRetry(session, additions);
       const response = isRepeated
         ? await send().catch(ignoreBecause("the outcome stays unknown", null))
         : null;
@@ -274,6 +281,13 @@ export class JobAdder {
         else this.ledger.jobOf(addition.message.body, result.address!);
       }
       throw thrown;
+    }
+  }
+
+  private recordRetry({ sendsHeaders }: Session, additions: readonly Addition[]): void {
+    for (const { message } of additions) {
+      const isLate = this.ledger.world.nowMs - message.call.startMs > limits.minRequestMemoryMs;
+      if (isLate || !sendsHeaders) this.exposedRetries.add(message);
     }
   }
 

@@ -284,7 +284,8 @@ export class JobLedger {
     }).filter(({ call: { startMs, effectUntilMs } }) =>
       effectUntilMs >= message.call.startMs ||
       this.world.judge.accepts(
-        this.faultsBetween(startMs, effectUntilMs).length > 0 && "late_job_command",
+        this.faultsBetween(startMs, effectUntilMs).length > 0 &&
+          this.world.history.excuseForLateCopy({ startMs, effectUntilMs }),
       )
     );
   }

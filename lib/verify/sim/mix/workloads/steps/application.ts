@@ -146,11 +146,11 @@ export class Application {
     const successor = isById ? job.successor : null;
     if (error instanceof JobFailedError) {
       const failed = successor !== null && error.address !== job.address ? successor : job;
-      if (failed !== job) this.world.judge.excuse("late_job_command");
+      if (failed !== job) this.world.judge.excuse("reused_id");
       ledger.recordFailure(failed, error.state, error.lastError?.message ?? null);
     } else if (value?.job === job.name) ledger.recordResult(job, value);
     else if (successor !== null && value?.job === successor.name) {
-      this.world.judge.excuse("late_job_command");
+      this.world.judge.excuse("reused_id");
       ledger.recordResult(successor, value);
     } else if (value !== undefined) {
       const namedAtMs = isPinned ? job.workflow.call.endMs : call.startMs;

@@ -119,7 +119,7 @@ export class StepLedger {
 
   /** Returns the reason why jobs of a workflow may have vanished, gone back or doubled, or null. */
   excuseOf({ workflow: { call, queues, seenAtMs, isAddedTwice } }: JobLife): ExcuseName | null {
-    if (isAddedTwice) return "late_retry";
+    if (isAddedTwice) return "late_copy";
     const { history, messages } = this.world;
     // A backup is consistent, so a restore undoes only what was learned after it had begun.
     const isUndone = (loss: Loss) =>
@@ -140,9 +140,9 @@ export class StepLedger {
     return this.world.history.calls.filter(({ subject, details = {}, ...call }) =>
       call.kind === kind && subject === plan.queue && call.effectUntilMs >= workflow.call.startMs &&
       (details.filter !== undefined || details.job === name || details.address === address ||
-        // A delayed call by id finds the child that has taken that id.
+        // An id names its newest job, which may be the child that has taken it.
         (details.address === undefined && details.job === (plan.id ?? name) &&
-          this.world.judge.accepts("late_job_command")))
+          this.world.judge.accepts("reused_id")))
     );
   }
 
@@ -201,7 +201,8 @@ export class StepLedger {
     const job = this.jobs.get(name)!;
     const isFirst = (job.address ??= address) === address;
     if (!isFirst && job.parent === null) {
-      job.workflow.isAddedTwice ||= this.world.history.mayBeHeldThroughSleep(job.workflow.call);
+      const { history, judge } = this.world;
+      job.workflow.isAddedTwice ||= judge.accepts(history.excuseForOldCopy(job.workflow.call));
     }
     this.require(job, isFirst, "A job is created once", () => `also exists at ${address}`);
     job.address = address;

@@ -72,12 +72,19 @@ export class HttpSender {
     const { world, topic } = this;
     for (const [call, messages] of this.repeated) {
       const untilMs = call.endMs + SAFE_SLEEP_MS;
-      const isLate = sleptBetween(world, call.startMs, untilMs) > SAFE_SLEEP_MS;
+      // A send time stops an old copy, so only a sleep between the attempts can make one late.
+      const expires = this.sendsHeaders && call.startMs >= world.history.protectedFromMs;
+      const isLate =
+        sleptBetween(world, call.startMs, expires ? call.endMs : untilMs) > SAFE_SLEEP_MS;
       const excuse = isLate
         ? "late_retry"
         : world.history.excuseForForgottenId(topic, call, untilMs);
       for (const message of messages) message.mayRepeat = excuse;
     }
+  }
+
+  private get sendsHeaders(): boolean {
+    return this.world.session(this.user).sendsHeaders;
   }
 
   private describe(kind: string) {
