@@ -400,6 +400,20 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     put: "false",
     breaks: "After a power loss on a full disk, no outcome of a job can be stored.",
   },
+  {
+    name: "woken-server-undoes-reversal",
+    file: "lib/base/requests/received_request.ts",
+    find: "this.stalls.hasStalledSince(this.heldAtMs) ? this.hold() : null",
+    put: "null",
+    breaks: "A server that wakes up executes the changes whose callers have gone.",
+  },
+  {
+    name: "delayed-copy-undoes-reversal",
+    file: "lib/queue/coordinator/outcomes/outcome_table.ts",
+    find: "return this.outcomes.get(key);",
+    put: "return undefined;",
+    breaks: "A coordinator executes the copy of a change that has since been reversed.",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

@@ -24,6 +24,7 @@ import { locks } from "./workloads/locks/mod.ts";
 import { relay } from "./workloads/relay/mod.ts";
 import { repairs } from "./workloads/repairs/mod.ts";
 import { replicas } from "./workloads/replicas.ts";
+import { reversals } from "./workloads/reversals/mod.ts";
 import { room } from "./workloads/room.ts";
 import { tenants } from "./workloads/tenants/mod.ts";
 import { schedules } from "./workloads/schedules/mod.ts";
@@ -59,6 +60,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   traffic,
   repairs,
   workflows,
+  reversals,
   growth,
   replicas,
   room,

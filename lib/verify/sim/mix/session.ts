@@ -47,6 +47,8 @@ export interface HttpOptions {
    * decides whether the session sends them.
    */
   readonly requestId?: string | null;
+  /** Is called when the connection has opened, just before the request is written. */
+  readonly onSend?: () => void;
 }
 
 /** The failure that the HTTP API has reported, with all fields of its body. */
@@ -238,7 +240,7 @@ export class Session extends ClientProcess {
   async rawHttp(
     route: string,
     body: string,
-    { address = this.random.pick(this.addresses), timeoutMs = HTTP_TIMEOUT_MS, headers }:
+    { address = this.random.pick(this.addresses), timeoutMs = HTTP_TIMEOUT_MS, headers, onSend }:
       HttpOptions = {},
   ): Promise<{ readonly status: number; readonly text: string }> {
     const deadlineMs = this.clock.monotonicMs() + timeoutMs;
@@ -252,6 +254,7 @@ export class Session extends ClientProcess {
     const connecting = this.sockets.connect(address);
     try {
       await inTime("unavailable", connecting);
+      onSend?.();
       const response = request({ connect: () => connecting }, address, route, body, headers);
       return await inTime("connection_closed", response);
     } finally {

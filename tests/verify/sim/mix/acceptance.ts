@@ -17,6 +17,7 @@ const PROGRESS = ["New work progresses", "All work ends"];
 const WITHHELD_JOBS = "withholds jobs only while a job with a record can run";
 const SIGNAL_HAS_ROOM = "A signal that ends a wait is never refused for lack of room";
 const NO_EFFECT = "A refused call has no effect";
+const CHANGE_STAYS = "The last acknowledged change stays";
 const STORED_ONCE = "A message is stored once";
 const ONLY_COMMITTED = "Readers receive only committed messages";
 const COUNTS = "No count exceeds the number of jobs that were sent";
@@ -348,6 +349,23 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
       "one_server",
       "one_workload",
     ],
+  },
+  {
+    mutant: "woken-server-undoes-reversal",
+    promises: [CHANGE_STAYS],
+    features: [
+      "reversals.topic",
+      "pause_receiver",
+      "three_servers",
+      "few_faults",
+      "steady",
+      "one_workload",
+    ],
+  },
+  {
+    mutant: "delayed-copy-undoes-reversal",
+    promises: [CHANGE_STAYS],
+    features: ["reversals.pause", "many.late_request", "one_server", "one_workload"],
   },
 ];
 

@@ -146,7 +146,33 @@ const lateRequest = sharedAction<Aim>({
   }),
 });
 
+/** The pause may begin before the request is read, or inside its handler. */
+const pauseReceiver = aimed(
+  "any",
+  "a server is suspended as it receives a request",
+  (request, duration) => `the server that receives ${request} is suspended for ${duration}`,
+  ({ socket: { peer } }, { forMs }, world) => {
+    const afterMs = world.newRandom("pause").pick([0, 0, 0, 0.5, 2, 10]);
+    world.scheduler.after(afterMs, "pause of a receiver", () => {
+      const { process } = peer;
+      if (world.isHealed || !process.alive || process.paused) return;
+      process.pause();
+      world.disturbedMs = Math.min(world.disturbedMs, world.nowMs);
+      world.during("pause", process.name, forMs, () => process.resume());
+    });
+  },
+);
+
 export const HOLDS = {
+  pause_receiver: sharedAction<Aim>({
+    ...pauseReceiver,
+    // Overlapping pauses leave no majority that could serve the retry.
+    atMost: 2,
+    draw: (random, setting) => ({
+      ...drawAim(random, { ...setting, namedShare: 0.9 }, "any"),
+      forMs: random.between(2_000, 9_000),
+    }),
+  }),
   hold_delivery: holdDelivery,
   hold_request: aimed(
     "client",
