@@ -45,10 +45,13 @@ export const reversals: Workload<Settings, Reversals> = {
     const kinds = (Object.keys(SWITCHES) as SwitchKind[]).filter((kind) =>
       kind !== "drain" || mayDrain
     );
-    return { kinds: random.shuffled(kinds).slice(0, random.between(1, 3)) };
+    return {
+      kinds: random.shuffled(kinds).slice(0, random.between(1, 3)),
+      callers: random.chance(0.5) ? CALLERS : [random.pick(CALLERS)],
+    };
   },
   describe: ({ kinds }) => `operators reverse changes of these kinds: ${kinds.join(", ")}`,
-  traits: ({ kinds }) => kinds,
+  traits: ({ kinds, callers }) => [...kinds, ...callers.length === 1 ? [`only_${callers[0]}`] : []],
   start: (world, { settings }) => new Reversals(world, settings),
   actions: {
     reverse: actionsOf<Settings, Reversals>()({
@@ -56,13 +59,13 @@ export const reversals: Workload<Settings, Reversals> = {
       summary: "an operator makes a change, and reverses it",
       atLeast: () => 4,
       atMost: 24,
-      draw(random, _, { kinds }): Reversal {
+      draw(random, _, { kinds, callers }): Reversal {
         const what = random.pick(kinds);
         return {
           what,
           number: random.below(12),
           isOn: what === "drain" || random.chance(0.5),
-          caller: random.pick(CALLERS),
+          caller: random.pick(callers),
           timeoutMs: random.pick([1_500, 3_000]),
         };
       },

@@ -6,7 +6,7 @@ import type { Call } from "../../history.ts";
 import { RETRY_DELAY_MS } from "../../operator/commands.ts";
 import { cancelDraining, judgeDrains } from "../../operator/placement.ts";
 import { createTopic } from "../../operator/topics.ts";
-import type { HttpOptions, Session } from "../../session.ts";
+import { HttpFailure, type HttpOptions, type Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { namesOf, type Switch, SWITCHES, type SwitchKind, TOPIC } from "./switches.ts";
@@ -19,6 +19,7 @@ export const CALLERS = ["library", "python", "curl"] as const;
 
 export interface Settings {
   readonly kinds: readonly SwitchKind[];
+  readonly callers: readonly Reversal["caller"][];
 }
 
 export interface Reversal {
@@ -41,6 +42,8 @@ export class Reversals implements RunningWorkload {
   /** Each switch has one operator at a time, so that its changes have a known order. */
   private readonly owners = new Map<string, Session>();
   private readonly curlAttempts: SentAttempt[] = [];
+  /** HTTP callers avoid the server that has last been silent, so that they finish before it wakes. */
+  private silentAddress = "";
 
   constructor(private readonly world: MixWorld, private readonly settings: Settings) {}
 
@@ -121,7 +124,7 @@ export class Reversals implements RunningWorkload {
     let mayHaveHappened = false;
     for (let left = HTTP_ATTEMPTS;; await operator.sleep(RETRY_DELAY_MS)) {
       try {
-        return await this.send(name, change, { requestId });
+        return await this.send(name, change, { requestId, address: this.nextAddress() });
       } catch (thrown) {
         const { code, message, outcomeUnknown, retryable } = toTrilogError(thrown);
         if (code === "internal") throw thrown;
@@ -133,21 +136,28 @@ export class Reversals implements RunningWorkload {
   }
 
   private sendLikeCurl(name: string, change: Reversal, call: Call): Promise<void> {
-    const { world, world: { operator } } = this;
-    const address = operator.random.pick(operator.addresses);
+    const { world } = this;
+    const address = this.nextAddress();
     const server = world.deployment.brokers.find((one) => one.address === address)!.name;
     const onSend = () => void this.curlAttempts.push({ call, server, sentMs: world.nowMs });
     return this.send(name, change, { requestId: null, address, onSend });
   }
 
+  private nextAddress(): string {
+    const { addresses, random } = this.world.operator;
+    const others = addresses.filter((address) => address !== this.silentAddress);
+    return random.pick(others.length > 0 ? others : addresses);
+  }
+
   private async send(
     name: string,
     { what, isOn, timeoutMs }: Reversal,
-    options: HttpOptions,
+    options: HttpOptions & { readonly address: string },
   ): Promise<void> {
     const { request, unchangedCodes = [] }: Switch = SWITCHES[what];
     const [route, fields] = request(name, isOn);
     await this.world.operator.http(route, fields, { ...options, timeoutMs }).catch((thrown) => {
+      if (!(thrown instanceof HttpFailure)) this.silentAddress = options.address;
       if (!unchangedCodes.includes(toTrilogError(thrown).code)) throw thrown;
     });
   }
