@@ -196,7 +196,7 @@ export class Reversals implements RunningWorkload {
     const changes = history.possibleCalls(["turn"], name);
     const last = changes.findLast(({ outcome }) => outcome === "done");
     const open = history.currentAmong(changes, read.startMs, judge);
-    const possible = [last?.details!.isOn ?? false, ...open.map(({ details }) => details!.isOn)];
+    const possible = [last?.details?.isOn ?? false, ...open.map(({ details }) => details!.isOn)];
     if (possible.includes(read.value)) return read;
     judge.requireExcuse(
       history.excuseForState([TOPIC, name]),
