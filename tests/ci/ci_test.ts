@@ -16,6 +16,7 @@ const TESTS = {
   "tests/queue/folder_test.ts": "read(`docs/jobs/${page}`);",
   "tests/queue/python_test.ts": importing("./helper.ts"),
   "tests/queue/course_test.ts": importing("../../lib/course/grader.ts"),
+  "tests/queue/program_test.ts": 'run("main.ts", "sim");',
   "tests/tidy/all_test.ts": "",
   "docs/jobs/shell.md": running("trilog topic list"),
   "docs/jobs/worker.md": running("python3 -m trilog worker"),
@@ -23,6 +24,7 @@ const TESTS = {
 };
 const FILES = {
   ...TESTS,
+  "main.ts": importing("./lib/course/grader.ts"),
   "tests/e2e/harness.ts": 'walk("docs/course");',
   "tests/queue/helper.ts": 'join(ROOT, "python/src");',
   "lib/course/grader.ts": "",
@@ -52,7 +54,7 @@ Deno.test("after an unrelated change, only the tests that use the file run again
   assertEquals(repeatedAfter("docs/jobs/shell.md"), ["page", "folder", "all", "shell"]);
   assertEquals(repeatedAfter("docs/new.md"), ["all"]);
   assertEquals(repeatedAfter("python/pyproject.toml"), ["python", "all", "worker"]);
-  assertEquals(repeatedAfter("docs/course/raft.go"), ["course", "all", "grading"]);
+  assertEquals(repeatedAfter("docs/course/raft.go"), ["course", "program", "all", "grading"]);
   assertEquals(repeatedAfter("tests/queue/plain_test.ts"), ["plain", "all"]);
 });
 

@@ -80,7 +80,13 @@ export class Inputs {
       ...[...modules].flatMap((path) => this.namesIn(path)),
       ...script.match(/(?<=\$REPOSITORY"?\/)[\w./-]*\w/g) ?? [],
     ];
-    return new Set([...modules, ...named.flatMap((path) => this.filesAt.get(path) ?? [])]);
+    // A test that starts the program from its source may load any command.
+    const runsProgram = named.some((path) => path === "main.ts" || path === "cmd");
+    return new Set([
+      ...modules,
+      ...runsProgram ? this.modulesFrom("main.ts", () => true) : [],
+      ...named.flatMap((path) => this.filesAt.get(path) ?? []),
+    ]);
   }
 
   private modulesFrom(root: string, follows: (path: string) => boolean): Set<string> {

@@ -13,7 +13,7 @@ import { buildStandIn } from "./build.ts";
  * the data of earlier releases uses nothing in which the forms differ.
  */
 const guarantees = allTestFiles()
-  .filter(({ kind, path }) => kind === "promises" && !/(demo|stored)_test\.ts$/.test(path))
+  .filter(({ path }) => path.startsWith("tests/promises/") && !/(demo|stored)_test\.ts$/.test(path))
   .map(({ path }) => path);
 
 const tests = Deno.args.length > 0 ? Deno.args : guarantees;

@@ -34,6 +34,8 @@ Deno.test("both Python distributions have the version of the project", () => {
 skippedIf(ignore).test("the Python package passes pytest against real servers", async (harness) => {
   const packages = await installedWheel();
   assert(existsSync(join(packages, "trilog", "py.typed")));
+  // Pytest reads this page, and naming it here makes it an input of this file in CI.
+  assert(existsSync(join(ROOT, "docs/reference/metrics.md")));
   const env = {
     PYTHONPATH: packages,
     TRILOG_BINARY: harness.binary,

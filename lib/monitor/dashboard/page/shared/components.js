@@ -9,7 +9,7 @@ import { ago, DELETED, duration, formatInteger, formatTimestamp, hexOf } from ".
 const INITIAL_CHARACTERS = 20_000;
 
 /**
- * The badge style for each state of a server, partition or group. `../../explain/outage.ts` defines
+ * The badge style for each state of a server, partition or group. `explain/findings/outage.ts` defines
  * the server states `gone`, `silent`, `unheard` and `full`.
  */
 const BADGE_STYLES = {
