@@ -66,7 +66,7 @@ Deno.test("schedules: an unchanged one writes nothing, and invalid ones are refu
   assertEquals(await world.settle(schedules.delete("m")), false);
 });
 
-Deno.test("schedules: a deletion whose delayed attempt may still arrive has an unknown outcome", async () => {
+Deno.test("schedules: a deletion with a lost attempt has an unknown outcome, and spares a later schedule", async () => {
   const world = await World.start(2);
   await world.createTopic("reports");
   const { client } = world;
@@ -81,9 +81,9 @@ Deno.test("schedules: a deletion whose delayed attempt may still arrive has an u
   };
   assertMatch(await refusalOf(world, schedules.delete("n")), /^outcome_unknown/);
   assertEquals(await world.settle(schedules.delete("n")), false);
-  await world.settle(schedules.set("n", { cron: "0 3 * * *" }));
+  const later = await world.settle(schedules.set("n", { cron: "0 3 * * *" }));
   await world.settle(deliver());
-  assertEquals(await world.settle(schedules.list()), []);
+  assertEquals(await world.settle(schedules.list()), [later]);
 });
 
 Deno.test("schedules: a recreated topic gets neither the schedules nor the ticks of the old one", async () => {
