@@ -69,11 +69,13 @@ Deno.test("store: writes take effect once, and watches and locks last, when lead
   const watch = client.kv.watch("n", { after: lock.token });
   let revision = 0;
   for (let round = 0; round < 6; round += 1) {
+    // The leadership may just be returning to the server that has restarted.
+    await cluster.until("the store has a leader", () => leaderOf(cluster) !== undefined);
+    const leader = leaderOf(cluster);
     const write = client.kv.set("n", String(round), { ifRevision: revision, fence: lock });
     const change = watch.next();
     // The leader dies at a later step of the write in each round.
     await cluster.run(round);
-    const leader = leaderOf(cluster);
     leader.stop("kill");
     ({ revision } = await cluster.settle(write));
     assertEquals(revision, lock.token + round + 1);

@@ -70,7 +70,7 @@ export class ChangeDeduplicator {
       const term = await this.termOf(partition);
       await received.admitChange();
       if (!partition.leadsIn(term)) throw new TrilogError("not_leader", DEPOSED);
-      const { revision } = partition.machine;
+      const { lastIndex } = partition.replica.raft;
       const stored = partition.machine.outcomes.find(key);
       if (stored !== undefined) received.stalls.counts.replayed += 1;
       const reply = stored === undefined
@@ -80,7 +80,7 @@ export class ChangeDeduplicator {
       // An answered first attempt has no copy, so its caller need not wait, even on a full disk.
       if (!isRetry) resolve(reply);
       // Programs repeat their settings at each start. If such an answer is lost, its retry may run.
-      if (!isRetry && partition.machine.revision === revision) return;
+      if (!isRetry && partition.replica.raft.lastIndex === lastIndex) return;
       await store(partition, term, { key, user, isRetry, outcome }, call);
       resolve(reply);
     }).catch(reject);
