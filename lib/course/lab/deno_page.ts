@@ -9,6 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { FAILURE_STYLE } from "../../verify/failure/style.ts";
 import { SHARED_FILES } from "../../monitor/web/files.ts";
 import type { PageParts } from "./page_html.ts";
+import { assert } from "../../base/assert.ts";
 
 /** The build replaces this placeholder with the parts of the page as JSON. */
 const EMBEDDED = "@LAB_PAGE@";
@@ -27,6 +28,9 @@ export async function bundlePage(): Promise<PageParts> {
   const main = new URL("page/main.ts", import.meta.url);
   const flags = ["--minify", "--platform", "browser"];
   const script = await bundle("bundle the lab's page", main, browserReplacements, flags);
+  // The bundler leaves such an import in place, and a browser would then show an empty page.
+  const [, builtIn] = /\b(?:from|import)"(node:[\w/]+)"/.exec(script) ?? [];
+  assert(builtIn === undefined, `the lab's page must not import ${builtIn}`);
   const readLocal = (name: string) => Deno.readTextFile(new URL(name, import.meta.url));
   const style = SHARED_FILES["/web/style.css"] + FAILURE_STYLE + await readLocal("page/style.css");
   return { script, style, licences: await readLocal("page/LICENCES") };

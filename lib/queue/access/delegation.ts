@@ -27,7 +27,8 @@ import {
 } from "../protocol/method.ts";
 import { FORWARDED } from "../../base/requests/effects.ts";
 import type { ReceivedRequest } from "../../base/requests/received_request.ts";
-import { derivedRequestId } from "../protocol/request_outcomes.ts";
+import { utf8, viewOf } from "../../base/encoding/bytes.ts";
+import { sha256 } from "../../base/encoding/sha256.ts";
 
 /** Sends requests to the managers. `Managers` in `lib/queue/client/connection/managers.ts` implements it. */
 export interface ManagerRequests {
@@ -93,6 +94,13 @@ export function delegated(
       return answer.decode(result, name);
     },
   };
+}
+
+/** Returns the id under which every gateway calls a method of the managers for its caller's request. */
+export function derivedRequestId(originId: string, method: string, request?: unknown): string {
+  // One route may change several topics, such as the two of a history.
+  const { name = "" } = (request ?? {}) as { readonly name?: string };
+  return `${originId}.${method}.${viewOf(sha256(utf8(name))).getBigUint64(0).toString(16)}`;
 }
 
 /**

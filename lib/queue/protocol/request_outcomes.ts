@@ -8,8 +8,6 @@ import { LATE_COPIES_LEVEL } from "../../base/levels.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { sha256 } from "../../base/encoding/sha256.ts";
-import { utf8, viewOf } from "../../base/encoding/bytes.ts";
 
 const later = { since: LATE_COPIES_LEVEL, act: "recognise a repeated request" };
 
@@ -56,14 +54,10 @@ export function routeIdOf(requestId: string): string {
   return requestId.slice(0, Math.max(0, requestId.indexOf("/")));
 }
 
-/** Returns the id under which every gateway calls a method of the managers for its caller's request. */
-export function derivedRequestId(originId: string, method: string, request?: unknown): string {
-  // One route may change several topics, such as the two of a history.
-  const { name = "" } = (request ?? {}) as { readonly name?: string };
-  return `${originId}.${method}.${viewOf(sha256(utf8(name))).getBigUint64(0).toString(16)}`;
-}
-
-/** State machines decide by this, so the form of such ids belongs to the feature level. */
+/**
+ * Recognises the ids that gateways derive (`access/delegation.ts`). State machines decide by this, so
+ * their form belongs to the feature level.
+ */
 export function isDerivedRequestId(requestId: string): boolean {
   return requestId.includes(".manager.");
 }

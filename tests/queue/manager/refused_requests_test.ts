@@ -14,8 +14,8 @@ import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { deleteGroup } from "../../../lib/queue/metadata/groups/group_removal.ts";
 import { StoredRefusals } from "../../../lib/queue/metadata/stored_refusals.ts";
 import { LATE_COPIES_LEVEL } from "../../../lib/base/levels.ts";
-import { derivedRequestId } from "../../../lib/queue/protocol/request_outcomes.ts";
 import { resultOrCode } from "../../support/refusals.ts";
+import { derivedRequestId } from "../../../lib/queue/access/delegation.ts";
 
 const { deleteGroupMethod, deleteTopicMethod } = protocol;
 
