@@ -23,7 +23,8 @@ jobs:
         # A part that is named runs completely, whatever has passed before.
         part:
           - basics
-          - manual
+          - manual-jobs
+          - manual-general
           - python
           - kafka
           - browsers

@@ -1,7 +1,5 @@
 /** This module divides the tests into the parts of CI, and lists what is unrelated to each part. */
 
-import { moduleOfTest } from "../runner/manual_pages.ts";
-
 /** Files that most tests do not depend on. */
 export interface Area {
   readonly paths: RegExp;
@@ -32,7 +30,7 @@ const OTHER_TESTS: Area = { paths: /^tests\/.*_test\.ts$/, isIndivisible: false 
 
 export interface Part {
   readonly name: string;
-  /** This is matched against the path of a test below `tests`. The first matching part gets it. */
+  /** A test belongs to the first part that matches its page, or its path below `tests`. */
   readonly tests: RegExp;
   /** A test still depends on those files of these areas that it imports or names. */
   readonly unrelated: readonly Area[];
@@ -44,7 +42,12 @@ function allBut(...related: readonly Area[]): Area[] {
 }
 
 export const PARTS: readonly Part[] = [
-  { name: "manual", tests: /^clients\/docs\//, unrelated: allBut() },
+  {
+    name: "manual-jobs",
+    tests: /^docs\/jobs\/|^clients\/docs\/(example|orders)_test/,
+    unrelated: allBut(),
+  },
+  { name: "manual-general", tests: /\.md$|^clients\/docs\//, unrelated: allBut() },
   { name: "python", tests: /^clients\/python\//, unrelated: allBut(PYTHON) },
   { name: "kafka", tests: /^clients\/kafka\//, unrelated: allBut() },
   { name: "browsers", tests: /^clients\/browsers\//, unrelated: allBut() },
@@ -80,7 +83,7 @@ const READS_EVERYTHING =
 const READS_ALL_CODE = /^tests\/mutants\/|\/(python_lint|time_kinds_slow)_test\.ts$/;
 
 export function partOf(test: string): Part {
-  return PARTS.find(({ tests }) => tests.test(moduleOfTest(test).slice("tests/".length)))!;
+  return PARTS.find(({ tests }) => tests.test(test.replace(/^tests\//, "")))!;
 }
 
 export function unrelatedTo(test: string): readonly Area[] {

@@ -26,7 +26,7 @@ import { readWorkingTree } from "./working_tree.ts";
 
 const CACHE = Deno.env.get("XDG_CACHE_HOME") || join(homedir(), ".cache");
 
-/** A name selects one part, and `core` selects all parts of the core. */
+/** A name selects one part, or all whose names begin with that word, such as `core`. */
 function partsNamed(name: string) {
   const parts = PARTS.filter((part) => `${part.name}-`.startsWith(`${name}-`));
   const known = PARTS.map((part) => part.name).join(", ");
