@@ -421,16 +421,20 @@ export class GroupMachine implements StateMachine {
       case "pass_rates":
         return this.keepRates(command, context);
       case "set_move_task":
-        if (levelOf(context) < SQS_LEVEL) return false;
-        if (this.sharePartitions.has(command.sharePartition)) {
-          this.moves.set(command.sharePartition, command.task);
-        }
-        return true;
+        return this.setMoveTask(command, context);
       case "hold_offsets":
         return catchRefusal(() => this.holdOffsets(command, context));
       default:
         return null;
     }
+  }
+
+  private setMoveTask(command: CommandOf<"set_move_task">, context: ApplyContext): boolean {
+    if (levelOf(context) < SQS_LEVEL) return false;
+    if (this.sharePartitions.has(command.sharePartition)) {
+      this.moves.set(command.sharePartition, command.task);
+    }
+    return true;
   }
 
   private keepRates({ groups }: CommandOf<"pass_rates">, context: ApplyContext): boolean {
