@@ -446,6 +446,12 @@ export function declareLevel7Tests(release: string): void {
 }
 
 export function declareStoredDataTests(release: string): void {
+  declareBasicDataTests(release);
+  declareLaterLevelTests(release);
+}
+
+/** Covers the features up to level 3. */
+export function declareBasicDataTests(release: string): void {
   for (const [end, how] of [["clean", "stopped"], ["hard", "killed"]]) {
     declareQueueTest(release, end, how);
     declareApplicationTest(release, end, how);
@@ -453,6 +459,9 @@ export function declareStoredDataTests(release: string): void {
   declareProgramTests(release);
   if (releasesFrom(LEVEL_2_RELEASE).includes(release)) declareLevel2Tests(release);
   if (releasesFrom(LEVEL_3_RELEASE).includes(release)) declareLevel3Tests(release);
+}
+
+export function declareLaterLevelTests(release: string): void {
   if (releasesFrom(LEVEL_4_RELEASE).includes(release)) declareLevel4Tests(release);
   if (releasesFrom(LEVEL_5_RELEASE).includes(release)) declareLevel5Tests(release);
   if (releasesFrom(LEVEL_6_RELEASE).includes(release)) declareLevel6Tests(release);
