@@ -9,6 +9,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { REAL } from "../../queue/broker/cluster.ts";
 import { KafkaWorld } from "../../queue/kafka/world.ts";
 import { raiseLevel } from "../../../lib/queue/broker/feature_level.ts";
+import { eventually } from "../../e2e/waiting.ts";
 
 const MESSAGES = 30;
 /** The broker forgets the producer whenever it has stored this many further messages. */
@@ -28,6 +29,15 @@ export async function checkRetries(level: number, produce: Produce): Promise<voi
   const { machine, replica } = partition;
   world.level = brokers.managers.level = level;
   await brokers.until("the broker has the level", () => broker.level === level);
+  // On a busy machine, opening the coordinator partitions outlasts the deadline of one request.
+  await eventually(
+    "the coordinators are ready",
+    () =>
+      broker.coordinatorLink.prepare().then(
+        () => true,
+        (error) => error.retryable ? false : Promise.reject(error),
+      ),
+  );
   await raiseLevel(partition, level, broker.coordinatorLink);
   assertEquals(replica.level, level);
 
