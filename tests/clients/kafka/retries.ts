@@ -30,14 +30,7 @@ export async function checkRetries(level: number, produce: Produce): Promise<voi
   world.level = brokers.managers.level = level;
   await brokers.until("the broker has the level", () => broker.level === level);
   // On a busy machine, opening the coordinator partitions outlasts the deadline of one request.
-  await eventually(
-    "the coordinators are ready",
-    () =>
-      broker.coordinatorLink.prepare().then(
-        () => true,
-        (error) => error.retryable ? false : Promise.reject(error),
-      ),
-  );
+  await eventually("the coordinators", () => broker.coordinatorLink.prepare().then(() => true));
   await raiseLevel(partition, level, broker.coordinatorLink);
   assertEquals(replica.level, level);
 
