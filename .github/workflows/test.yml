@@ -28,7 +28,8 @@ jobs:
           - python
           - kafka
           - browsers
-          - packaging
+          - packaging-forms
+          - packaging-files
           - course-and-applications
           - old-releases
           - cluster-life

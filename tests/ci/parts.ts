@@ -51,10 +51,10 @@ export const PARTS: readonly Part[] = [
   { name: "python", tests: /^clients\/python\//, unrelated: allBut(PYTHON) },
   { name: "kafka", tests: /^clients\/kafka\//, unrelated: allBut() },
   { name: "browsers", tests: /^clients\/browsers\//, unrelated: allBut() },
+  { name: "packaging-forms", tests: /^(stand_in|platforms\/wine)\/run/, unrelated: allBut(COURSE) },
   {
-    name: "packaging",
-    tests:
-      /^((clients|e2e)\/packaging\/|releases\/(compiled_form|release|shells|types)_test|(stand_in|platforms\/wine)\/run)/,
+    name: "packaging-files",
+    tests: /^((clients|e2e)\/packaging\/|releases\/(compiled_form|release|shells|types)_test)/,
     unrelated: allBut(COURSE),
   },
   {
