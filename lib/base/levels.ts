@@ -238,6 +238,9 @@ export const EIGHTH_LEVEL = 8;
 /** Requests may carry an id and a send time, and the outcomes of administrative changes are stored. */
 export const LATE_COPIES_LEVEL = EIGHTH_LEVEL;
 
+/** Brokers tell their clients which other brokers have gone silent. */
+export const SILENCE_REPORTS_LEVEL = EIGHTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 8;
 

@@ -36,7 +36,8 @@ class World {
       brokers: [brokerOf(1), brokerOf(2), brokerOf(3)],
       managers: [],
     });
-    const call = async (broker: string, _: string, params: Packable): Promise<Packable> => {
+    const call = async (broker: string, name: string, params: Packable): Promise<Packable> => {
+      if (name !== leadersMethod.name) return await never;
       const { groups } = leadersMethod.request.decode(params, "request");
       this.asked.push({ broker, groups: groups.length });
       await sleep(this.clock, this.queryMs + (this.unconnected.delete(broker) ? this.dialMs : 0));
@@ -44,8 +45,8 @@ class World {
         leaders: groups.map(({ raftGroupId }) => ({ raftGroupId, ...this.leader })),
       });
     };
-    const serverAt = (broker: string) => this.unconnected.has(broker) ? null : {};
-    this.watch = new LeaderWatch(this.clock, { call, serverAt }, this.routing);
+    const isConnected = (broker: string) => !this.unconnected.has(broker);
+    this.watch = new LeaderWatch(this.clock, { call, isConnected }, this.routing);
   }
 
   route(partition = 0): Route {

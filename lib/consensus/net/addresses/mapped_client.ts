@@ -69,6 +69,10 @@ export class MappedRpcClient extends RpcClient {
     return this.sendAfter(search, address, method, params, options);
   }
 
+  override isConnected(address: string): boolean {
+    return super.isConnected(this.routes.get(address) ?? address);
+  }
+
   protected override connected(dialled: string, { addresses }: RemoteIdentity): void {
     if (addresses === undefined) return;
     const { advertised } = addresses;
@@ -108,6 +112,7 @@ export class MappedRpcClient extends RpcClient {
     options: CallOptions,
   ): Promise<Packable> {
     const route = this.routes.get(address) ?? address;
+    this.dropIfStale(route);
     const isReady = route === address
       ? this.serverAt(route) !== null
       : this.leadsTo(route, address);

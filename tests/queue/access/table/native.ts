@@ -124,6 +124,7 @@ const clusterRows: readonly Row[] = [
   row("login", protocol.whoamiMethod, linearizable),
   row("login", protocol.metricsMethod, { asker: "a" }),
   row("login", protocol.leadersMethod, { groups: [] }),
+  row("login", protocol.silentServersMethod, { known: [], maxWaitMs: 0 }),
   row("login", protocol.readMethod("group.status", t.packed, t.packed), null),
   row(CLUSTER, raftViewMethod, async (user) => {
     await objects.entryWithText(user);
