@@ -144,7 +144,7 @@ Deno.test("a long poll causes no checks before it is overdue", async () => {
   clock.after = (...args) => (timers += 1, after(...args));
   void watch.watch(routing.route("t", 0), 10_000, never);
   await clock.run(10_000);
-  assertEquals(timers, 1);
+  assertEquals(timers, 2, "one timer chooses the witnesses, and one waits for the end");
 });
 
 Deno.test("a long poll that begins after the close leaves no timer", async () => {
