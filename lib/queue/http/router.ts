@@ -276,7 +276,7 @@ export class HttpRouter {
       const isAbandoned = () => [request, timeout, poll].some((source) => source?.signal.aborted);
       const received = this.receive(route, request, principal, isAbandoned);
       const held = route.effect.isAdministrative ? received.admitChange() : null;
-      if (held !== null) await held;
+      if (held !== null) await Promise.race([held, overdue]);
       const exchange = {
         headers: request.headers,
         principal,

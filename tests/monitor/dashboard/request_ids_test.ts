@@ -8,7 +8,7 @@ import { Access } from "../../../lib/queue/access/access.ts";
 import { groupProgress } from "../../../lib/queue/client/consumer/group_offsets.ts";
 import { describeGroupMethod } from "../../../lib/queue/protocol/mod.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
-import { stallInsideHandler } from "../../support/stalls.ts";
+import { stall, stallInsideHandler } from "../../support/stalls.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 Deno.test("the page keeps an id only for a prompt repetition after an unknown outcome", async () => {
@@ -89,4 +89,23 @@ Deno.test("each operation honours its request id, and is dropped after a stall",
     if (reversal) assertNotEquals(changed, reversed, operation);
     else assertEquals(counts.replayed, before.replayed + 1);
   }
+});
+
+Deno.test("a change whose time runs out during its hold is answered, and does not end the server", async () => {
+  const cluster = await VirtualCluster.start(2, { managers: 1 });
+  const [{ server, process, address }] = cluster.deployment.managers;
+  const options = { access: new Access(true), managers: [address], hostNames: [] };
+  const api = new ClusterApi({ ...options, process: server });
+  await cluster.settle(cluster.createTopic("t"));
+  stall(server.stalls);
+  const head = { from: "127.0.0.1:1", method: "DELETE", path: "/topics", query: "name=t" };
+  const { signal } = new AbortController();
+  const response = api.handle({ ...head, headers: {}, body: utf8(""), signal });
+  await cluster.run(10);
+  process.pause();
+  await cluster.run(10_000);
+  process.resume();
+  assertEquals(JSON.parse((await cluster.settle(response)).body).code, "outcome_unknown");
+  await cluster.run(3_000);
+  assertEquals(cluster.deployment.metadata!.topics.has("t"), true);
 });

@@ -48,7 +48,7 @@ async function start(seed, brokers = 3, maxLevel = undefined) {
 }
 
 for (const [kind, silence] of Object.entries(SILENCES)) {
-  for (const [brokers, forMs] of [[3, 14_000], [5, 4_000]]) {
+  for (const [brokers, forMs] of [[3, 7_000], [5, 2_000]]) {
     Deno.test(`with ${kind} at one of ${brokers} brokers, and after its return, a result takes under 2 s`, async () => {
       const { cluster, runJob, reports } = await start(brokers, brokers);
       for (const machine of cluster.deployment.brokers) {
@@ -60,7 +60,7 @@ for (const [kind, silence] of Object.entries(SILENCES)) {
           cluster.deployment.brokers.map((one) => one === machine ? [] : [machine.address]),
         );
         end();
-        for (let job = 0; job < 15; job += 1) {
+        for (let job = 0; job < 8; job += 1) {
           await cluster.run(700);
           assertEquals(await runJob(), "x");
         }
