@@ -86,6 +86,7 @@ export async function runBroker(context: Context<typeof brokerCommandFlags>): Pr
       process: broker.process,
       access: broker.access,
       topics: broker.topics,
+      witness: broker,
       managers,
       isRegistered: () => broker.registering === null,
     });

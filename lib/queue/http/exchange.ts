@@ -47,6 +47,7 @@ export interface Exchange {
   isAbandoned(): boolean;
   /** Returns whether the server is waiting for its last requests before it stops. */
   isServerStopping(): boolean;
+  readonly stopSignal?: HttpRequest["stopSignal"];
   /** Returns whether the client may read the Raft logs of a topic. See `Access.mayReadLog`. */
   mayReadLog(topic: string): boolean;
   /** Returns whether the client has a permission for a topic. */

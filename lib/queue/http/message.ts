@@ -57,6 +57,8 @@ export interface HttpRequest {
   readonly signal: AbortSignal;
   /** Returns whether the server is waiting for its last requests before it stops. */
   readonly isServerStopping?: () => boolean;
+  /** Returns a signal that is aborted when the server begins to stop. */
+  readonly stopSignal?: (() => AbortSignal) | undefined;
 }
 
 /** The part of a request that arrives before its body. */

@@ -15,7 +15,7 @@ import { type Principal, principalName } from "../access/access.ts";
 import { delegated, type ManagerRequests } from "../access/delegation.ts";
 import { type Admission, lacksUsers } from "./server/admission.ts";
 import { checkChange, checkHost } from "./server/browsers.ts";
-import { namesOtherCluster, OtherClusterRefusals, withCluster } from "./server/cluster_header.ts";
+import { namesOtherCluster, OtherClusterRefusals, withOrigin } from "./server/cluster_header.ts";
 import { keptAlive } from "./routes/event_stream.ts";
 import type { Exchange, Route } from "./exchange.ts";
 import {
@@ -47,6 +47,8 @@ export interface HttpRouterOptions {
   readonly sessionKey?: () => Uint8Array;
   /** Returns the id of the server's cluster, or null until it has joined one. */
   readonly clusterId?: () => string | null;
+  /** Returns the name under which other servers would report the silence of this one, if any. */
+  readonly serverName?: () => string | null;
   readonly logger: Logger;
   /** The connection to the managers, with the permissions of a server. */
   readonly managers: ManagerRequests;
@@ -184,7 +186,8 @@ export class HttpRouter {
       }
       if (route.method !== "GET" || route.effect.kind !== "read") checkChange(method, headers);
       const response = await this.run(route, request, principal);
-      return route.open || !clusterId ? response : withCluster(response, clusterId);
+      if (route.open || !clusterId) return response;
+      return withOrigin(response, clusterId, this.options.serverName?.() ?? null);
     } catch (thrown) {
       const error = toTrilogError(thrown);
       if (error.code === "internal") {
@@ -293,6 +296,7 @@ export class HttpRouter {
           ]),
         isAbandoned,
         isServerStopping: request.isServerStopping ?? (() => false),
+        stopSignal: request.stopSignal,
         mayReadLog: (topic: string) => admission.access.mayReadLog(principal, topic),
         may: (permission: "inspect" | "consume" | "produce" | "admin", topic: string) =>
           admission.access.allows(principal, permission, topic),

@@ -30,6 +30,7 @@ export interface RequestDetails {
   readonly authorization?: string;
   readonly headers?: HttpRequest["headers"];
   readonly signal?: AbortSignal;
+  readonly stopSignal?: () => AbortSignal;
   readonly from?: string;
 }
 
@@ -43,6 +44,8 @@ interface ApiOptions {
   readonly token?: string;
   readonly clusterId?: () => string | null;
   readonly observation?: Partial<Observation>;
+  /** Whether the API runs beside the first broker. */
+  readonly hasWitness?: boolean;
   readonly access?: Access;
   readonly cluster?: Partial<DeploymentOptions>;
   /** The highest feature level that the servers support. */
@@ -83,6 +86,7 @@ export class Api {
       client,
       managers: client.managers,
       observation: { ...observation, ...options.observation },
+      witness: options.hasWitness ? cluster.deployment.brokers[0].broker! : undefined,
       logger: silentLogger,
       admission: new Admission({
         token: options.token ?? "",
@@ -130,7 +134,8 @@ export class Api {
   /** Sends a request such as `GET /path?query` and returns the raw response. */
   async raw(
     line: string,
-    { body = "", authorization, headers, signal, from = "127.0.0.1:1" }: RequestDetails = {},
+    { body = "", authorization, headers, signal, stopSignal, from = "127.0.0.1:1" }:
+      RequestDetails = {},
   ) {
     const [method, url] = line.split(" ");
     const [path, query = ""] = url.split("?");
@@ -141,6 +146,7 @@ export class Api {
       query,
       headers: { ...(authorization === undefined ? {} : { authorization }), ...headers },
       body: typeof body === "string" ? utf8(body) : body,
+      stopSignal,
       signal: signal ?? new AbortController().signal,
     }));
   }

@@ -18,8 +18,15 @@ export function namesOtherCluster({ headers }: HttpRequest, clusterId: string | 
   return headers[HEADER] !== undefined && headers[HEADER] !== clusterId;
 }
 
-export function withCluster(response: HttpResponse, clusterId: string): HttpResponse {
-  return { ...response, headers: { ...response.headers, [HEADER]: clusterId } };
+/** Names the cluster and the server from which a response comes. */
+export function withOrigin(
+  response: HttpResponse,
+  clusterId: string,
+  server: string | null,
+): HttpResponse {
+  const headers: Record<string, string> = { ...response.headers, [HEADER]: clusterId };
+  if (server !== null) headers["trilog-server"] = server;
+  return { ...response, headers };
 }
 
 export class OtherClusterRefusals {

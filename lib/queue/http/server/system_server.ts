@@ -122,7 +122,7 @@ export class HttpServer {
   private readonly maxHandshakes: number;
   private readonly usedSockets = new WeakSet<Socket>();
   private closing = false;
-  /** The controllers that end the streaming responses. */
+  /** The controllers that end the streaming responses and the longest polls. */
   private readonly streams = new Set<AbortController>();
 
   private readonly largeBodies: ByteReservations;
@@ -373,6 +373,7 @@ export class HttpServer {
         const answer = await this.options.handle({
           ...requestOf(request, head, await body, disconnected.signal),
           isServerStopping: () => this.closing,
+          stopSignal: () => this.stopSignalUntil(ended),
         });
         const isSingleResponse = answer.parts === undefined || request.method === "HEAD";
         if (isSingleResponse && answer.body.length > LARGE_BYTES) {
@@ -507,6 +508,15 @@ export class HttpServer {
 
   private send(response: ServerResponse, answer: HttpResponse): void {
     if (!response.destroyed) response.end(this.sendHead(response, answer));
+  }
+
+  /** Each request has its own signal, because a shared one would retain those derived from it. */
+  private stopSignalUntil(ended: Promise<unknown>): AbortSignal {
+    if (this.closing) return AbortSignal.abort();
+    const stop = new AbortController();
+    this.streams.add(stop);
+    void ended.then(() => this.streams.delete(stop));
+    return stop.signal;
   }
 
   /** Begins a response, and returns the bytes of its body. */

@@ -77,6 +77,7 @@ const apiRows: readonly Row[] = [
   })),
   row("login", "GET /topics"),
   row("login", "GET /brokers"),
+  row("login", "GET /brokers/silent"),
   row("login", "GET /managers"),
   row("login", "GET /metrics"),
   row("admin fresh", "POST /topics", async (user) => ({ name: await objects.missingTopic(user) })),
