@@ -5,7 +5,9 @@ import itertools
 import threading
 
 import pytest
+from mock_cluster import MockCluster
 from processes import Server, WorkerProcess, clean_environment
+from senders import Sender
 
 import trilog
 
@@ -70,3 +72,15 @@ def command(server, name, tmp_path):
             return stack.enter_context(WorkerProcess(tmp_path, words, variables))
 
         yield start
+
+
+@pytest.fixture
+def mock_cluster():
+    with MockCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture(params=["blocking", "asyncio"])
+def sender_to(request):
+    with contextlib.ExitStack() as stack:
+        yield lambda *urls, **options: stack.enter_context(Sender(request.param, urls, **options))

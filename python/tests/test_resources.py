@@ -157,15 +157,15 @@ def test_many_threads_share_few_sockets(server, name, few_permits):
         eventually(lambda: queue._transport._pool().long_polls.waiting > 10)
         queue.cancel(state="ready")
     assert {wait.exception().state for wait in waits} == {"cancelled"}
-    [connections] = queue._transport._pool().sockets._idle.values()
-    assert len(connections) <= 5
+    assert len(queue._transport._pool().sockets._idle) <= 5
 
 
 def test_the_result_of_an_ended_job_does_not_queue_behind_other_waits(client, name, monkeypatch):
     queue, patiences = client.queue(name), []
     job = queue.add(1)
     queue.cancel(address=job.address)
-    monkeypatch.setattr(queue._transport._pool().long_polls, "acquire", patiences.append)
+    long_polls = queue._transport._pool().long_polls
+    monkeypatch.setattr(long_polls, "run", lambda patience, _: patiences.append(patience))
     with fails_with("job_failed"):
         job.result(PATIENCE)
     assert patiences == [0]

@@ -84,7 +84,7 @@ def test_a_response_is_read_wherever_it_is_cut_and_no_part_of_it_counts_as_whole
     for cut in range(1, len(response)):
         reader, truncated = ResponseReader(), ResponseReader()
         assert reader.feed(response[:cut]) is None
-        assert (reader.feed(response[cut:]), reader.is_reusable) == ((200, b"{}", "c1"), True)
+        assert (reader.feed(response[cut:]), reader.is_reusable) == ((200, b"{}", "c1", None), True)
         truncated.feed(response[:cut])
         with pytest.raises(ConnectionError):
             truncated.feed(b"")
@@ -92,7 +92,7 @@ def test_a_response_is_read_wherever_it_is_cut_and_no_part_of_it_counts_as_whole
 
 def test_requests_share_a_connection_and_keep_the_path_of_a_proxy(post):
     with scripted(list(WHOLE.values())) as (url, heads, _):
-        assert [post(f"{url}/a b") for _ in WHOLE] == [(200, b"{}", "c1")] * len(WHOLE)
+        assert [post(f"{url}/a b") for _ in WHOLE] == [(200, b"{}", "c1", None)] * len(WHOLE)
     assert heads[0].startswith(b"POST /a%20b/topics HTTP/1.1\r\nhost: " + url[7:].encode())
     assert heads[0].endswith(b"content-length: 1\r\n\r\nx")
 

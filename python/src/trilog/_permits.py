@@ -5,13 +5,16 @@ no such permit reads its job at growing intervals instead.
 """
 
 import asyncio
+import contextlib
 import dataclasses
 import random
 import threading
 import time
 from collections import OrderedDict
+from collections.abc import Callable
 
-from ._requests import RESPONSE_TIMEOUT, Request
+from . import _clock
+from ._requests import RESPONSE_TIMEOUT, Request, T
 
 #: Together, these leave half of the 256 descriptors that macOS allows by default.
 MAX_REQUESTS = 64
@@ -19,6 +22,8 @@ MAX_LONG_POLLS = 64
 #: The rate at which all waits without a long poll read their jobs, once they have waited a while.
 _SHORT_POLLS_PER_SECOND = 100
 _SHORTEST_INTERVAL_SECONDS = 0.25
+#: A waiting thread looks this often for a permit whose holder was interrupted while returning it.
+_RECHECK_SECONDS = 1
 
 
 def patience_of(long_poll: Request, waiting: int) -> float:
@@ -50,29 +55,61 @@ def as_short_poll(long_poll: Request) -> Request:
     )
 
 
+class _Ticket:
+    def __init__(self) -> None:
+        #: The interpreter releases it without running Python code, which a signal could interrupt.
+        self.in_use = threading.Lock()
+        #: A waiting thread blocks on this lock.
+        self.bell: threading.Lock | None = None
+
+
 class Permits:
-    """A semaphore for threads that counts its waiters."""
+    """A line of threads, of which the first `count` have a permit.
+
+    An alarm can raise between any two instructions, even in a `finally` block. There is therefore
+    no counter and no shared lock, and any thread removes the tickets that are no longer in use.
+    """
 
     def __init__(self, count: int) -> None:
-        self._free = count
-        self._changed = threading.Condition(threading.Lock())
-        self.waiting = 0
+        self._count = count
+        self._line: list[_Ticket] = []
 
-    def acquire(self, timeout: float) -> bool:
-        with self._changed:
-            self.waiting += 1
-            try:
-                limit = min(timeout, threading.TIMEOUT_MAX)
-                is_acquired = self._changed.wait_for(lambda: self._free > 0, limit)
-            finally:
-                self.waiting -= 1
-            self._free -= is_acquired
-            return is_acquired
+    @property
+    def waiting(self) -> int:
+        return max(0, len(self._line) - self._count)
 
-    def release(self) -> None:
-        with self._changed:
-            self._free += 1
-            self._changed.notify()
+    def run(self, timeout: float, action: Callable[[], T]) -> T | None:
+        """Calls `action` with a permit, or returns None if it gets none in time."""
+        ticket = _Ticket()
+        try:
+            with ticket.in_use:
+                self._line.append(ticket)
+                has_permit = len(self._line) <= self._count or self._wait(ticket, timeout)
+                return action() if has_permit else None
+        finally:
+            self._remove(ticket)
+
+    def _wait(self, ticket: _Ticket, timeout: float) -> bool:
+        end, bell = _clock.monotonic() + timeout, threading.Lock()
+        ticket.bell = bell
+        while ticket not in (holders := self._line[: self._count]):
+            if unused := next((one for one in holders if not one.in_use.locked()), None):
+                self._remove(unused)
+            elif (remaining := end - _clock.monotonic()) > 0:
+                bell.acquire(timeout=min(remaining, _RECHECK_SECONDS))
+            else:
+                return False
+        ticket.bell = None
+        return True
+
+    def _remove(self, ticket: _Ticket) -> None:
+        """Another thread may already have removed the ticket, or rung a bell."""
+        with contextlib.suppress(ValueError):
+            self._line.remove(ticket)
+        for holder in self._line[: self._count]:
+            if (bell := holder.bell) is not None:
+                with contextlib.suppress(RuntimeError):
+                    bell.release()
 
 
 class AsyncPermits:

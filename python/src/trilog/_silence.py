@@ -1,0 +1,99 @@
+"""What a process knows about silent servers, and which request leaves one. It does no I/O.
+
+Threads share this state without a lock, so each field is replaced or changed in a single step.
+"""
+
+import math
+from collections.abc import Sequence
+from typing import Literal
+
+from . import _clock
+from ._http import endpoint_of
+
+#: From this feature level on, the cluster recognises or refuses the late copy of any change.
+LATE_COPIES_LEVEL = 8
+#: A load balancer is expected to stop using a silent server within this time.
+DOUBT_SECONDS = 60
+#: A lease or a registration fences these routes at every level.
+_FENCED_ROUTES = frozenset(
+    ("renew", "done", "retry", "release", "reject", "step", "save", "wait", "producer", "consumer")
+)
+
+Verdict = Literal["heard", "doubtful", "silent"]
+
+
+def protecting_level(method: str, path: str, has_identity: bool) -> float:
+    """Returns the feature level from which a late copy of a request does no harm."""
+    if method == "GET" or path == "/jobs/search":
+        return 0
+    if has_identity or path.endswith("/log"):
+        return LATE_COPIES_LEVEL
+    return 0 if path.rpartition("/")[2] in _FENCED_ROUTES else math.inf
+
+
+class Silence:
+    def __init__(self, urls: Sequence[str]) -> None:
+        self.urls = tuple(dict.fromkeys(urls))
+        self.level = 0
+        #: The servers that have responded at each URL. Old and single servers have no names.
+        self._names: dict[str, frozenset[str]] = {}
+        #: The current report of each long poll.
+        self._reports: list[Sequence[str]] = [(), ()]
+        #: The time of the first report of each silent server.
+        self._reported_at: dict[str, float] = {}
+        #: How long a dial and a first response have last taken at each URL.
+        self.greeting_seconds: dict[str, float] = {}
+
+    @property
+    def silent(self) -> set[str]:
+        return {*self._reports[0], *self._reports[1]}
+
+    def record_name(self, url: str, name: str | None) -> None:
+        names = self._names.setdefault(url, frozenset())
+        if name is not None and name not in names:
+            self._names[url] = names | {name}
+
+    def record_report(self, poll: int, names: Sequence[str]) -> None:
+        self._reports[poll] = names
+        now, earlier = _clock.monotonic(), self._reported_at
+        self._reported_at = {name: earlier.get(name, now) for name in self.silent}
+
+    def withdraw_report(self, poll: int) -> None:
+        """Without a poll, nothing would tell of a server's return."""
+        self.record_report(poll, ())
+
+    def is_direct(self, url: str) -> bool:
+        """Whether the URL has the address that its server advertises."""
+        return self._names.get(url) == frozenset([endpoint_of(url).authority])
+
+    def can_be_reported(self, url: str) -> bool:
+        is_nameless = self._names.get(url) == frozenset()
+        return not is_nameless and (len(self.urls) > 1 or not self.is_direct(url))
+
+    def verdict_on(self, url: str) -> Verdict:
+        """A request is doubtful if it may be at a silent server, or just as well at another."""
+        if not any(self._reports):
+            return "heard"
+        silent, server = self.silent, self.server_at(url)
+        if (server or endpoint_of(url).authority) in silent:
+            return "silent"
+        if server is not None or not self.can_be_reported(url):
+            return "heard"
+        elsewhere = {self.server_at(one) or endpoint_of(one).authority for one in self.urls}
+        now = _clock.monotonic()
+        ages = [now - self._reported_at.get(name, now) for name in silent - elsewhere]
+        is_untried = url not in self._names
+        return "doubtful" if ages and (is_untried or min(ages) < DOUBT_SECONDS) else "heard"
+
+    def server_at(self, url: str) -> str | None:
+        """A client's only URL may be a load balancer, even if one server has always responded."""
+        names = self._names.get(url, frozenset())
+        is_fixed = len(names) == 1 and (len(self.urls) > 1 or self.is_direct(url))
+        return next(iter(names)) if is_fixed else None
+
+    def dial_seconds(self, url: str) -> float:
+        """Returns the time after which another dial would clearly have been faster."""
+        times = self.greeting_seconds.copy()
+        if len(self.urls) > 1:
+            times.pop(url, None)
+        return 2 * min(times.values(), default=math.inf)

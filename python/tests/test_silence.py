@@ -1,0 +1,188 @@
+"""Both transports leave a silent server, although no timeout ends an attempt in these tests."""
+
+import dataclasses
+import math
+import os
+import ssl
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+from processes import PATIENCE, eventually, run_trilog
+
+import trilog
+from trilog import _async_transport, _clock, _departures, _http, _requests, _transport, _witnesses
+from trilog._requests import Attempts, Request
+from trilog._silence import DOUBT_SECONDS, Silence, protecting_level
+
+FOREVER = 10 * PATIENCE
+READ = Request("GET", "/topics", None, FOREVER, FOREVER)
+CHANGE = dataclasses.replace(READ, method="DELETE", kind="change")
+POLL = Request("GET", "/groups/g/job", {"wait_seconds": 20}, FOREVER, timeout=0)
+
+
+@pytest.fixture(autouse=True)
+def checks(monkeypatch):
+    """Shortens the pauses, and records each decision whether to leave."""
+    monkeypatch.setattr(_requests, "RESPONSE_TIMEOUT", FOREVER)
+    for module in (_transport, _async_transport):
+        monkeypatch.setattr(module, "CONNECT_TIMEOUT", FOREVER)
+    for name in ("STALL_SECONDS", "CHECK_SECONDS"):
+        monkeypatch.setattr(_http, name, 0.02)
+    monkeypatch.setattr(_http.Limits.__new__, "__defaults__", (None, 0.02))
+    monkeypatch.setattr(_witnesses, "_CHECK_SECONDS", 0.02)
+    monkeypatch.setattr(_witnesses, "_FIRST_GREETING_SECONDS", 0.1)
+    monkeypatch.setattr(_departures, "_DOUBTFUL_RESPONSE_SECONDS", 0.05)
+    decisions, decide = [], Attempts.should_leave
+
+    def record(attempts, is_connected):
+        decisions.append(decision := decide(attempts, is_connected))
+        return decision
+
+    monkeypatch.setattr(Attempts, "should_leave", record)
+    return decisions
+
+
+def assert_stays(cluster, call, checks):
+    checks.clear()
+    eventually(lambda: len(checks) > 5 or call.done())
+    assert not any(checks)
+    cluster.set(hung=set(), slow=set())
+    call.result(PATIENCE)
+
+
+def test_a_client_outlasts_the_silence_and_the_return_of_each_server(mock_cluster, sender_to):
+    sender = sender_to(*map(mock_cluster.address, range(3)))
+    server = sender.send(READ)["by"]
+    for request in (CHANGE, POLL, READ, CHANGE):
+        mock_cluster.silence(silent := server)
+        server = sender.send(request)["by"]
+        assert server != silent
+        mock_cluster.silence()
+        eventually(lambda: not sender.silence.silent)
+
+
+@pytest.mark.parametrize("other", [1, 4])
+def test_two_of_five_servers_go_silent_at_once(mock_cluster, sender_to, other):
+    mock_cluster.set(slow={0})
+    call = sender_to(*map(mock_cluster.address, range(5))).start(CHANGE)
+    eventually(lambda: len(set(mock_cluster.waiting)) == 2 or call.done())
+    mock_cluster.silence(0, other)
+    assert call.result(PATIENCE)["by"] not in (0, other)
+
+
+@pytest.mark.parametrize("per_request", [False, True], ids=["tcp", "http"])
+def test_a_load_balancer_keeps_using_a_silent_server(mock_cluster, sender_to, per_request):
+    sender = sender_to(mock_cluster.address(0, 1, 2, per_request=per_request))
+    mock_cluster.set(slow={0, 1, 2})
+    call = sender.start(POLL)
+    eventually(lambda: len(set(mock_cluster.waiting)) == 2 and mock_cluster.requests)
+    mock_cluster.silence(silent := mock_cluster.requests[-1][0])
+    mock_cluster.set(slow=set())
+    assert call.result(PATIENCE)["by"] != silent
+    assert silent not in {sender.send(CHANGE)["by"] for _ in range(4)}
+
+
+@pytest.mark.parametrize("case", ["slow", "level 7", "unprotected", "last attempt"])
+def test_a_request_stays_with_its_server(mock_cluster, sender_to, checks, case):
+    sender = sender_to(*map(mock_cluster.address, range(3)))
+    sender.send(dataclasses.replace(READ, timeout=0))
+    mock_cluster.set(slow={0}, level=7 if case == "level 7" else 8)
+    changes = {"unprotected": {"kind": None}, "last attempt": {"timeout": 0}}.get(case, {})
+    call = sender.start(dataclasses.replace(CHANGE, **changes))
+    eventually(lambda: len(mock_cluster.requests) == 2)
+    mock_cluster.silence(1 if case == "slow" else 0)
+    eventually(lambda: case == "last attempt" or sender.silence.silent)
+    assert_stays(mock_cluster, call, checks)
+
+
+@pytest.mark.parametrize("status", [401, 404])
+def test_a_refused_poll_is_not_repeated(mock_cluster, sender_to, checks, status):
+    mock_cluster.set(poll_status=status, slow={0, 1, 2})
+    sender = sender_to(*map(mock_cluster.address, range(3)))
+    call = sender.start(READ)
+    resting = sender.transport._servers.witnesses.resting_until
+    eventually(lambda: len(resting) == 3 and mock_cluster.requests)
+    count = len(mock_cluster.polls)
+    assert_stays(mock_cluster, call, checks)
+    assert len(mock_cluster.polls) <= count + 2
+
+
+def test_a_dial_is_left_also_with_old_servers(mock_cluster, sender_to):
+    mock_cluster.set(poll_status=404 if sys.platform == "linux" else 200, reported={0})
+    assert sender_to(mock_cluster.black_hole(), mock_cluster.address(1)).send(CHANGE)["by"] == 1
+
+
+@pytest.fixture(scope="module")
+def tls(tmp_path_factory):
+    run_trilog("tls", "init", directory := tmp_path_factory.mktemp("silence") / "tls", "127.0.0.1")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(directory / "127.0.0.1.pem", directory / "127.0.0.1.key")
+    return context, directory / "ca.pem"
+
+
+def test_a_handshake_is_left_only_if_another_is_faster(mock_cluster, sender_to, checks, tls):
+    mock_cluster.set(tls=tls[0], hung={0, 1, 2})
+    addresses = list(map(mock_cluster.address, range(3)))
+    options = {"tls_ca": tls[1], "user": "ann", "password": "secret"}
+    assert_stays(mock_cluster, sender_to(*addresses, **options).start(READ), checks)
+    mock_cluster.silence(0)
+    sender = sender_to(*addresses, **options)
+    mock_cluster.silence(silent := sender.send(CHANGE)["by"])
+    assert sender.send(CHANGE)["by"] != silent
+    assert all(b"authorization: Basic" in head for head in mock_cluster.polls)
+
+
+def test_the_witnesses_end_with_their_client(mock_cluster, monkeypatch):
+    monkeypatch.setattr(_witnesses, "_LINGER_SECONDS", FOREVER)
+    mock_cluster.silence(0)
+    before = set(threading.enumerate())
+    transport = trilog.Client(list(map(mock_cluster.address, range(3))))._transport
+    transport.send(READ)
+    threads = [one for one in set(threading.enumerate()) - before if one.name == "trilog-witness"]
+    assert threads
+    del transport
+    eventually(lambda: not any(thread.is_alive() for thread in threads))
+
+
+FORKING_SCRIPT = """
+import os, sys, trilog
+from trilog import _requests, _transport, _witnesses
+_witnesses._LINGER_SECONDS = _requests.RESPONSE_TIMEOUT = _transport.CONNECT_TIMEOUT = 9999
+transport = trilog.Client(sys.argv[2:], tls_ca=sys.argv[1])._transport
+request = _requests.Request("GET", "/topics", None, 9999, 9999)
+transport.send(request)
+if child := os.fork():
+    sys.exit(os.waitpid(child, 0)[1] != 0)
+transport._servers.current = 0
+transport.send(request)
+"""
+
+
+@pytest.mark.parametrize("patch", ["", "from gevent import monkey; monkey.patch_all()"])
+def test_a_script_and_its_fork_leave_a_silent_server_and_exit(mock_cluster, tls, patch):
+    mock_cluster.set(tls=tls[0], slow={0}, reported={0})
+    words = [patch + FORKING_SCRIPT, tls[1], *map(mock_cluster.address, range(3))]
+    env = {**os.environ, "PYTHONPATH": str(Path(trilog.__file__).parents[1])}
+    done = subprocess.run(
+        [sys.executable, "-c", *words], env=env, timeout=PATIENCE, capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stderr
+
+
+def test_the_doubt_behind_a_load_balancer_ends(monkeypatch):
+    silence = Silence([url := "http://balancer"])
+    silence.record_name(url, "s1")
+    silence.record_report(0, ["s2"])
+    assert silence.verdict_on(url) == "doubtful"
+    later = _clock.monotonic() + DOUBT_SECONDS + 1
+    monkeypatch.setattr(_clock, "monotonic", lambda: later)
+    assert silence.verdict_on(url) == "heard"
+
+
+def test_the_levels_that_protect_requests():
+    assert protecting_level("POST", "/topics/t/groups/g/retry", False) == 0
+    assert protecting_level("POST", "/groups/g/jobs/retry", True) == 8
+    assert protecting_level("POST", "/topics/t/groups/g/take", False) == math.inf
