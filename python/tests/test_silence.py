@@ -66,9 +66,11 @@ def test_a_client_outlasts_the_silence_and_the_return_of_each_server(mock_cluste
 
 @pytest.mark.parametrize("other", [1, 4])
 def test_two_of_five_servers_go_silent_at_once(mock_cluster, sender_to, other):
+    sender = sender_to(*map(mock_cluster.address, range(5)))
+    sender.send(dataclasses.replace(READ, timeout=0))
     mock_cluster.set(slow={0})
-    call = sender_to(*map(mock_cluster.address, range(5))).start(CHANGE)
-    eventually(lambda: len(set(mock_cluster.waiting)) == 2 or call.done())
+    call = sender.start(CHANGE)
+    eventually(lambda: len(set(mock_cluster.waiting)) == 2)
     mock_cluster.silence(0, other)
     assert call.result(PATIENCE)["by"] not in (0, other)
 
@@ -180,6 +182,13 @@ def test_the_doubt_behind_a_load_balancer_ends(monkeypatch):
     later = _clock.monotonic() + DOUBT_SECONDS + 1
     monkeypatch.setattr(_clock, "monotonic", lambda: later)
     assert silence.verdict_on(url) == "heard"
+
+
+def test_an_alias_is_told_from_a_proxy():
+    silence = Silence(["http://alias:9001", "http://proxy:80", "http://proxy:9001/queue"])
+    for url in silence.urls:
+        silence.record_name(url, "s1:9001")
+    assert list(map(silence.may_be_proxy, silence.urls)) == [False, True, True]
 
 
 def test_the_levels_that_protect_requests():

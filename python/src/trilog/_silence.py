@@ -66,6 +66,11 @@ class Silence:
         """Whether the URL has the address that its server advertises."""
         return self._names.get(url) == frozenset([endpoint_of(url).authority])
 
+    def may_be_proxy(self, url: str) -> bool:
+        """A URL that always leads to one server, at that server's own port, is only an alias."""
+        endpoint, server = endpoint_of(url), self.server_at(url) or ""
+        return bool(endpoint.prefix) or not server.endswith(f":{endpoint.port}")
+
     def can_be_reported(self, url: str) -> bool:
         is_nameless = self._names.get(url) == frozenset()
         return not is_nameless and (len(self.urls) > 1 or not self.is_direct(url))

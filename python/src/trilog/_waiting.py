@@ -48,6 +48,6 @@ class Wait:
             try:
                 return method(*arguments)
             except TimeoutError as error:
-                # The kernel and an application's alarm raise this class too.
-                if error.errno is not None or not str(error).endswith("timed out"):
+                # With a number, it is the kernel that has given the connection up.
+                if error.errno is not None:
                     raise

@@ -134,7 +134,7 @@ class _Poll:
         return True
 
     def _follow(self, url: str, server: str) -> None:
-        wait = _DIRECT_WAIT_SECONDS if self._silence.is_direct(url) else _PROXIED_WAIT_SECONDS
+        wait = _PROXIED_WAIT_SECONDS if self._silence.may_be_proxy(url) else _DIRECT_WAIT_SECONDS
         misses = 0
         while misses < _MAX_MISSES and not self._should_leave(server):
             known, began = self._known, _clock.monotonic()
