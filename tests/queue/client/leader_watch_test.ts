@@ -8,6 +8,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
+import { BrokerProbes } from "../../../lib/queue/client/connection/broker_probes.ts";
 import { LeaderWatch } from "../../../lib/queue/client/connection/leader_watch.ts";
 import { leadersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { type Route, Routing } from "../../../lib/queue/client/connection/routing.ts";
@@ -28,7 +29,7 @@ class World {
   readonly unconnected = new Set<string>();
   readonly watch: LeaderWatch;
 
-  constructor() {
+  constructor(isSilent = undefined) {
     this.routing.update({
       clusterId: "c",
       version: 1,
@@ -46,7 +47,8 @@ class World {
       });
     };
     const isConnected = (broker: string) => !this.unconnected.has(broker);
-    this.watch = new LeaderWatch(this.clock, { call, isConnected }, this.routing);
+    const probes = isSilent ? new BrokerProbes(this.clock, { call }) : null;
+    this.watch = new LeaderWatch(this.clock, { call, isConnected, isSilent }, this.routing, probes);
   }
 
   route(partition = 0): Route {
@@ -85,6 +87,32 @@ Deno.test("a request to a hung leader fails within 200 ms of a leader change, an
   assertEquals([error.outcomeUnknown, error.retryable], [true, true]);
   for (let partition = 0; partition < PARTITIONS; partition += 1) {
     assertEquals(world.route(partition).address, "b2:1");
+  }
+});
+
+Deno.test("abandoned requests cause no queries, and their late responses delay no later failover", async () => {
+  const world = Object.assign(new World(), { leader: { address: "b2:1", term: 2 } });
+  const { clock, watch, asked } = world;
+  const late = sleep(clock, 3_000);
+  const requests = Array.from(
+    { length: PARTITIONS },
+    (_, at) => watch.watch(world.route(at), 0, late),
+  );
+  await clock.settle(Promise.allSettled(requests), 300);
+  await clock.run(4_000);
+  assertEquals(asked.length, 1);
+  world.leader = { address: "b3:1", term: 3 };
+  await clock.settle(assertRejects(() => watch.watch(world.route(), 0, never)), 300);
+});
+
+Deno.test("a broker's poll leaves a server at once that the broker knows to be silent", async () => {
+  for (const pollMs of [1_000, 40_000]) {
+    const world = new World((address) => address === "b1:1");
+    world.leader = { address: "b2:1", term: 2 };
+    await world.clock.settle(
+      assertRejects(() => world.watch.watch(world.route(), pollMs, never)),
+      100,
+    );
   }
 });
 
