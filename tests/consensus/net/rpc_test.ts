@@ -290,30 +290,33 @@ Deno.test("two listeners cannot have the same address", async () => {
   assertEquals(node.address === LOOPBACK, false);
 });
 
-Deno.test("an unresponsive connection is closed when a call times out", async () => {
-  // Only the test advances the time, because a stall would make the first call close the connection.
-  let nowMs = 0;
-  using listener = rawListener();
-  using client = newClient({ clock: { ...systemClock, monotonicMs: () => nowMs } });
-  const callAndAdvance = (elapsedMs: number) => {
-    const code = codeOf(client.call(listener.address, "echo", 1, { deadlineMs: 50 }));
-    nowMs += elapsedMs;
-    return code;
-  };
-  const opening = new AbortController();
-  const options = { deadlineMs: 60_000, signal: opening.signal };
-  const opened = codeOf(client.call(listener.address, "echo", 0, options));
-  using silent = await RawSocket.accept(listener);
-  await silent.payload();
-  opening.abort();
-  await opened;
-  assertEquals(await callAndAdvance(50), "deadline_exceeded (unknown)");
-  assertEquals(await callAndAdvance(2_000), "deadline_exceeded (unknown)");
-  const third = callAndAdvance(0);
-  using _fresh = await listener.accept();
-  nowMs += 50;
-  assertEquals(await third, "unavailable");
-});
+for (const when of ["when a call times out", "before a later call"]) {
+  Deno.test(`an unresponsive connection is closed ${when}`, async () => {
+    // Only the test advances the time, because a stall would make the first call close the connection.
+    let nowMs = 0;
+    using listener = rawListener();
+    using client = newClient({ clock: { ...systemClock, monotonicMs: () => nowMs } });
+    const callAndAdvance = (elapsedMs: number) => {
+      const code = codeOf(client.call(listener.address, "echo", 1, { deadlineMs: 50 }));
+      nowMs += elapsedMs;
+      return code;
+    };
+    const opening = new AbortController();
+    const options = { deadlineMs: 60_000, signal: opening.signal };
+    const opened = codeOf(client.call(listener.address, "echo", 0, options));
+    using silent = await RawSocket.accept(listener);
+    await silent.payload();
+    opening.abort();
+    await opened;
+    assertEquals(await callAndAdvance(50), "deadline_exceeded (unknown)");
+    if (when === "before a later call") nowMs += 2_000;
+    else assertEquals(await callAndAdvance(2_000), "deadline_exceeded (unknown)");
+    const third = callAndAdvance(0);
+    using _fresh = await listener.accept();
+    nowMs += 50;
+    assertEquals(await third, "unavailable");
+  });
+}
 
 test("calls beyond what may be queued for a connection are refused", async ({ call }) => {
   const large = new Uint8Array(1024 * 1024);
