@@ -206,6 +206,30 @@ Deno.test("a worker that waits for longer than a lease is listed until it discon
   assertEquals(world.leader.workersOf("g"), []);
 });
 
+Deno.test("the retry of a poll gets a job at once, whenever the first connection closes", async () => {
+  for (const order of ["close job retry", "close retry job", "retry close job"]) {
+    const world = filled(0);
+    const request = world.request("a", { ...TAKE, sequence: 1, maxWaitMs: LONG_MS });
+    const jobCounts = {};
+    let isClosed = false;
+    const poll = (name, isCancelled) =>
+      world.leader.work(request, "host", isCancelled).then(({ jobs }) =>
+        jobCounts[name] = jobs.length
+      );
+    const steps = {
+      first: () => poll("first", () => isClosed),
+      retry: () => poll("retry", () => false),
+      close: () => isClosed = true,
+      job: () => world.produce(0),
+    };
+    for (const step of ["first", ...order.split(" ")]) {
+      steps[step]();
+      await world.run(200);
+    }
+    assertEquals(jobCounts, { first: 0, retry: 1 }, order);
+  }
+});
+
 Deno.test("a deleted group leaves no entry in the expiry of leases", async () => {
   const world = filled(0, { leaseMs: SHORT_MS });
   const entries = () => findTables([world.leader]).get("LeaseExpiry.orphans")!.entries;

@@ -34,6 +34,13 @@ export interface LeasedJob extends Delivery {
   progress: string | null;
 }
 
+interface SharedResponse {
+  readonly sequence: number;
+  readonly response: Promise<WorkResponse>;
+  /** For each retry that awaits the response, whether its caller has stopped waiting. */
+  readonly retries: Set<() => boolean>;
+}
+
 export class Worker {
   readonly key: string;
   lastContactMs = 0;
@@ -49,8 +56,7 @@ export class Worker {
   /** The jobs that the worker holds, in the order of their `timedFromMs`. */
   readonly jobs = new Set<LeasedJob>();
   /** The response to the worker's last request for jobs. A retry gets the same response. */
-  lastResponse: { readonly sequence: number; readonly response: Promise<WorkResponse> } | null =
-    null;
+  lastResponse: SharedResponse | null = null;
   private highestSequence = 0;
 
   constructor(

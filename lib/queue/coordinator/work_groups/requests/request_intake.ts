@@ -48,7 +48,11 @@ export class RequestIntake {
     const highestSequence = worker.sequenceReaching(request);
     if (sequence > 0 && worker.lastResponse?.sequence === sequence) {
       this.options.marks?.reach("work_request_repeated");
-      const cached = await worker.lastResponse.response;
+      const { response, retries } = worker.lastResponse;
+      retries.add(isCancelled);
+      // Rounds have skipped the first request if its connection has closed.
+      this.options.schedule();
+      const cached = await response.finally(() => retries.delete(isCancelled));
       // Since that response, its jobs may have been released, and the lease may have been shortened.
       const jobs = repeatJobs(this.options, group, cached.jobs, this.options.clock.monotonicMs());
       return {
@@ -59,17 +63,21 @@ export class RequestIntake {
       };
     }
     worker.recordSequence(request);
+    const retries = new Set<() => boolean>();
     const response = this.enqueueRequest(
       this.options.results.validated(request),
       worker,
-      isCancelled,
+      () => isCancelled() && retries.values().every((isRetryCancelled) => isRetryCancelled()),
       authorize,
     );
     if (sequence > 0 && request.maxJobs > 0 && !worker.hasSuperseded(request)) {
-      worker.lastResponse = { sequence, response };
+      worker.lastResponse = { sequence, response, retries };
     }
     try {
-      return highestSequence === 0 ? await response : { ...await response, highestSequence };
+      const served = await response;
+      // The jobs were assigned for a retry, and this caller may have lost its permission.
+      if (retries.size > 0 && isCancelled()) return { ...served, jobs: [], highestSequence };
+      return highestSequence === 0 ? served : { ...served, highestSequence };
     } catch (thrown) {
       // A failed response is not cached, so a retry is processed again.
       if (worker.lastResponse?.response === response) worker.lastResponse = null;
