@@ -9,6 +9,22 @@ const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 
 const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
+    name: "silent-server-is-not-reported",
+    file: "lib/queue/broker/links/silent_peers.ts",
+    find: "this.silent = silent;",
+    put: "return;",
+    breaks: "Workers, callers and watches wait at a silent server until their polls are overdue.",
+  },
+  {
+    name: "retried-poll-stays-cancelled",
+    file: "lib/queue/coordinator/work_groups/requests/request_intake.ts",
+    find: "retries.add(isCancelled);",
+    put: "",
+    breaks: "A worker whose connection has closed gets no job until its repeated poll ends.",
+    killers: ["tests/queue/work_groups/leases_test.ts"],
+    filter: "the retry of a poll",
+  },
+  {
     name: "fourth-server-stops-workflows",
     file: "lib/queue/coordinator/service/table_limits.ts",
     find: "partOfShare(name, budget.shareBytes(name), otherSizes(name))",

@@ -190,6 +190,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   "cli": ["base", "terminal", "consensus", "queue", "monitor", "apps", "server"],
   "verify/failure": ["base"],
   "verify/check": ["base", "terminal", "monitor/web", "apps/history", "verify/failure"],
+  "verify/waits": ["base", "queue"],
   "verify/sim": [
     "base",
     "consensus",
@@ -203,6 +204,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "cli/cluster/partition_recovery.ts",
     "cli/shared/managers_client.ts",
     "verify/check/log_audit.ts",
+    "verify/waits",
   ],
   "verify/chaos": [
     "base",
@@ -215,6 +217,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "cli/inspect",
     "verify/check",
     "verify/failure",
+    "verify/waits",
   ],
   "course/lab": ["base", "terminal", "consensus", "queue", "monitor/web", "apps", "verify"],
   "course/languages": ["base", "consensus/embedded"],

@@ -38,6 +38,7 @@ import { producers } from "./workloads/streams/producers/mod.ts";
 import { transactions } from "./workloads/streams/transactions/mod.ts";
 import { messages } from "./workloads/streams/messages.ts";
 import { traffic } from "./workloads/traffic/mod.ts";
+import { waits } from "./workloads/waits.ts";
 import { workflows } from "./workloads/workflows/mod.ts";
 
 /** A workload that can use the topics of others comes after them, because they plan in this order. */
@@ -58,6 +59,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   events,
   history,
   traffic,
+  waits,
   repairs,
   workflows,
   reversals,

@@ -1,8 +1,9 @@
 /** This module defines how the choices of a seed are narrowed. */
 
+import { HIGHEST_LEVEL, SILENCE_REPORTS_LEVEL } from "../../../base/levels.ts";
 import { Prng } from "../../../base/prng.ts";
 import { goodLinks } from "../network/links.ts";
-import { servers, type Shape } from "./cluster_plan.ts";
+import { separate, servers, type Shape } from "./cluster_plan.ts";
 import type { ClusterPlan } from "./plan.ts";
 import { logarithmic } from "./weights.ts";
 
@@ -30,14 +31,31 @@ export interface Selection {
 const TRAFFIC_PROBABILITY = 0.06;
 const MAIN_FAULTS = ["surge", "lasting_slow_disk", "lasting_slow_quorum"];
 const OTHER_FAULTS = ["crash", "restart", "pause", "starve", "partition", "slow_disk", "transfer"];
+const WAITS_PROBABILITY = 0.04;
 const MIB = 1024 * 1024;
+
+/** The timeouts and limits of real servers, with segments that rarely fill up. */
+const REAL_CLUSTER: Partial<ClusterPlan> = {
+  heartbeatMs: 50,
+  electionTimeoutMs: 300,
+  liveness: { intervalMs: 1_000, timeToDeadMs: 10_000, takeoverMs: 10_000 },
+  maintenance: { replaceAfterMs: 600_000, rebalancing: "auto" },
+  links: goodLinks,
+  syncMs: [0.2, 0.8],
+  segmentBytes: 16 * MIB,
+  managerSegmentBytes: MIB,
+  journalBytes: MIB,
+  retentionEveryMs: 10_000,
+  limits: {},
+  hasOracles: false,
+};
 
 /** The workloads that bring their own cluster, each with the share of the seeds that gets it. */
 const ADDED_WORKLOADS = [["replicas", 0.1], ["room", 0.05]] as const;
 
 /** Applies the choices that have their own generators, and so leave all other seeds unchanged. */
 export function narrowed(seed: number, given: Selection): Selection {
-  const selection = withTraffic(seed, given);
+  const selection = withWaits(seed, withTraffic(seed, given));
   const { workloads, level, shape, cluster } = selection;
   if ([workloads, level, shape, cluster].some((choice) => choice !== undefined)) return selection;
   let rest = new Prng(seed ^ 0x5e96d0).next();
@@ -45,10 +63,26 @@ export function narrowed(seed: number, given: Selection): Selection {
   return added === undefined ? selection : { ...selection, addedWorkload: added[0] };
 }
 
-/**
- * Narrows a few seeds of the mix to `traffic`. Its promises are about speed, so it runs alone,
- * with the timeouts and limits of real servers, and with segments that rarely fill up.
- */
+/** Narrows a few seeds of the mix to `waits`, and all of them if `silence` is the only fault. */
+function withWaits(seed: number, selection: Selection): Selection {
+  const random = new Prng(seed ^ 0x511e7ce);
+  const { workloads, kinds, level = HIGHEST_LEVEL } = selection;
+  const isOpen = workloads === undefined && level >= SILENCE_REPORTS_LEVEL &&
+    (kinds?.includes("silence") ?? true);
+  if (!isOpen || !(random.chance(WAITS_PROBABILITY) || kinds?.length === 1)) return selection;
+  const shape = random.pick([servers(3), servers(3), servers(3), servers(5), separate(3, 3)]);
+  return {
+    shape: () => shape,
+    loadMs: random.pick([12_000, 30_000]),
+    ...selection,
+    workloads: () => ["waits"],
+    kinds: ["silence"],
+    level,
+    cluster: REAL_CLUSTER,
+  };
+}
+
+/** Narrows a few seeds of the mix to `traffic`. Its promises are about speed, so it runs alone. */
 function withTraffic(seed: number, selection: Selection): Selection {
   const random = new Prng(seed ^ 0x7aff1c);
   const isAllowed = (kind: string) => selection.kinds?.includes(kind) ?? true;
@@ -64,18 +98,7 @@ function withTraffic(seed: number, selection: Selection): Selection {
     workloads: () => ["traffic"],
     kinds: [main, ...OTHER_FAULTS.filter((kind) => isAllowed(kind) && random.chance(0.1))],
     cluster: {
-      heartbeatMs: 50,
-      electionTimeoutMs: 300,
-      liveness: { intervalMs: 1_000, timeToDeadMs: 10_000, takeoverMs: 10_000 },
-      maintenance: { replaceAfterMs: 600_000, rebalancing: "auto" },
-      links: goodLinks,
-      syncMs: [0.2, 0.8],
-      segmentBytes: 16 * MIB,
-      managerSegmentBytes: MIB,
-      journalBytes: MIB,
-      retentionEveryMs: 10_000,
-      limits: {},
-      hasOracles: false,
+      ...REAL_CLUSTER,
       ...main === "surge" && { requestMs: logarithmic(random, 3, 10) },
     },
   };
