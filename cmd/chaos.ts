@@ -38,6 +38,7 @@ export const command = defineCommand({
     "  io-error:   a disk read, write or sync fails\n" +
     "  clock:      the clocks of a server jump\n" +
     "  disk-full:  the disk of a server runs out of space\n" +
+    "  silence:    a server hangs for 12s and returns, and no client may wait for 8s\n" +
     "  kill-two:   two servers are killed, and the others must keep working (--replicas 5)\n" +
     "  replicas:   the number of replicas changes while a server fails (--nodes 5)\n" +
     "  disk-low:   a broker dies, and must not be rebuilt on nearly full disks (--nodes 4)\n" +
@@ -65,6 +66,7 @@ export const command = defineCommand({
     "trilog chaos --workload bank,register,queue --duration 1m --nodes 5",
     "trilog chaos --chaos kill,pause --seed 7 --html run.html",
     "trilog chaos --workload steps --replicas 5 --chaos kill-two,replicas",
+    "trilog chaos --workload store --chaos silence",
     "trilog chaos --app 'node worker.js'",
   ],
   interruption: "graceful",

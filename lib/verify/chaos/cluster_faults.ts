@@ -5,7 +5,6 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Prng } from "../../base/prng.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { partitionRows } from "../../monitor/explain/cluster_state.ts";
@@ -13,7 +12,8 @@ import type { ClusterStatus } from "../../queue/protocol/mod.ts";
 import { type ActiveFault, namesOf } from "./faults.ts";
 import type { Fleet, Server } from "./fleet.ts";
 import type { ClusterFaultName, FaultName, Settings, WorkloadName } from "./settings.ts";
-import type { ClusterControl } from "./workload.ts";
+import { silence } from "./silence.ts";
+import type { ClusterControl, ClusterFaultContext } from "./workload.ts";
 
 const { partitionReplicas: THREE, maxPartitionReplicas: FIVE } = limits;
 const TIMEOUT_MS = 30_000;
@@ -22,19 +22,13 @@ const LOW_DISK_RATIO = 0.9;
 /** The time after a broker is declared dead within which the managers would begin to replace it. */
 const REPLACEMENT_MS = 3_000;
 
-interface Context {
-  readonly fleet: Fleet;
-  readonly cluster: ClusterControl;
-  readonly random: Prng;
-  readonly victim: Server;
-}
-
 export const CLUSTER_FAULTS: Readonly<
-  Record<ClusterFaultName, (context: Context) => Promise<ActiveFault>>
+  Record<ClusterFaultName, (context: ClusterFaultContext) => Promise<ActiveFault>>
 > = {
   "kill-two": killTwo,
   replicas: changeReplicas,
   "disk-low": diskLow,
+  silence,
 };
 
 export function isClusterFault(fault: FaultName): fault is ClusterFaultName {
@@ -51,13 +45,16 @@ export function obstacleTo(
   if (workload === "bank" || workload === "register") {
     return "it needs the workload queue, store or steps";
   }
+  if (fault === "silence") return null;
   if (fault === "kill-two") return replicas === FIVE ? null : `it needs --replicas ${FIVE}`;
   const needed = fault === "replicas" ? FIVE : replicas + 1;
   return nodes >= needed ? null : `it needs --nodes ${needed}`;
 }
 
 /** Every partition must get a leader, and a new topic must work, before the two return. */
-async function killTwo({ fleet, cluster, random, victim }: Context): Promise<ActiveFault> {
+async function killTwo(
+  { fleet, cluster, random, victim }: ClusterFaultContext,
+): Promise<ActiveFault> {
   const servers = [victim, random.pick(fleet.servers.filter((server) => server !== victim))];
   await Promise.all(servers.map((server) => fleet.kill(server)));
   return withRestart(fleet, servers, `kill -9 of ${namesOf(servers)}`, async () => {
@@ -71,7 +68,9 @@ async function killTwo({ fleet, cluster, random, victim }: Context): Promise<Act
 }
 
 /** A server fails just after the number has changed, and the number changes back while it is down. */
-async function changeReplicas({ fleet, cluster, victim }: Context): Promise<ActiveFault> {
+async function changeReplicas(
+  { fleet, cluster, victim }: ClusterFaultContext,
+): Promise<ActiveFault> {
   const other = cluster.replicas === THREE ? FIVE : THREE;
   await cluster.setReplicas(other);
   await fleet.kill(victim);
@@ -105,7 +104,7 @@ async function trySetReplicas(cluster: ClusterControl): Promise<boolean> {
 }
 
 /** A broker dies while the other disks are nearly full. Its replicas must not be rebuilt there. */
-async function diskLow({ fleet, cluster, random }: Context): Promise<ActiveFault> {
+async function diskLow({ fleet, cluster, random }: ClusterFaultContext): Promise<ActiveFault> {
   const { brokers, heartbeatIntervalMs } = await cluster.status();
   const lost = random.pick(brokers.filter(({ held }) => held > 0));
   const serverOf = (id: string) => fleet.servers.find(({ name }) => name === id)!;

@@ -8,6 +8,7 @@
 import { sleep } from "../../base/time/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
+import { WaitMeter } from "../waits/wait_meter.ts";
 import { CLUSTER_FAULTS, isClusterFault } from "./cluster_faults.ts";
 import { FAULTS } from "./faults.ts";
 import type { Fleet, Server } from "./fleet.ts";
@@ -67,6 +68,7 @@ export class Nemesis {
   private readonly maxFaultMs: number;
   /** The completed faults, in the order in which they ended. */
   readonly completedFaults: FaultSpan[] = [];
+  readonly waits = new WaitMeter(systemClock);
 
   constructor(private readonly options: NemesisOptions) {
     const { fleet, durationMs } = options;
@@ -155,7 +157,7 @@ export class Nemesis {
     const fromMs = this.elapsedMs;
     const victim = this.victim();
     const active = isClusterFault(fault)
-      ? await CLUSTER_FAULTS[fault]({ fleet, cluster: cluster!, random, victim })
+      ? await CLUSTER_FAULTS[fault]({ fleet, cluster: cluster!, random, victim, waits: this.waits })
       : await FAULTS[fault](fleet, random, victim);
     const { description, servers, cutOff } = active;
     for (const server of servers) server.isReserved = true;

@@ -27,6 +27,7 @@ import { startQueue } from "./queue.ts";
 import { startRegister } from "./register.ts";
 import type { LeaderSpan, RunReport } from "./report.ts";
 import { FAULT_NOUNS, type Settings, WORKLOAD_NAMES, type WorkloadName } from "./settings.ts";
+import { waitLines } from "./silence.ts";
 import { startSteps } from "./steps.ts";
 import { startStore } from "./store.ts";
 import type { RunSummary, Workload } from "./workload.ts";
@@ -165,7 +166,12 @@ class Run {
       requireConclusive(fleet, this.operations(), seconds);
       return {
         ...summary,
-        lines: [...summary.lines, ...checked, "the files of every server passed verification"],
+        lines: [
+          ...summary.lines,
+          ...waitLines(this.nemesis!.waits),
+          ...checked,
+          "the files of every server passed verification",
+        ],
       };
     } finally {
       workload.close();

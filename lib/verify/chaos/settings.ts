@@ -17,10 +17,11 @@ export const FAULT_NOUNS = {
   "kill-two": "double failure",
   "replicas": "replica change",
   "disk-low": "space shortage",
+  "silence": "silent server",
 } as const;
 export type FaultName = keyof typeof FAULT_NOUNS;
 /** The faults that need a cluster of managers and brokers. */
-export type ClusterFaultName = Extract<FaultName, "kill-two" | "replicas" | "disk-low">;
+export type ClusterFaultName = Extract<FaultName, "kill-two" | "replicas" | "disk-low" | "silence">;
 export const FAULT_NAMES = Object.keys(FAULT_NOUNS) as readonly FaultName[];
 
 export const WORKLOAD_NAMES = ["bank", "register", "queue", "store", "steps"] as const;

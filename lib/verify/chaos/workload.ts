@@ -4,7 +4,9 @@
 
 import type { Prng } from "../../base/prng.ts";
 import type { HistoryRecorder } from "../../apps/history/recorder.ts";
-import type { Fleet } from "./fleet.ts";
+import type { WaitMeter } from "../waits/wait_meter.ts";
+import type { Fleet, Server } from "./fleet.ts";
+import type { Client } from "../../queue/client/client.ts";
 import type { ClusterStatus } from "../../queue/protocol/mod.ts";
 
 /** The summary of a run in which all guarantees held. */
@@ -21,11 +23,21 @@ export interface RunSummary {
 export interface ClusterControl {
   /** The number of replicas that the cluster has between faults. */
   readonly replicas: number;
+  /** Returns a client that the caller must close. */
+  newClient(): Client;
   status(): Promise<ClusterStatus>;
   /** Resolves when the managers have stored the number. */
   setReplicas(count: number): Promise<void>;
   /** Creates a topic, and resolves when it has acknowledged a message. */
   writeToNewTopic(): Promise<void>;
+}
+
+export interface ClusterFaultContext {
+  readonly fleet: Fleet;
+  readonly cluster: ClusterControl;
+  readonly random: Prng;
+  readonly victim: Server;
+  readonly waits: WaitMeter;
 }
 
 export interface Workload {
