@@ -270,7 +270,7 @@ export const SUITES: Scripts = {
   "bad-week": {
     script: "tests/clients/bad_week/run.ts",
     needsBinary: true,
-    description: "take a shop through eleven incidents, with an operator who runs only the " +
+    description: "take a shop through twelve incidents, with an operator who runs only the " +
       "commands that trilog prints (--seed N --only EVENT,... --verbose)",
   },
   "five-replicas": {

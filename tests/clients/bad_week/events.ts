@@ -10,6 +10,7 @@ import { Advice } from "./advice.ts";
 import { MEMORY_MIB, PORT } from "./machines.ts";
 import { AS_USER, WITH_TOKEN } from "./operator.ts";
 import { hungServer, killedServer, lostZone, replacedServer } from "./server_events.ts";
+import { silentServer } from "./silent_server.ts";
 
 const SURGE = { seconds: 5, ordersPerSecond: 200, clicks: 20, percentOfCore: 10 };
 const STALL = { forMs: 4_000, everyMs: 10_000 };
@@ -22,6 +23,7 @@ export const EVENTS = {
   "stalling-disk": stallingDisk,
   "killed-server": killedServer,
   "hung-server": hungServer,
+  "silent-server": silentServer,
   "lost-zone": lostZone,
   "replaced-server": replacedServer,
   "full-disk": fullDisk,

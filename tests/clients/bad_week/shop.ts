@@ -59,6 +59,10 @@ export class Shop {
     ].map((words) => new Service(this.harness, ["env", ...env, ...words]));
   }
 
+  newClient(login: Record<string, string>) {
+    return openShop({ ...this.env, ...login }).client;
+  }
+
   async stopWorkers(): Promise<void> {
     await Promise.all(this.workers.splice(0).map((worker) => worker.stop()));
   }
