@@ -396,7 +396,8 @@ Deno.test("a refusal corrects the send times of a connection whose clocks have d
     });
   assertEquals(await change(), ["a", true]);
   for (const drifting of [serverClock, clock]) {
-    drifting.shiftMs += 60_000;
+    // After an idle minute, the client would replace the connection instead.
+    drifting.shiftMs += 50_000;
     assertEquals(await codeOf(change()), "request_expired");
     assertEquals(await change(), ["a", true]);
   }
