@@ -8,6 +8,12 @@ import { type Clock, sleep } from "../time/clock.ts";
 import { toTrilogError, TrilogError } from "../errors.ts";
 import { errorReason } from "./failures.ts";
 
+/**
+ * A timer that is a little late must not hide the error of the previous attempt. After a longer
+ * delay this process has stalled, and the caller may have given up.
+ */
+export const MAX_OVERDUE_MS = 100;
+
 /** The result of a series of attempts. */
 export type RetryResult<T> =
   | { readonly kind: "answered"; readonly response: T }

@@ -15,7 +15,7 @@ import { errorReason } from "../../base/async/failures.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
-import { Retry, withTimeout } from "../../base/async/retry.ts";
+import { MAX_OVERDUE_MS, Retry, withTimeout } from "../../base/async/retry.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import { estimatedBytesOf, QueryRunner } from "./query_runner.ts";
 import { forwardToLeader, type NodeContext } from "./context.ts";
@@ -72,8 +72,6 @@ const MAX_COMMAND_BYTES = limits.peerFrameBytes - limits.appendBytes;
  * whenever memory use is below the limit, even if that request takes the total above it.
  */
 const MAX_PENDING_BYTES = 2 * limits.uncommittedBytes;
-/** A retry that is later than this follows a stall, and its callers may have made newer changes. */
-const MAX_OVERDUE_MS = 100;
 /** The approximate memory overhead of a pending call. */
 const CALL_BYTES = 3 * 1024;
 

@@ -1,15 +1,9 @@
 /** This module decides what accompanies each attempt of a request, and whether it may still be sent. */
 
-import type { Retry } from "../../../base/async/retry.ts";
+import { MAX_OVERDUE_MS, type Retry } from "../../../base/async/retry.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Effect } from "../../../base/requests/effects.ts";
 import type { Attempt, ReceivedRequest } from "../../../base/requests/received_request.ts";
-
-/**
- * A timer that is a little late must not hide the error of the previous attempt. After a longer
- * delay this process has stalled, and the caller may have given up.
- */
-const MAX_OVERDUE_MS = 100;
 
 export class RequestAttempts {
   private count = 0;
