@@ -419,7 +419,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "woken-server-undoes-reversal",
     file: "lib/base/requests/received_request.ts",
-    find: "this.stalls.hasStalledSince(this.heldAtMs) ? this.hold() : null",
+    find: "this.stalls.hasStalledSince(this.heldAtMs) ? this.hold(holdMs) : null",
     put: "null",
     breaks: "A server that wakes up executes the changes whose callers have gone.",
   },

@@ -15,6 +15,9 @@ export const MAX_AGE_MS = limits.minRequestMemoryMs - 2 * MAX_AHEAD_MS;
 
 /** A server reads a request before the cancellation or the close that follows it. */
 const HOLD_MS = 100;
+/** A server has read its backlog this long after a stall, and then sees a close much sooner. */
+const BACKLOG_MS = 2_000;
+const SHORT_HOLD_MS = 2;
 /** A process that stalls all the time must still serve its operator. */
 const MAX_HOLDS = 3;
 
@@ -67,16 +70,22 @@ export class ReceivedRequest implements Attempt {
    * forwarded. It returns null unless the process has stalled, and otherwise a promise that rejects
    * if the caller has gone. Either way, it checks {@link requireRecent}.
    */
-  admitChange(): Promise<void> | null {
+  admitChange(holdMs = HOLD_MS): Promise<void> | null {
     this.requireRecent();
-    return this.stalls.hasStalledSince(this.heldAtMs) ? this.hold() : null;
+    return this.stalls.hasStalledSince(this.heldAtMs) ? this.hold(holdMs) : null;
   }
 
-  private async hold(): Promise<void> {
+  /** Is like {@link admitChange}, for a write that applications make many times a second. */
+  admitFrequentChange(): Promise<void> | null {
+    const hasBacklog = this.stalls.hasStalledSince(this.stalls.elapsedMs() - BACKLOG_MS);
+    return this.admitChange(hasBacklog ? HOLD_MS : SHORT_HOLD_MS);
+  }
+
+  private async hold(holdMs: number): Promise<void> {
     const { stalls } = this;
     for (let holds = 0; holds < MAX_HOLDS && stalls.hasStalledSince(this.heldAtMs); holds += 1) {
       const startMs = stalls.elapsedMs();
-      await sleep(stalls.clock, HOLD_MS);
+      await sleep(stalls.clock, holdMs);
       await yieldToEventLoop(stalls.clock);
       if (this.isAbandoned()) {
         stalls.counts.dropped += 1;

@@ -101,6 +101,7 @@ export function serveGroup(
   const backend = new LocalBackend(node);
   const router = new HttpRouter({
     clock: systemClock,
+    stalls: node.process.stalls,
     newIdentity: randomIdentity,
     sessionKey: () => sessionKeyOf(token, node.process.directory.cluster),
     logger,

@@ -157,6 +157,10 @@ async function write(
     input.request_id,
     ...[key, ...content, fence?.key, fence?.token, JSON.stringify(ifRevisionIn)].map(hashable),
   ).id;
+  // A write that names a revision, such as the release of a lock, cannot undo a newer one.
+  const namesRevision = (exchange.headers["if-match"] ?? "*") !== "*";
+  const held = requestId || namesRevision ? null : exchange.received.admitFrequentChange();
+  if (held !== null) await held;
   try {
     return await run({ ifRevisionIn, fence, requestId, timeoutMs: exchange.remainingMs() });
   } catch (thrown) {
