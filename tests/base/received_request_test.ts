@@ -62,3 +62,26 @@ Deno.test("a waiting caller is held once for each stall, and at most three times
     if (lateMs === 0) assertEquals(request.admitChange(), null);
   }
 });
+
+const DISCOUNTS = {
+  "a first attempt": [{}, 0],
+  "a retry": [{ isRetry: true }, 99_000],
+  "an attempt from before the stall": [{ ageMs: 101_000 }, 101_000],
+  "an attempt from after the stall": [{ ageMs: -1_000 }, -1_000],
+  "an attempt at a new leader": [{ leaderSinceMs: 101 }, 99_000],
+  "an attempt that may precede the last retry": [{ followsRetry: true }, 99_000],
+};
+
+for (const [name, [given, expectedMs]] of Object.entries(DISCOUNTS)) {
+  Deno.test(`after a long stall, ${name} counts as ${expectedMs} ms old`, () => {
+    const { state, stalls } = process({ ageMs: 0 });
+    const receive = (attempt) =>
+      new ReceivedRequest(stalls, { ...UNIDENTIFIED, ...attempt }, () => true);
+    if (given.followsRetry) receive({ isRetry: true, ageMs: 0 });
+    state.monotonicMs += 100_000;
+    receive({ isRetry: true, ageMs: 0 });
+    const request = receive({ ageMs: 99_000, ...given });
+    request.discountStall(given.leaderSinceMs ?? 0);
+    assertEquals(request.ageMs, expectedMs);
+  });
+}

@@ -12,6 +12,8 @@ export interface Effect {
   readonly isAdministrative?: true;
   /** The attempts of such a request carry their send time, and an old one is refused. */
   readonly expires?: true;
+  /** The handler checks the send time itself, because the limit depends on the partition. */
+  readonly isAppend?: true;
   /** A coordinator stores the outcome under the request id that accompanies each attempt. */
   readonly isRecorded?: true;
 }
@@ -41,5 +43,6 @@ export function administrative(effect: Effect): Effect {
 
 /** A table remembers the id for a limited time, so a copy must expire within that time. */
 export const BY_REQUEST_ID: Effect = { ...deduplicatedBy("its request id"), expires: true };
+export const APPEND: Effect = { ...BY_REQUEST_ID, isAppend: true };
 export const MANAGERS_CHANGE: Effect = administrative(BY_REQUEST_ID);
 export const COORDINATOR_CHANGE: Effect = { ...MANAGERS_CHANGE, isRecorded: true };

@@ -6,10 +6,8 @@
 import { TrilogError } from "../errors.ts";
 import { limits } from "../limits.ts";
 import { sleep, yieldToEventLoop } from "../time/clock.ts";
-import type { StallMonitor } from "./stall_monitor.ts";
+import { MAX_AHEAD_MS, type StallMonitor } from "./stall_monitor.ts";
 
-/** A send time may be this far ahead, because the sender's estimate of the time is inexact. */
-export const MAX_AHEAD_MS = 5_000;
 /** A copy that passes this limit finds its id in every table. */
 export const MAX_AGE_MS = limits.minRequestMemoryMs - 2 * MAX_AHEAD_MS;
 
@@ -36,7 +34,7 @@ export const UNIDENTIFIED: Attempt = { id: "", isRetry: false, ageMs: null };
 export class ReceivedRequest implements Attempt {
   readonly id: string;
   readonly isRetry: boolean;
-  private readonly sentAtMs: number | null;
+  private sentAtMs: number | null;
   private heldAtMs = -Infinity;
 
   constructor(
@@ -47,10 +45,22 @@ export class ReceivedRequest implements Attempt {
     this.id = id;
     this.isRetry = isRetry;
     this.sentAtMs = ageMs === null ? null : stalls.elapsedMs() - ageMs;
+    if (isRetry && ageMs !== null) stalls.noteRetry();
   }
 
   get ageMs(): number | null {
     return this.sentAtMs === null ? null : this.stalls.elapsedMs() - this.sentAtMs;
+  }
+
+  /**
+   * Lets a first attempt that was sent during a long stall age from the end of that stall.
+   * `leaderSinceMs` is the monotonic time since which only this process can have served its retries.
+   */
+  discountStall(leaderSinceMs: number): void {
+    const { sentAtMs, stalls: { longStall } } = this;
+    if (longStall === null || sentAtMs === null || this.isRetry) return;
+    if (leaderSinceMs > longStall.monotonicStartMs || sentAtMs < longStall.fromMs) return;
+    this.sentAtMs = Math.max(sentAtMs, longStall.toMs);
   }
 
   /** Throws `request_expired` if the request could be a copy that no table recognises any more. */

@@ -8,12 +8,27 @@ import type { Clock } from "../time/clock.ts";
 const MIN_STALL_MS = 500;
 /** What was sent to a frozen machine arrives by retransmission, which can take this long. */
 const AFTERMATH_MS = 30_000;
+/** A shorter stall, such as that of a process which is catching up, lets no request expire. */
+const LONG_STALL_MS = 10_000;
+/** A send time may be this far ahead, because the sender's estimate of the time is inexact. */
+export const MAX_AHEAD_MS = 5_000;
+
+/** If a first attempt has a send time from `fromMs` on, no retry of it was received before `toMs`. */
+interface LongStall {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly monotonicStartMs: number;
+}
 
 export class StallMonitor {
+  longStall: LongStall | null = null;
   /** The requests that were taken for late copies, and the retries whose outcomes found no room. */
   readonly counts = { dropped: 0, expired: 0, replayed: 0, unrecorded: 0 };
   private wallOffsetMs: number;
   private skippedMs = 0;
+  private lastMonotonicMs = Infinity;
+  private lastElapsedMs = Infinity;
+  private lastRetryMs = -Infinity;
   private dueMs = Infinity;
   private stallEndMs = -Infinity;
 
@@ -29,8 +44,18 @@ export class StallMonitor {
     this.wallOffsetMs = wallOffsetMs;
     if (stepMs >= MIN_STALL_MS) this.skippedMs += stepMs;
     const elapsedMs = monotonicMs + this.skippedMs;
+    if (elapsedMs - this.dueMs >= LONG_STALL_MS) {
+      const fromMs = Math.max(this.lastElapsedMs, this.lastRetryMs + MAX_AHEAD_MS);
+      this.longStall = { fromMs, toMs: elapsedMs, monotonicStartMs: this.lastMonotonicMs };
+    }
     if (elapsedMs - this.dueMs >= MIN_STALL_MS) this.stallEndMs = this.dueMs = elapsedMs;
+    this.lastMonotonicMs = monotonicMs;
+    this.lastElapsedMs = elapsedMs;
     return elapsedMs;
+  }
+
+  noteRetry(): void {
+    this.lastRetryMs = this.elapsedMs();
   }
 
   /** Announces the next tick of a periodic timer, so that this monitor needs no timer of its own. */

@@ -89,6 +89,8 @@ export class ServedPartition extends ServedReplica {
   readonly firstBatches: FirstBatches;
   private readonly firstOffset: number;
   private isAdvancing = false;
+  /** The last term in which this replica has applied an entry as the leader, and when it first did. */
+  private led = { term: 0, sinceMs: Infinity };
 
   constructor(
     identity: PartitionIdentity & { readonly firstOffset?: number },
@@ -112,8 +114,17 @@ export class ServedPartition extends ServedReplica {
       if (isReplaying) this.trace.recordReplayed(machine.offsetFrom(storedIndex + 1));
       isReplaying = applied <= storedIndex;
       if (!isReplaying) this.trace.recordCommitted(machine.endOffset);
+      if (replica.isLeader && replica.raft.term !== this.led.term) {
+        this.led = { term: replica.raft.term, sinceMs: clock.monotonicMs() };
+      }
     });
     this.trace.recordReplayed(machine.endOffset);
+  }
+
+  /** The monotonic time since which this replica has led without interruption, or Infinity. */
+  get leaderSinceMs(): number {
+    const { replica, led } = this;
+    return replica.isLeader && replica.raft.term === led.term ? led.sinceMs : Infinity;
   }
 
   override tableBytes(): TableBytes {

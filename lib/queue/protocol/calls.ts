@@ -173,6 +173,7 @@ export function serve<Request, Reply, Call extends ServedCall>(
     });
   };
   rpc.handle(method.name, (params, call) => {
+    if (method.effect.isAppend) return handler(params, call);
     const held = method.effect.isAdministrative
       ? call.received?.admitChange()
       : call.received?.requireRecent();

@@ -102,3 +102,21 @@ test("an expired attempt neither fails nor reorders the jobs of a batch", async 
   assertEquals(deliveries.map(({ offset }) => offset - IDS.length), [...many.keys()]);
   assertEquals(count, 4);
 });
+
+for (const [kind, options] of [["with", { id: "d" }], ["without", {}]]) {
+  test(
+    `the first attempt of an add ${kind} an id outlasts its leader's stall`,
+    async (world, client) => {
+      const [broker] = world.cluster.deployment.brokers;
+      let attempts = 0;
+      await world.sleep(6_000);
+      client.interceptLeaderRequests((send) => (route, method, request, timeoutMs, attempt) => {
+        if (attempts++ === 0) broker.skipTime(120_000);
+        // The client's clock has not moved, so this attempt is sent one second into the stall.
+        return send(route, method, request, timeoutMs, { ...attempt, ageMs: -1_000 });
+      });
+      await sendInChunks(client, "mail", [encodeJob("x", options, 0)]);
+      assertEquals([attempts, broker.server.stalls.counts.expired], [1, 0]);
+    },
+  );
+}

@@ -20,6 +20,7 @@ import type { HandlerContext } from "./context.ts";
 export function serveWrites(context: HandlerContext): void {
   const { process, router, replicas, coordinators, coordinatorLink, metrics } = context;
   router.handle(produceMethod, "produce", (partition, request, call) => {
+    call.received.discountStall(partition.leaderSinceMs);
     return metrics.recordProduce(request.batch, produce(partition, request, call));
   });
   serve(process.rpc, appendOutboxMethod, (request) => {
@@ -40,6 +41,7 @@ export function serveWrites(context: HandlerContext): void {
 export function serveJobIds(context: HandlerContext): void {
   const { process, router, replicas, jobIds, metrics } = context;
   router.handle(appendUniqueMethod, "produce", (partition, request, call) => {
+    call.received.discountStall(partition.leaderSinceMs);
     return metrics.recordProduce(request.batch, jobIds.append(partition, request, call));
   });
   router.handle(findIdMethod, "inspect", jobIds.find.bind(jobIds));

@@ -8,7 +8,7 @@ import { JOB_IDS_LEVEL, MERGED_REQUESTS_LEVEL, TICK_GAPS_LEVEL } from "../../../
 import { batchMethod, method, partitionFields, readMethod } from "../method.ts";
 import {
   administrative,
-  BY_REQUEST_ID,
+  APPEND,
   deduplicatedBy,
   fencedBy,
 } from "../../../base/requests/effects.ts";
@@ -62,7 +62,7 @@ export const MAX_UNIQUE_MESSAGES = 100;
  */
 export const appendUniqueMethod = batchMethod(
   "broker.append_unique",
-  BY_REQUEST_ID,
+  APPEND,
   {
     ...partitionFields,
     ...uniqueFields,
