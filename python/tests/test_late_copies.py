@@ -70,6 +70,14 @@ def test_each_change_has_its_own_id_and_each_addition_a_send_time(client, name, 
     assert len(ids) == len(wire.sent)
 
 
+def test_a_missing_schedule_is_reported_after_a_lost_attempt(queue, wire):
+    wire.script = [TimeoutError()]
+    assert queue.schedules.delete("s") is False
+    wire.script = [TimeoutError(), refusal(404, "no_such_schedule")]
+    with fails_with("outcome_unknown", "may still arrive"):
+        queue.schedules.delete("s")
+
+
 def test_attempts_share_their_id_and_are_retries_once_one_may_have_an_effect(queue, wire):
     wire.script = [NotSentError(), expiry(), TimeoutError(), expiry()]
     queue.pause()

@@ -155,12 +155,12 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "delayed-deletion-reported-as-missing-schedule",
     file: "lib/queue/client/jobs/schedules.ts",
-    find: "existed || !isLost",
+    find: "response.isFinal || !isLost",
     put: "true",
     breaks:
       "A deletion gets no_such_schedule, although its delayed attempt then deletes a new one.",
-    killers: ["tests/queue/schedules/schedules_test.ts"],
-    filter: "delayed attempt may still arrive",
+    killers: ["tests/queue/late_copies/schedules_test.ts"],
+    filter: "stores no outcomes",
   },
   {
     name: "delayed-request-outlives-its-id",

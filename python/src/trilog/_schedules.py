@@ -63,7 +63,8 @@ class _Schedules:
         except TrilogError as error:
             if error.code != "no_such_schedule":
                 raise
-            if method == "DELETE" and error._follows_lost_response:
+            is_final = error.response.get("final")
+            if method == "DELETE" and error._follows_lost_response and not is_final:
                 # A delayed attempt may still delete a schedule that is set in the meantime.
                 message = f"{error}. An earlier attempt may have deleted it, or may still arrive"
                 raise TrilogError("outcome_unknown", message) from error

@@ -66,7 +66,7 @@ Deno.test("schedules: an unchanged one writes nothing, and invalid ones are refu
   assertEquals(await world.settle(schedules.delete("m")), false);
 });
 
-Deno.test("schedules: a deletion with a lost attempt has an unknown outcome, and spares a later schedule", async () => {
+Deno.test("schedules: a deletion with a lost attempt finds nothing, and spares a later schedule", async () => {
   const world = await World.start(2);
   await world.createTopic("reports");
   const { client } = world;
@@ -79,7 +79,6 @@ Deno.test("schedules: a deletion with a lost attempt has an unknown outcome, and
     deliver = () => askLeader(...request);
     return Promise.reject(new TrilogError("connection_closed", "Cannot send: it was reset"));
   };
-  assertMatch(await refusalOf(world, schedules.delete("n")), /^outcome_unknown/);
   assertEquals(await world.settle(schedules.delete("n")), false);
   const later = await world.settle(schedules.set("n", { cron: "0 3 * * *" }));
   await world.settle(deliver());

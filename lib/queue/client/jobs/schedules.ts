@@ -84,10 +84,17 @@ export class TopicSchedules implements Schedules {
   }
 
   async delete(name: string): Promise<boolean> {
-    const request = { name: validName(name), requestId: this.access.newRequestId() };
+    return (await this.deleteOnce(name, this.access.newRequestId())).existed;
+  }
+
+  async deleteOnce(
+    name: string,
+    requestId: string,
+  ): Promise<{ existed: boolean; isFinal: boolean }> {
+    const request = { name: validName(name), requestId };
     let isLost = false;
-    const { existed } = await this.call(deleteScheduleMethod, request, () => isLost = true);
-    if (existed || !isLost) return existed;
+    const response = await this.call(deleteScheduleMethod, request, () => isLost = true);
+    if (response.existed || response.isFinal || !isLost) return response;
     // The delayed attempt may still delete a schedule that is set in the meantime.
     throw refusalAfterLostAttempt(noSuchSchedule("delete", this.topic, name));
   }

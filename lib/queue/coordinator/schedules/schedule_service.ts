@@ -2,7 +2,7 @@
 
 import { equalBytes, utf8 } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { SCHEDULES_LEVEL } from "../../../base/levels.ts";
+import { LATE_COPIES_LEVEL, SCHEDULES_LEVEL } from "../../../base/levels.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
 import { type Access, CLUSTER } from "../../access/access.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
@@ -47,6 +47,7 @@ interface TopicContext {
   readonly scheduler: Scheduler;
   readonly table: () => ScheduleTable;
   readonly topic: TopicMetadata;
+  readonly prepareLevel: () => number;
 }
 
 export function serveSchedules(options: ScheduleServiceOptions): void {
@@ -93,7 +94,12 @@ async function contextOf(
   await client.latestMetadata();
   const metadata = await client.topic(topic);
   await partition.replica.readBarrier();
-  return { scheduler, table: () => partition.machine.schedules, topic: metadata };
+  return {
+    scheduler,
+    table: () => partition.machine.schedules,
+    topic: metadata,
+    prepareLevel: () => partition.replica.prepareLevel(),
+  };
 }
 
 async function setSchedule(
@@ -146,11 +152,13 @@ function listSchedules(
 async function deleteSchedule(
   context: TopicContext,
   { topic, name, requestId }: RequestOf<typeof deleteScheduleMethod>,
+  { received }: Call,
 ): Promise<ResponseOf<typeof deleteScheduleMethod>> {
+  const isFinal = context.prepareLevel() >= LATE_COPIES_LEVEL && received.id !== "";
   const stored = context.table().get(topic, name);
-  if (stored !== undefined && !belongsTo(context.topic, stored)) return { existed: false };
+  if (stored !== undefined && !belongsTo(context.topic, stored)) return { existed: false, isFinal };
   const command = { kind: "delete_schedule", topic, name, requestId } as const;
-  return { existed: await context.scheduler.replicate(command) };
+  return { existed: await context.scheduler.replicate(command), isFinal };
 }
 
 function find({ table, topic }: TopicContext, name: string): StoredSchedule | null {

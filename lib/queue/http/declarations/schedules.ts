@@ -2,7 +2,7 @@
 
 import { confirmation, type Declarations, topicField } from "../schema/declaration.ts";
 import { optional, record, required } from "../schema/object_schema.ts";
-import { list, name, nullable, text, time, word } from "../schema/schema.ts";
+import { flag, list, name, nullable, text, time, word } from "../schema/schema.ts";
 import { content, ONE_BODY, priority, requestId, storedContent } from "./messages.ts";
 import { BY_REQUEST_ID, COORDINATOR_CHANGE, READ } from "../../../base/requests/effects.ts";
 
@@ -75,5 +75,11 @@ export const SCHEDULE_ROUTES = {
     does: "delete a schedule",
     path,
     answers: confirmation,
+    failure: {
+      final: optional(
+        flag,
+        "With `no_such_schedule`, no attempt with this request id deletes one.",
+      ),
+    },
   },
 } satisfies Declarations;

@@ -8,7 +8,7 @@ import type { SCHEDULE_ROUTES } from "../declarations/schedules.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { scheduleFields } from "./job_fields.ts";
-import { success } from "../message.ts";
+import { failure, success } from "../message.ts";
 import { bodyOf } from "./message_routes.ts";
 
 export function scheduleHandlers(client: ApiClient): Handlers<typeof SCHEDULE_ROUTES> {
@@ -43,9 +43,14 @@ export function scheduleHandlers(client: ApiClient): Handlers<typeof SCHEDULE_RO
       return success({ address });
     },
     async "DELETE /topics/{topic}/schedules/{name}"(exchange, { topic, name }) {
-      const existed = await schedulesOf(exchange, topic).delete(name);
-      if (!existed) throw noSuchSchedule("delete", topic, name);
-      return success({ message: `Schedule ${name} deleted` });
+      const { id } = exchange.received;
+      // Another gateway may have deleted the schedule, and failed before it stored its response.
+      const { existed, isFinal } = await schedulesOf(exchange, topic).deleteOnce(
+        name,
+        id || client.newRequestId(),
+      );
+      if (existed) return success({ message: `Schedule ${name} deleted` });
+      return failure(noSuchSchedule("delete", topic, name), isFinal && id ? { final: true } : {});
     },
   };
 }

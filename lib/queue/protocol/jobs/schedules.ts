@@ -7,7 +7,7 @@
 import { utf8 } from "../../../base/encoding/bytes.ts";
 import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { SCHEDULES_LEVEL } from "../../../base/levels.ts";
+import { LATE_COPIES_LEVEL, SCHEDULES_LEVEL } from "../../../base/levels.ts";
 import { groupedNumber } from "../../../base/text/units.ts";
 import { partitionRef } from "../coordinators.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
@@ -142,7 +142,11 @@ export const deleteScheduleMethod = method(
   "groups.delete_schedule",
   COORDINATOR_CHANGE,
   { ...topicFields, name: t.name, requestId: t.token },
-  { existed: t.flag },
+  {
+    existed: t.flag,
+    /** Whether the late copies of this request get the same response, even if nothing was deleted. */
+    isFinal: t.since(LATE_COPIES_LEVEL, t.flag, false),
+  },
   SCHEDULES,
 );
 
