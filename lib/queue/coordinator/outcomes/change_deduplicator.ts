@@ -145,7 +145,7 @@ async function store(
   given: Omit<StoredOutcome, "timeMs">,
   { received: { stalls } }: Call,
 ): Promise<void> {
-  if (replica.level < LATE_COPIES_LEVEL) return;
+  if (replica.prepareLevel() < LATE_COPIES_LEVEL) return;
   const outcome = given.outcome.length > MAX_OUTCOME_BYTES ? EMPTY_BYTES : given.outcome;
   // The last room on a disk is for the entries that free space.
   if (!given.isRetry && space.optionalRoomBytes() <= outcome.length) return;
