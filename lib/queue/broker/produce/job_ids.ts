@@ -157,7 +157,7 @@ export class JobIds {
   ): Promise<Response> {
     const { batch, idHash } = request;
     // A new partition can hold an id only now that its level has risen.
-    const isRetry = call.received.isRetry && partition.replica.level >= LATE_COPIES_LEVEL;
+    const isRetry = call.received.isRetry && partition.replica.prepareLevel() >= LATE_COPIES_LEVEL;
     const command = commandOf(partition, request, isRetry);
     const { machine, replica, trace } = partition;
     const append = async (validated: BatchHeader, stored: Uint8Array) => {
