@@ -24,7 +24,8 @@ export const command = defineCommand({
     "\n" +
     "If an attempt fails, the last part of the command's standard error is stored,\n" +
     "and `trilog job show` prints it. A running command is killed when its job times\n" +
-    "out, is cancelled or loses its lease.\n" +
+    "out, is cancelled or loses its lease. While the worker cannot reach the cluster,\n" +
+    "it notices a lost lease only with --abort-when-cut-off.\n" +
     "\n" +
     "If the group keeps results, the command's standard output is also stored as the\n" +
     "job's result, except with --batch. A line such as `trilog-progress: 40` on\n" +

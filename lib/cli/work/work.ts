@@ -94,6 +94,10 @@ export const workFlags = {
     help: "how long a worker may miss heartbeats before its jobs go to others (default for a new " +
       "group: 30s)",
   },
+  abortWhenCutOff: {
+    type: "boolean",
+    help: "interrupt a job whose lease runs out while this worker cannot reach the cluster",
+  },
   max: { type: "integer", min: 1, help: "stop after this many jobs" },
   idle: { type: "duration", help: "stop after this long without a job" },
   grace: {
@@ -202,6 +206,7 @@ function workOptions(flags: WorkFlags): WorkOptions {
     leaseMs: lease,
     from: flags.from,
     ordered: ordered || undefined,
+    abortWhenCutOff: flags.abortWhenCutOff || undefined,
   };
   const definedSettings = Object.entries(settings).filter(([, value]) => value !== undefined);
   return { group, name: "trilog-work", prefetch: 0, ...Object.fromEntries(definedSettings) };

@@ -66,6 +66,7 @@ export const WORK_OPTIONS: FieldNames<WorkOptions> = {
   ordered: true,
   from: true,
   prefetch: true,
+  abortWhenCutOff: true,
   name: true,
   exactIntegers: true,
   strictValues: true,

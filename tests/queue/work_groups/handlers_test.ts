@@ -191,6 +191,33 @@ Deno.test("a handler keeps its job through an outage and a new coordinator", asy
   assertEquals([jobs.map(({ signal }) => signal.aborted), world.table().first], [[false], 1]);
 });
 
+Deno.test("abortWhenCutOff aborts a job a lease after its last confirmed renewal", async () => {
+  const refuse = () => Promise.reject(new TrilogError("unavailable", "Cannot connect: test"));
+  for (const [cutOff, healthyMs] of [[never, 50], [never, 20_000], [refuse, 20_000]] as const) {
+    const world = new HandlerWorld(0);
+    const jobs: Job[] = [];
+    const handler = (job: Job) => jobs.push(job) === 1 && untilAborted(job);
+    world.processor(handler, { leaseMs: 3_000, abortWhenCutOff: true, concurrency: 2 });
+    // The poll that receives the job is older than a lease.
+    await world.run(8_000);
+    world.produce(0);
+    while (jobs.length === 0) await world.run(10);
+    await world.run(healthyMs);
+    const { partitionRequest } = world.access;
+    Object.assign(world.access, { partitionRequest: cutOff });
+    await world.run(1_800);
+    assertEquals(jobs[0].signal.aborted, false);
+    await world.run(1_300);
+    assertEquals(jobs[0].signal.reason?.code, "fenced");
+    if (cutOff === never) continue;
+    Object.assign(world.access, { partitionRequest });
+    await world.run(15_000);
+    assertEquals([jobs.length, world.table().first], [2, 1]);
+  }
+  const start = () => new HandlerWorld(0).processor(never, { abortWhenCutOff: "yes" as never });
+  assertThrows(start, TrilogError, "Cannot use option abortWhenCutOff");
+});
+
 Deno.test("a worker that is refused aborts its jobs and rejects finished", async () => {
   const world = new HandlerWorld(1);
   const worker = world.processor(untilAborted, { concurrency: 2, leaseMs: 1_000 });

@@ -68,6 +68,12 @@ export interface QueueProcessOptions<Data = unknown> {
   readonly concurrency?: number | undefined;
   /** The maximum number of jobs to fetch before they can start. Defaults to 1,000. */
   readonly prefetch?: number | undefined;
+  /**
+   * Whether a job's signal aborts once the worker has been unable to renew its lease for `leaseMs`.
+   * That also happens during an outage of the whole cluster, and can cost the job an attempt.
+   * Defaults to false, with which a handler continues until the worker reaches the cluster again.
+   */
+  readonly abortWhenCutOff?: boolean | undefined;
   /** The name of this worker in lists and stored errors. Defaults to the client's name. */
   readonly name?: string | undefined;
   /**

@@ -27,7 +27,15 @@ import { printWarning } from "../system_stderr.ts";
 import { valueOptionsOf } from "../values/json_values.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 
-const OPTION_NAMES = ["concurrency", "prefetch", "name", "onError", "onDead", "stopOnSignal"];
+const OPTION_NAMES = [
+  "concurrency",
+  "prefetch",
+  "name",
+  "onError",
+  "onDead",
+  "stopOnSignal",
+  "abortWhenCutOff",
+];
 /** The settings that a worker's first request carries, which works at every feature level. */
 const WORK_SETTINGS = ["retries", "backoffMs", "longestBackoffMs", "leaseMs", "ordered"] as const;
 

@@ -41,7 +41,7 @@ import { startOption } from "../jobs/job_group_options.ts";
 import { Job, type JobContext, type JobReport } from "./job.ts";
 import { JobProgress } from "./job_progress.ts";
 import { WorkerLogs } from "../logs/worker_logs.ts";
-import { integerOption, labelOption, nameOption } from "../options.ts";
+import { flagOption, integerOption, labelOption, nameOption } from "../options.ts";
 import { valueOptionsOf } from "../values/json_values.ts";
 import { JobSteps } from "../steps/job_steps.ts";
 import type { StepCall } from "../steps/step_host.ts";
@@ -51,6 +51,7 @@ import { printWarning } from "../system_stderr.ts";
 import { StepSender } from "../steps/step_sender.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 import { FairPrefetch } from "./fair_prefetch.ts";
+import { LeaseDeadlines } from "./lease_deadlines.ts";
 
 interface PendingOutcome extends WorkResult {
   readonly job: WorkJob;
@@ -128,6 +129,7 @@ export class JobPrefetcher {
   /** All jobs that are leased to this worker. */
   private readonly leasedJobs = new Set<WorkJob>();
   private readonly runningJobs: RunningJobs;
+  private readonly deadlines: LeaseDeadlines | null;
   private readonly stepSender: StepSender;
   private readonly stepClock: StepClock;
   private readonly progress = new JobProgress();
@@ -191,6 +193,8 @@ export class JobPrefetcher {
     this.logs = new WorkerLogs(access, options.group);
     this.id = access.newRequestId();
     this.prefetch = integerOption("prefetch", options.prefetch ?? 1_000, 0);
+    const hasDeadlines = flagOption("abortWhenCutOff", options.abortWhenCutOff ?? false);
+    this.deadlines = hasDeadlines ? new LeaseDeadlines() : null;
     if (options.deadLetters) nameOption("deadLetters", options.deadLetters);
     const optionalInteger = (
       name: "retries" | "backoffMs" | "longestBackoffMs" | "leaseMs",
@@ -418,6 +422,7 @@ export class JobPrefetcher {
     // A lost response may have contained jobs for this worker.
     this.mayHaveMissedJobs = response === null;
     if (response === null) return;
+    this.deadlines?.confirm(response.jobs, this.clock.monotonicMs(), response.leaseMs);
     if (isFirst) {
       if (response.retries === null && this.settings.retries === null) {
         await resolvesWithin(this.clock, RETRIES_WAIT_MS, this.askForRetries());
@@ -578,6 +583,7 @@ export class JobPrefetcher {
       this.lastRenewalMs = this.clock.monotonicMs();
       this.reportByMs = Infinity;
     }
+    const renewalMs = this.lastRenewalMs;
     try {
       const response = await access.partitionRequest(
         COORDINATOR_TOPIC,
@@ -587,6 +593,7 @@ export class JobPrefetcher {
         { deadlineMs },
       );
       this.applyResponse(response);
+      if (leasedJobs !== null) this.deadlines?.confirm(leasedJobs, renewalMs, response.leaseMs);
       for (const result of results) {
         if (result.onDead !== undefined && this.hasDied(result, response)) result.onDead();
         this.leasedJobs.delete(result.job);
@@ -733,6 +740,9 @@ export class JobPrefetcher {
     }
     const nowMs = this.clock.monotonicMs();
     this.releaseUnstarted(nowMs);
+    for (const job of this.deadlines?.takeExpired(this.leasedJobs, nowMs) ?? []) {
+      this.runningJobs.abortUnrenewed(job);
+    }
     const progress = this.knowsResults && !this.isSendingProgress
       ? this.progress.take(nowMs)
       : null;

@@ -75,6 +75,7 @@ const OPTION_NAMES: readonly (keyof ProcessOptions)[] = [
   "onError",
   "onDead",
   "stopOnSignal",
+  "abortWhenCutOff",
 ];
 export const MAX_CONCURRENCY = 10_000;
 const DEFAULT_GRACE_MS = 30_000;

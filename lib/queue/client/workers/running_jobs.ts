@@ -53,7 +53,14 @@ export class RunningJobs {
    * timeout is not cancelled.
    */
   abortLost(delivery: Delivery): void {
-    const reason = "it was cancelled, or its lease has ended and another worker may run it";
+    this.fence(delivery, "it was cancelled, or its lease has ended and another worker may run it");
+  }
+
+  abortUnrenewed(delivery: Delivery): void {
+    this.fence(delivery, "its lease could not be renewed in time, and another worker may run it");
+  }
+
+  private fence(delivery: Delivery, reason: string): void {
     this.jobs.get(delivery)?.abort(
       new TrilogError("fenced", `Cannot finish the job: ${reason}`),
     );

@@ -41,6 +41,12 @@ export interface WorkOptions extends ValueOptions {
    * With 0, the worker fetches only the jobs that it starts at once. Defaults to 1,000.
    */
   readonly prefetch?: number;
+  /**
+   * Whether a job's signal aborts once the worker has been unable to renew its lease for `leaseMs`.
+   * That also happens during an outage of the whole cluster, and can cost the job an attempt.
+   * Defaults to false, with which a handler continues until the worker reaches the cluster again.
+   */
+  readonly abortWhenCutOff?: boolean | undefined;
   /** The name of this application in `trilog group describe`. Defaults to the client's name. */
   readonly name?: string;
 }

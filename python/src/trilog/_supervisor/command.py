@@ -33,6 +33,8 @@ def add_worker_flags(parser: argparse.ArgumentParser) -> None:
     add("--prefetch", type=int, default=1_000, metavar="N", help="short jobs to fetch ahead (1000)")
     grace = "time to finish at a stop (30, or 25 in Kubernetes)"
     add("--grace", type=float, metavar="SECONDS", help=grace)
+    cut_off = "abort a job whose lease runs out while the cluster cannot be reached"
+    add("--abort-when-cut-off", action="store_true", help=cut_off)
     hard_timeout = "replace a process whose handler outlives its queue's timeout by 5 seconds"
     add("--hard-timeout", action="store_true", help=hard_timeout)
     add("--max-jobs", type=int, metavar="N", help="replace a process after this many jobs")

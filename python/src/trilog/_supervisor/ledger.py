@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 from .._options import Fields
 from .._worker.protocol import AT_ONCE, START_SECONDS, may_fail
+from .deadlines import Deadlines
 from .demand import Demand
 from .handler_process import Assignment
 from .leases import Leases
@@ -24,7 +25,12 @@ _CLOCK_SECONDS = 0.001 + time.get_clock_info("monotonic").resolution
 
 class Ledger:
     def __init__(
-        self, leases: Leases, prefetch: int, turns: Turns, on_change: Callable[[], None]
+        self,
+        leases: Leases,
+        prefetch: int,
+        turns: Turns,
+        on_change: Callable[[], None],
+        abort_when_cut_off: bool = False,
     ) -> None:
         """`on_change` is called when there may be room for jobs, or nothing may be left to do."""
         self._leases = leases
@@ -35,7 +41,8 @@ class Ledger:
         #: Any other release would count as an interruption of a workflow's step.
         self._unstarted = {**AT_ONCE, "steps_ended": True} if leases.queue.is_workflow else AT_ONCE
         self.assignments: list[Assignment] = []
-        self.renewals = Renewals(leases, self._lose, self.leave_cluster)
+        self._deadlines = Deadlines(leases, self._give_up) if abort_when_cut_off else None
+        self.renewals = Renewals(leases, self._lose, self.leave_cluster, self._deadlines)
         self.reports = Reports(leases, on_change)
 
     def demand(self) -> Fields | None:
@@ -52,6 +59,8 @@ class Ledger:
         self._demand.is_fair = response.get("fair", False)
         self.renewals.schedule()
         accepting, jobs = self._accepting(), response.pop("jobs")
+        if self._deadlines is not None:
+            self._deadlines.confirm((job["job"] for job in jobs), time.monotonic())
         shares: defaultdict[Assignment, list[Fields]] = defaultdict(list)
         for at, job in enumerate(jobs):
             emptiest = max(accepting, key=lambda one: one.free_slots, default=None)
@@ -165,6 +174,13 @@ class Ledger:
         leases.names.clear()
         leases.cluster = None
         self._on_change()
+
+    def _give_up(self, expired: set[str]) -> None:
+        """A job that has ended stays listed, because the cluster may still accept its outcome."""
+        if names := {name for one in self.assignments for name in one.open & expired}:
+            self._leases.names -= names
+            self._leases.identity.record_forgotten_jobs()
+            self._lose(names)
 
     def _lose(self, names: set[str]) -> None:
         for assignment in self.assignments:

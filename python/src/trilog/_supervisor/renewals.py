@@ -1,6 +1,7 @@
 """Renews the leases of one queue, and sends the progress of its jobs with them."""
 
 import asyncio
+import time
 from collections.abc import Callable
 
 from .._batches import batches
@@ -8,6 +9,7 @@ from .._cluster import ClusterRestoredError
 from .._errors import TrilogError
 from .._options import Fields
 from .._requests import RESPONSE_TIMEOUT, Request, is_outage
+from .deadlines import Deadlines
 from .leases import BATCH_CHARACTERS, INVALID_ITEM, Leases, size_of
 from .wakeup import Wakeup
 
@@ -20,10 +22,12 @@ class Renewals:
         leases: Leases,
         on_lost: Callable[[set[str]], None],
         on_restored: Callable[[str], None],
+        deadlines: Deadlines | None,
     ) -> None:
         self._leases = leases
         self._on_lost = on_lost
         self._on_restored = on_restored
+        self._deadlines = deadlines
         self._progress: dict[str, object] = {}
         self._wakeup = Wakeup()
 
@@ -66,6 +70,7 @@ class Renewals:
         limit = min(RESPONSE_TIMEOUT, max(1, leases.seconds / 4))
         path = leases.queue.lease_path("renew")
         request = Request("POST", path, {"jobs": items}, limit, limit * 4, cluster=cluster)
+        sent_at = time.monotonic()
         try:
             response = await leases.transport.send(request)
         except TrilogError as error:
@@ -76,6 +81,9 @@ class Renewals:
             response = error.response
         leases.seconds = response.get("lease_seconds", leases.seconds)
         results = response.get("results", [])
+        if self._deadlines is not None:
+            renewed = (result["job"] for result in results if result["status"] == "success")
+            self._deadlines.confirm(renewed, sent_at)
         if fenced := {result["job"] for result in results if result.get("code") == "fenced"}:
             leases.names -= fenced
             self._on_lost(fenced)

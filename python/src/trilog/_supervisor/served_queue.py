@@ -28,7 +28,7 @@ class ServedQueue:
         """`spawn` starts a task whose failure stops the worker."""
         self._turns = turns
         self._changed = Wakeup()
-        self.ledger = Ledger(leases, options.prefetch, turns, self.wake)
+        self.ledger = Ledger(leases, options.prefetch, turns, self.wake, options.abort_when_cut_off)
         name = options.name or default_name()
         self._polls = Polls(
             leases, name, self.ledger.demand, self.ledger.receive, self.ledger.leave_cluster

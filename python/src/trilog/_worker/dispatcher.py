@@ -151,7 +151,7 @@ class Dispatcher:
             self._tell("returned", name)
 
     def lose(self, names: set[str]) -> None:
-        """Ends the attempts whose leases the cluster has refused to renew."""
+        """Ends the attempts whose leases could not be renewed."""
         reason = "it was cancelled or has timed out, or its lease has expired"
         with self._lock:
             attempts = [*self._running.values(), *self._waiting]

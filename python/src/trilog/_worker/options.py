@@ -18,12 +18,13 @@ MAX_PROCESSES = 128
 
 @dataclass(frozen=True)
 class WorkerOptions:
-    """Each field is a flag of the command. Only the first four apply to a `Worker`."""
+    """Each field is a flag of the command. Only the first five apply to a `Worker`."""
 
     concurrency: int | None = None
     prefetch: int = 1_000
     grace: float | None = None
     name: str | None = None
+    abort_when_cut_off: bool = False
     processes: int = 1
     hard_timeout: bool = False
     max_jobs: int | None = None
@@ -41,6 +42,8 @@ class WorkerOptions:
         if name is not None and not (isinstance(name, str) and re.fullmatch("[!-~]{1,100}", name)):
             reason = "it must have 1 to 100 printable ASCII characters without spaces"
             raise invalid("use option name", reason)
+        if type(self.abort_when_cut_off) is not bool:
+            raise invalid("use option abort_when_cut_off", "it must be True or False")
         if type(self.processes) is not int or not 1 <= self.processes <= MAX_PROCESSES:
             raise invalid("use option processes", f"it must be from 1 to {MAX_PROCESSES}")
         for option, limit in (("max-jobs", self.max_jobs), ("max-memory", self.max_memory)):

@@ -25,6 +25,7 @@ def load_worker(loader: str, arguments: Sequence[str], options: WorkerOptions) -
         prefetch=options.prefetch,
         grace=options.grace,
         name=options.name,
+        abort_when_cut_off=options.abort_when_cut_off,
     )
     graces = iter([options.grace])
     # Service managers on Windows stop a program with Ctrl-Break.

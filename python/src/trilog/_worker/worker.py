@@ -36,6 +36,9 @@ class Worker:
     queue are fetched ahead. A stop lets running jobs continue for `grace`, which defaults to 30
     seconds, or to 25 in Kubernetes. `name` appears in stored errors, and defaults to the host's
     name and the process id. An event stands for those of its subscriptions that have a handler.
+
+    With `abort_when_cut_off`, a job is aborted once its lease runs out without a renewal. That also
+    happens during an outage of the whole cluster, and can cost the job an attempt.
     """
 
     def __init__(
@@ -45,8 +48,11 @@ class Worker:
         prefetch: int = 1_000,
         grace: Duration | None = None,
         name: str | None = None,
+        abort_when_cut_off: bool = False,
     ) -> None:
-        self._options = WorkerOptions(concurrency, prefetch, grace_seconds_of(grace), name)
+        self._options = WorkerOptions(
+            concurrency, prefetch, grace_seconds_of(grace), name, abort_when_cut_off
+        )
         chosen = dict.fromkeys(queue for given in queues for queue in runnable_queues(given))
         self._host = Host([queue._definition for queue in chosen], self._options)
         self._has_run = False
