@@ -35,6 +35,12 @@ export const BENCHMARKS: Scripts = {
     needsBinary: true,
     description: "compare a server with one broker process to a server with two (one minute)",
   },
+  "silence": {
+    script: "tools/bench/silence/run.ts",
+    needsBinary: true,
+    description: "measure how long clients wait when a server goes silent, beside NATS and etcd " +
+      "(--beside FOLDER, --only PART,...; five minutes)",
+  },
   "sites": {
     script: "tools/bench/sites/run.ts",
     needsBinary: true,

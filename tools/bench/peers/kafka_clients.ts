@@ -144,7 +144,7 @@ export interface RestartableBrokers extends KafkaEndpoint {
 }
 
 /** Returns a Python that has `CONFLUENT_KAFKA`, or null if Python's venv module is missing. */
-async function installLibrdkafka(): Promise<string | null> {
+export async function installLibrdkafka(): Promise<string | null> {
   const python = findPython("ensurepip");
   if (python === null) return null;
   if (!existsSync(join(VENV, "bin/pip"))) await outputOf([python, "-m", "venv", VENV]);

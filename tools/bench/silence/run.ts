@@ -1,0 +1,99 @@
+/**
+ * This benchmark (`deno task bench silence`) silences each of three servers in turn, and prints the
+ * longest wait of each kind of client, from the moment of the fault. The probes are light, so all
+ * clusters run at the same time. It needs root and nft, and takes about five minutes.
+ *
+ *     --only PART,...      of waits, peers (needs Go, nats-server and etcd), idle, and kafka, which
+ *                          tests the manual's settings and runs only if it is named
+ *     --beside FOLDER      also measures another checkout, which must have been compiled
+ *     --faults FAULT,...   of drop and suspend
+ *     --silent SECONDS     how long each server is silent (default 28)
+ *     --back SECONDS       how long its return is watched (default 15)
+ *     --clients N          the number of idle clients (default 1000)
+ *     --idle SECONDS       how long they are measured (default 90, a multiple of all their polls)
+ */
+
+import { parseArgs } from "@std/cli/parse-args";
+import { type Harness, sleep, withHarness } from "../../../tests/e2e/harness.ts";
+import { findProgram } from "../../../tests/support/programs.ts";
+import { buildIn, thisBuild } from "../checkouts.ts";
+import { refuse, report } from "../figures.ts";
+import { compareIdleCosts } from "./idle.ts";
+import { kafkaProbes } from "./kafka.ts";
+import { createSecrets, type Fault, FAULTS, Machines } from "./machines.ts";
+import { installedPeers, libraryProbes, type System, trilog } from "./systems.ts";
+import { failuresOf, rowsOf } from "./table.ts";
+import { runTrial, type Schedule } from "./trial.ts";
+
+/** This keeps the elections and the ticks of different clusters apart. */
+const STAGGER_MS = 1_125;
+
+async function compareWaits(
+  harness: Harness,
+  systems: readonly System[],
+  faults: readonly Fault[],
+  schedule: Schedule,
+): Promise<void> {
+  const secrets = await createSecrets(harness);
+  const starts = faults.flatMap((fault) =>
+    systems.map(async ({ title, start }) => {
+      const machines = new Machines(harness, secrets);
+      return { title, fault, machines, programs: await start(machines) };
+    })
+  );
+  // A start that outlasted the failure of another would leave its processes behind.
+  await Promise.allSettled(starts);
+  const clusters = await Promise.all(starts);
+  console.error("All clients are ready.");
+  const trials = await Promise.all(clusters.map(async (one, at) => {
+    await sleep(at * STAGGER_MS);
+    return { ...one, ...await runTrial(one.machines, one.programs, one.fault, schedule) };
+  }));
+  console.log("trilog's cells are for TypeScript / Python, and those of its peers for Go.\n");
+  for (const [fault, own] of Map.groupBy(trials, ({ fault }) => fault)) {
+    await report(null, [FAULTS[fault], ...own.map(({ title }) => title)], rowsOf(own));
+    for (const trial of own) {
+      for (const line of failuresOf(trial)) console.log(`Failed in ${trial.title}: ${line}`);
+    }
+    console.log();
+  }
+}
+
+function choicesOf<Name extends string>(text: string | undefined, all: Name[]): Name[] {
+  return text?.split(",").map((word) =>
+    all.find((name) => name === word) ?? refuse(`${word} is not one of ${all.join(", ")}`)
+  ) ?? all;
+}
+
+if (import.meta.main) {
+  const flags = parseArgs(Deno.args, {
+    string: ["only", "beside", "faults", "silent", "back", "clients", "idle"],
+    default: { silent: "28", back: "15", clients: "1000", idle: "90" },
+    unknown: (word) => refuse(`${word} is unknown. See the top of tools/bench/silence/run.ts`),
+  });
+  const [silentSeconds, backSeconds, clients, idleSeconds] =
+    (["silent", "back", "clients", "idle"] as const).map((name) =>
+      /^[1-9]\d*$/.test(flags[name]) ? Number(flags[name]) : refuse(`--${name} must be 1 or more`)
+    );
+  const parts = choicesOf(flags.only ?? "waits,peers,idle", ["waits", "peers", "idle", "kafka"]);
+  const faults = choicesOf<Fault>(flags.faults, ["drop", "suspend"]);
+  if (findProgram("nft (as root)", ["unshare"], ["-n", "nft", "list ruleset"]) === null) {
+    refuse("it needs Linux, root and nft");
+  }
+  const builds = [await thisBuild()];
+  if (flags.beside !== undefined) builds.push(await buildIn(flags.beside));
+  const systems: System[] = [];
+  for (const build of builds) {
+    const probes = parts.includes("waits") ? await libraryProbes(build) : [];
+    if (parts.includes("kafka") && build === builds[0]) probes.push(...await kafkaProbes());
+    if (probes.length > 0) systems.push(trilog(build, probes));
+  }
+  if (parts.includes("peers")) systems.push(...await installedPeers());
+  if (systems.length > 0) {
+    const schedule = { silentSeconds, backSeconds };
+    await withHarness((harness) => compareWaits(harness, systems, faults, schedule));
+  }
+  if (parts.includes("idle")) {
+    await withHarness((harness) => compareIdleCosts(harness, builds, clients, idleSeconds));
+  }
+}
