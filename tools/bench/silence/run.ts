@@ -13,7 +13,7 @@
  *     --idle SECONDS       how long they are measured (default 90, a multiple of all their polls)
  */
 
-import { parseArgs } from "@std/cli/parse-args";
+import { parseArgs } from "node:util";
 import { type Harness, sleep, withHarness } from "../../../tests/e2e/harness.ts";
 import { findProgram } from "../../../tests/support/programs.ts";
 import { buildIn, thisBuild } from "../checkouts.ts";
@@ -59,23 +59,29 @@ async function compareWaits(
   }
 }
 
-function choicesOf<Name extends string>(text: string | undefined, all: Name[]): Name[] {
-  return text?.split(",").map((word) =>
+function choicesOf<Name extends string>(text: string, all: Name[]): Name[] {
+  return text.split(",").map((word) =>
     all.find((name) => name === word) ?? refuse(`${word} is not one of ${all.join(", ")}`)
-  ) ?? all;
+  );
 }
 
 if (import.meta.main) {
-  const flags = parseArgs(Deno.args, {
-    string: ["only", "beside", "faults", "silent", "back", "clients", "idle"],
-    default: { silent: "28", back: "15", clients: "1000", idle: "90" },
-    unknown: (word) => refuse(`${word} is unknown. See the top of tools/bench/silence/run.ts`),
+  const { values: flags } = parseArgs({
+    options: {
+      only: { type: "string", default: "waits,peers,idle" },
+      beside: { type: "string" },
+      faults: { type: "string", default: "drop,suspend" },
+      silent: { type: "string", default: "28" },
+      back: { type: "string", default: "15" },
+      clients: { type: "string", default: "1000" },
+      idle: { type: "string", default: "90" },
+    },
   });
   const [silentSeconds, backSeconds, clients, idleSeconds] =
     (["silent", "back", "clients", "idle"] as const).map((name) =>
       /^[1-9]\d*$/.test(flags[name]) ? Number(flags[name]) : refuse(`--${name} must be 1 or more`)
     );
-  const parts = choicesOf(flags.only ?? "waits,peers,idle", ["waits", "peers", "idle", "kafka"]);
+  const parts = choicesOf(flags.only, ["waits", "peers", "idle", "kafka"]);
   const faults = choicesOf<Fault>(flags.faults, ["drop", "suspend"]);
   if (findProgram("nft (as root)", ["unshare"], ["-n", "nft", "list ruleset"]) === null) {
     refuse("it needs Linux, root and nft");
