@@ -9,6 +9,8 @@ from notes import in_thread, note, ticks
 import trilog
 
 ADDRESSES = os.environ["TRILOG_BOOTSTRAP"].split(",")
+#: The handshakes of a new client cost processor time that the other probes need.
+NEW_CLIENT_INTERVAL = 5
 
 
 def finish(probe: str, number: int, operation: Callable[..., object], *arguments: int) -> None:
@@ -40,5 +42,6 @@ for tick, server in ticks():
         in_thread(await_results)
     note("Python add", tick, "begin")
     in_thread(finish, "Python add", tick, adds.add)
-    note("Python new", tick, "begin")
-    in_thread(finish, "Python new", tick, add_with_new_client, server)
+    if tick % NEW_CLIENT_INTERVAL == 0:
+        note("Python new", tick, "begin")
+        in_thread(finish, "Python new", tick, add_with_new_client, server)

@@ -10,6 +10,9 @@ import { newClient } from "./clients.ts";
 
 type Operation = (tick: number, server: number) => Promise<unknown>;
 
+/** The handshakes of a new client cost processor time that the other probes need. */
+const NEW_CLIENT_INTERVAL = 5;
+
 const ticks = new EventEmitter().setMaxListeners(0);
 const feeder = newClient();
 
@@ -17,9 +20,10 @@ function note(probe: string, id: unknown, event: unknown): void {
   console.log(JSON.stringify([probe, String(id), String(event), Date.now()]));
 }
 
-/** Begins an operation at each tick, whose end another client notes. */
-function feed(probe: string, operation: Operation): void {
+/** Begins an operation every `interval` ticks, whose end another client notes. */
+function feed(probe: string, operation: Operation, interval = 1): void {
   ticks.on("tick", (tick: number, server: number) => {
+    if (tick % interval !== 0) return;
     note(probe, tick, "begin");
     operation(tick, server).catch((error) => note(probe, tick, error));
   });
@@ -41,7 +45,7 @@ async function probeAdds(): Promise<void> {
     } finally {
       await client.close();
     }
-  });
+  }, NEW_CLIENT_INTERVAL);
 }
 
 async function probeWorkers(): Promise<void> {
