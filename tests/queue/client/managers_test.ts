@@ -226,3 +226,13 @@ Deno.test("one silent manager of three does not hide why the others refuse", asy
     "Cannot complete request in time: it has no users yet; m3:1 does not answer",
   );
 });
+
+Deno.test("a read does not wait for a silent manager once the others have elected a leader", async () => {
+  const electing = failsWith("unavailable", "no leader is known");
+  const world = new World({
+    "m1:1": hangs,
+    "m2:1": () => world.clock.nowMs < 700 ? electing() : responses(),
+  });
+  const { tookMs } = await world.metadata();
+  assert(tookMs <= 1_000, `took ${tookMs} ms`);
+});

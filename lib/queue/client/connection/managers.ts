@@ -190,7 +190,16 @@ export class Managers {
     }
     const isDecisive = "answer" in firstOutcome || isRefusal ||
       (firstOutcome.error.leader !== undefined && firstOutcome.error.leader !== current);
-    if (!isDecisive) return [firstOutcome, await other];
+    if (!isDecisive) {
+      // The other manager may be silent, while this one is about to learn of a new leader.
+      const mayRepeat = method.isRead && "error" in firstOutcome && firstOutcome.error.answered &&
+        firstOutcome.error.code !== "overloaded";
+      const outcome = mayRepeat
+        ? await this.repeatBeside(other, () => callManager(firstOutcome.address, attemptMs))
+        : await other;
+      aborted.abort();
+      return [firstOutcome, outcome];
+    }
     aborted.abort();
     const abandoned = (address: string) =>
       abandonedOutcome(address, method.name, !unsent.has(address));
@@ -198,6 +207,18 @@ export class Managers {
     // The second request may still take effect, although its manager has had no time to respond.
     retry.recordFailure(abandoned(next).error);
     return [firstOutcome];
+  }
+
+  /** Repeats a read until it succeeds, or until the `pending` call has ended. */
+  private async repeatBeside(
+    pending: Promise<Outcome>,
+    read: () => Promise<Outcome>,
+  ): Promise<Outcome> {
+    while (!await resolvesWithin(this.clock, HEDGE_MS, pending)) {
+      const outcome = await Promise.race([pending, read()]);
+      if ("answer" in outcome) return outcome;
+    }
+    return await pending;
   }
 }
 
