@@ -1,7 +1,7 @@
 /**
  * This module implements a link: an outgoing connection that is redialled when needed. A link has
- * at most one connection or one dial in progress. A link to a peer (`peers.ts`) redials whenever it
- * is down, and an RPC link (`rpc_client.ts`) dials on demand.
+ * at most one connection, or one dial and its rivals. A link to a peer (`peers.ts`) redials whenever
+ * it is down, and an RPC link (`rpc_client.ts`) dials on demand.
  */
 
 import { Backoff } from "../../base/async/backoff.ts";
@@ -13,7 +13,7 @@ import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { asFrame, closeFrame } from "./channels.ts";
-import { Connection, type FrameSink } from "./connection.ts";
+import { Connection, connectionClosedError, type FrameSink } from "./connection.ts";
 import type { NetCounters } from "./reports/counters.ts";
 import { DialHandshake } from "./handshake/dial_handshake.ts";
 import type { HandshakePolicy, RemoteIdentity } from "./handshake/handshake.ts";
@@ -30,6 +30,8 @@ export interface LinkOptions {
   readonly sockets?: Sockets | undefined;
   /** Is applied to the error of each failed call, to adapt its advice to the reader. */
   readonly reword?: ((error: TrilogError) => TrilogError) | undefined;
+  /** A client's only address, at which a load balancer may pass a dial to a silent server. */
+  readonly soleAddress?: string | undefined;
 }
 
 /**
@@ -54,6 +56,11 @@ interface Dial {
  * password, because the server may have stored that form (see `passwordForms`).
  */
 const MAX_ATTEMPTS = 3;
+/**
+ * The first dial of a sole address gets a rival at each of these times, until one of them receives
+ * a frame. Later dials get none, because they would multiply the load of a busy server.
+ */
+const RIVAL_DELAYS_MS = [600, 1_200];
 
 export abstract class Link<Options extends LinkOptions = LinkOptions> {
   /** The established connection, or null. It is read-only for other classes. */
@@ -61,6 +68,9 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
   /** The backoff between attempts to reach an address that does not respond. */
   protected readonly backoff: Backoff;
   private inFlight: Dial | null = null;
+  private readonly rivals = new Set<Dial>();
+  /** It is null until the first dial. */
+  private rivalTimers: readonly Timer[] | null = null;
   /** The node name of the other side of the current or last connection. */
   private remoteName = "";
 
@@ -95,14 +105,23 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
    * its own timeout.
    */
   protected dial(address: string, attempts = MAX_ATTEMPTS): void {
+    const { clock, soleAddress } = this.options;
+    this.inFlight = this.startDial(address, attempts);
+    this.rivalTimers ??= (address === soleAddress ? RIVAL_DELAYS_MS : []).map((delayMs) =>
+      clock.after(delayMs, () => void this.rivals.add(this.startDial(address, attempts)))
+    );
+  }
+
+  private startDial(address: string, attempts: number): Dial {
     const { policy, clock, counters, sockets = tcpSockets } = this.options;
     const onTimeout = () => dial.fail(unavailable(address, "it did not answer in time"));
-    const dial: Dial = this.inFlight = {
+    const dial: Dial = {
       handshake: new DialHandshake(policy, address, this.to),
       timer: clock.after(this.dialTimeoutMs, onTimeout),
       connecting: new AbortController(),
       connection: null,
       fail: (error, refusalSource = null) => {
+        if (this.rivals.delete(dial)) return abortDial(dial, error);
         if (this.inFlight !== dial) return;
         this.disconnect(error);
         if (attempts > 1 && dial.handshake.shouldRetry(error)) this.dial(address, attempts - 1);
@@ -110,7 +129,7 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
       },
     };
     sockets.connect(address, dial.connecting.signal).then((socket) => {
-      if (this.inFlight !== dial) return socket.close();
+      if (this.inFlight !== dial && !this.rivals.has(dial)) return socket.close();
       const sink = this.handshakeSink(dial, address);
       dial.connection = new Connection({ socket, clock, counters, sink });
       dial.connection.start();
@@ -126,21 +145,36 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
       const reason = isError(thrown) ? thrown.message : String(thrown);
       dial.fail(unavailable(address, reason, thrown), isRefusal(thrown) ? "system" : null);
     });
+    return dial;
   }
 
   /** Ends the dial or the connection without any further callback. */
   protected disconnect(reason: TrilogError): void {
     const { inFlight, connection } = this;
     this.inFlight = this.connection = null;
-    inFlight?.timer.cancel();
-    inFlight?.connecting.abort();
-    inFlight?.connection?.abort(reason);
+    this.endRivals();
+    if (inFlight !== null) abortDial(inFlight, reason);
     connection?.close(reason);
+  }
+
+  /** Only the dial that is answered first logs in, so a wrong password counts once. */
+  private keepOnly(dial: Dial): void {
+    if (this.rivals.delete(dial)) {
+      this.rivals.add(this.inFlight!);
+      this.inFlight = dial;
+    }
+    this.endRivals();
+  }
+
+  private endRivals(): void {
+    for (const timer of this.rivalTimers ?? []) timer.cancel();
+    for (const rival of this.rivals) rival.fail(connectionClosedError("it is no longer needed"));
   }
 
   private handshakeSink(dial: Dial, address: string): FrameSink {
     return {
       frame: async (payload) => {
+        this.keepOnly(dial);
         const step = await dial.handshake.receive(payload);
         if (this.inFlight !== dial) return;
         if ("proof" in step) return void dial.connection!.send(step.proof);
@@ -175,6 +209,12 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
     });
     this.opened(connection, identity);
   }
+}
+
+function abortDial({ timer, connecting, connection }: Dial, reason: TrilogError): void {
+  timer.cancel();
+  connecting.abort();
+  connection?.abort(reason);
 }
 
 function otherProtocolError(address: string): TrilogError {

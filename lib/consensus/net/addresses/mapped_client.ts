@@ -53,7 +53,8 @@ export class MappedRpcClient extends RpcClient {
   private isMapped = false;
 
   constructor(private readonly settings: MappedClientOptions) {
-    super(settings);
+    const { bootstrap } = settings;
+    super({ ...settings, soleAddress: bootstrap.length === 1 ? bootstrap[0] : undefined });
   }
 
   override call(
