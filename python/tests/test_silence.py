@@ -174,6 +174,42 @@ def test_a_script_and_its_fork_leave_a_silent_server_and_exit(mock_cluster, tls,
     assert done.returncode == 0, done.stderr
 
 
+GEVENT_SCRIPT = """
+from gevent import monkey; monkey.patch_all()
+import gevent, sys, trilog
+from trilog import _requests, _witnesses
+_witnesses._LINGER_SECONDS = 9999
+transport = trilog.Client(sys.argv[1:])._transport
+transport.send(_requests.Request("GET", "/topics"))
+gevent.wait()
+"""
+
+
+def test_a_script_that_waits_for_all_greenlets_exits(mock_cluster):
+    mock_cluster.silence(0)
+    words = [sys.executable, "-c", GEVENT_SCRIPT, *map(mock_cluster.address, range(3))]
+    env = {**os.environ, "PYTHONPATH": str(Path(trilog.__file__).parents[1])}
+    subprocess.run(words, env=env, timeout=PATIENCE, check=True)
+
+
+@pytest.mark.parametrize(
+    "reports",
+    [{2: ["s1"]}, {1: ["s0"], 2: []}],
+    ids=["an untried alias may be the silent server", "a link between two servers is broken"],
+)
+def test_a_retry_goes_to_the_most_promising_server_once(reports):
+    servers = trilog.Client([f"alias{number}:9001" for number in range(3)])._transport._servers
+    attempts, silence = Attempts(servers, READ), servers.witnesses.silence
+    attempts.next_request()
+    silence.record_name(silence.urls[0], "s0")
+    for poll, (number, names) in enumerate(reports.items()):
+        silence.record_name(silence.urls[number], f"s{number}")
+        silence.record_report(poll, names, f"s{number}")
+    for host in ("alias2", "alias1"):
+        attempts.after_failure("timed out")
+        assert attempts.next_request().endpoint.host == host
+
+
 def test_the_doubt_behind_a_load_balancer_ends(monkeypatch):
     silence = Silence([url := "http://balancer"])
     silence.record_name(url, "s1")

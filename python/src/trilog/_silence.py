@@ -39,6 +39,8 @@ class Silence:
         self._names: dict[str, frozenset[str]] = {}
         #: The current report of each long poll.
         self._reports: list[Sequence[str]] = [(), ()]
+        #: The witness of each long poll, while it hears all servers.
+        self._well_connected: list[str | None] = [None, None]
         #: The time of the first report of each silent server.
         self._reported_at: dict[str, float] = {}
         #: How long a dial and a first response have last taken at each URL.
@@ -53,8 +55,9 @@ class Silence:
         if name is not None and name not in names:
             self._names[url] = names | {name}
 
-    def record_report(self, poll: int, names: Sequence[str]) -> None:
+    def record_report(self, poll: int, names: Sequence[str], witness: str | None = None) -> None:
         self._reports[poll] = names
+        self._well_connected[poll] = None if names else witness
         now, earlier = _clock.monotonic(), self._reported_at
         self._reported_at = {name: earlier.get(name, now) for name in self.silent}
 
@@ -89,6 +92,16 @@ class Silence:
         ages = [now - self._reported_at.get(name, now) for name in silent - elsewhere]
         is_untried = url not in self._names
         return "doubtful" if ages and (is_untried or min(ages) < DOUBT_SECONDS) else "heard"
+
+    def risk_at(self, url: str) -> int:
+        """Ranks a URL as the next for a request. The lowest is the best.
+
+        Both ends of a broken link report each other, and only a third server reaches all leaders.
+        """
+        if self.verdict_on(url) != "heard":
+            return 2
+        server = self.server_at(url)
+        return 0 if server is not None and server in self._well_connected else 1
 
     def server_at(self, url: str) -> str | None:
         """A client's only URL may be a load balancer, even if one server has always responded."""

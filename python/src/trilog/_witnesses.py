@@ -9,6 +9,7 @@ import math
 import os
 import random
 import ssl
+import sys
 import threading
 import time
 from urllib.parse import urlencode
@@ -26,6 +27,8 @@ _PROXIED_WAIT_SECONDS = 55
 _DIRECT_WAIT_SECONDS = 200
 #: The polls end when no request has waited for this long.
 _LINGER_SECONDS = 15
+#: gevent has no daemons, so a script that ends with `gevent.wait()` waits for the polls.
+_GEVENT_LINGER_SECONDS = 0.8
 _CHECK_SECONDS = 1.0
 _FIRST_GREETING_SECONDS = 0.5
 _RESPONSE_SECONDS = 8
@@ -35,6 +38,12 @@ _OUTAGE_PAUSE_SECONDS = 5
 _REST_SECONDS = 120
 #: A poll looks for another witness if a load balancer has missed its own this often in a row.
 _MAX_MISSES = 20
+
+
+def _linger_seconds() -> float:
+    monkey = sys.modules.get("gevent.monkey")
+    has_greenlets = monkey is not None and monkey.is_module_patched("threading")
+    return _GEVENT_LINGER_SECONDS if has_greenlets else _LINGER_SECONDS
 
 
 class Witnesses:
@@ -58,7 +67,7 @@ class Witnesses:
 
     def summon(self, url: str) -> None:
         """A request calls this again and again while it waits at `url`."""
-        self._needed_until = _clock.monotonic() + _LINGER_SECONDS
+        self._needed_until = _clock.monotonic() + _linger_seconds()
         for number, running in enumerate(self._running):
             if not running.locked():
                 # A process that is exiting or out of threads relies on its timeouts.
@@ -170,7 +179,7 @@ class _Poll:
                 self._known = [str(name) for name in fields["silent"]]
                 self._silence.level = int(fields["level"])
                 self._silence.record_name(url, response.server)
-                self._silence.record_report(self._number, self._known)
+                self._silence.record_report(self._number, self._known, response.server)
                 return response.server
         if response.status < 500:
             # An old server lacks the route, and repeating a wrong password would lock its user out.
