@@ -24,7 +24,8 @@ export function withOrigin(
   clusterId: string,
   server: string | null,
 ): HttpResponse {
-  const headers: Record<string, string> = { ...response.headers, [HEADER]: clusterId };
+  const headers: Record<string, string> = Object.assign({}, response.headers);
+  headers[HEADER] = clusterId;
   if (server !== null) headers["trilog-server"] = server;
   return { ...response, headers };
 }

@@ -370,11 +370,11 @@ export class HttpServer {
     awaitedLater(body);
     const answer = async () => {
       try {
-        const answer = await this.options.handle({
-          ...requestOf(request, head, await body, disconnected.signal),
+        const answer = await this.options.handle(requestOf(request, head, await body, {
+          signal: disconnected.signal,
           isServerStopping: () => this.closing,
           stopSignal: () => this.stopSignalUntil(ended),
-        });
+        }));
         const isSingleResponse = answer.parts === undefined || request.method === "HEAD";
         if (isSingleResponse && answer.body.length > LARGE_BYTES) {
           const release = await this.largeResponses.reserve(1, disconnected.signal);
@@ -526,21 +526,23 @@ export class HttpServer {
     const bytes = answer.sharedBytes ?? utf8(answer.body);
     const { socket } = response;
     if (socket !== null) this.recordSending(socket, bytes);
-    response.writeHead(status, {
-      ...headers,
-      // In a 304, this header would state the length of the content that is not sent.
-      ...status !== 304 && { "content-length": bytes.length },
-      "cache-control": "no-store",
-    });
+    const all: Record<string, string | number> = Object.assign({}, headers);
+    // In a 304, this header would state the length of the content that is not sent.
+    if (status !== 304) all["content-length"] = bytes.length;
+    all["cache-control"] = "no-store";
+    response.writeHead(status, all);
     return bytes;
   }
 }
 
+type RequestEndings = Required<Pick<HttpRequest, "signal" | "isServerStopping" | "stopSignal">>;
+
+/** It names each field, because V8 is slow to add fields to an object that a spread has copied. */
 function requestOf(
   request: IncomingMessage,
-  head: RequestHead,
+  { method, path, query, headers }: RequestHead,
   body: Uint8Array,
-  signal: AbortSignal,
+  { signal, isServerStopping, stopSignal }: RequestEndings,
 ): HttpRequest {
   const isHost = (text: string, at: number) =>
     at % 2 === 0 && text.length === 4 && text.toLowerCase() === "host";
@@ -549,12 +551,17 @@ function requestOf(
   }
   const { remoteAddress = "", remotePort = 0 } = request.socket;
   return {
-    ...head,
+    method,
+    path,
+    query,
+    headers,
     rawHeaders: request.rawHeaders,
     from: formatAddress({ hostname: remoteAddress, port: remotePort }),
     isEncrypted: "encrypted" in request.socket && request.socket.encrypted === true,
     body,
     signal,
+    isServerStopping,
+    stopSignal,
   };
 }
 
