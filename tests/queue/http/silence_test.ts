@@ -37,7 +37,7 @@ Deno.test("a poll ends at a stop, and does not wait at a server that it does not
   assertEquals(Math.round((await timed(POLL, { stopSignal: () => stop.signal })).seconds), 3);
 });
 
-Deno.test("a server that nobody could report has no name", async () => {
+Deno.test("a server that no peer could report has no name", async () => {
   const { api } = await start(1);
   assertEquals((await api.ask("GET /topics")).headers["trilog-server"], undefined);
   const { silent, level } = await api.another().ask(POLL);
