@@ -5,6 +5,7 @@
 
 import { loadSystemLibraries } from "../base/platform/deno_win32.ts";
 import type { Permission } from "./command.ts";
+import { loadSocketCalls } from "../base/platform/deno_no_delay.ts";
 
 const PERMISSIONS: readonly Permission[] = ["run", "ffi"];
 
@@ -12,6 +13,7 @@ const PERMISSIONS: readonly Permission[] = ["run", "ffi"];
 export function keepOnlyPermissions(kept: readonly Permission[]): void {
   if (hasAllPermissions()) return;
   loadSystemLibraries();
+  loadSocketCalls();
   for (const name of PERMISSIONS) {
     if (!kept.includes(name)) Deno.permissions.revokeSync({ name });
   }

@@ -45,14 +45,13 @@ esac
 case " $* " in
   " work "* | " lock "* | " grade "* | " chaos"*" --app"*) run=--allow-run ;;
 esac
-if [ "${1:-}" = work ] || [ "${1:-}" = lock ]; then
+case ${1:-} in
   # These also restore the user's environment, and call the C library to reap orphans.
-  set -- "--allow-env=$TRILOG_LAUNCHER_VARIABLES" --allow-ffi "$program/main.js" "$@"
-elif [ "${1:-}" = server ] || [ "${1:-}" = broker ]; then
-  # These load the C library to release free memory, and revoke the permission before they listen.
-  set -- --allow-ffi "$program/main.js" "$@"
-else
-  set -- "$program/main.js" "$@"
-fi
+  work | lock) set -- "--allow-env=$TRILOG_LAUNCHER_VARIABLES" --allow-ffi "$program/main.js" "$@" ;;
+  # Servers load the C library to set a socket option and to release free memory. They revoke the
+  # permission before they listen.
+  server | broker | manager | atm | kv) set -- --allow-ffi "$program/main.js" "$@" ;;
+  *) set -- "$program/main.js" "$@" ;;
+esac
 exec "$deno" run --quiet --no-prompt --no-config --no-lock --no-remote --no-npm --no-check \
   @OPTIONS@ "$run" "$@"

@@ -17,14 +17,21 @@ export async function connectTcp(address: string, signal?: AbortSignal): Promise
   if (typeof Deno === "undefined") {
     return await (await import("./tcp_node.ts")).connectNode(endpoint, { signal });
   }
-  return systemSocket(await connect(endpoint, signal));
+  return plainSocket(await connect(endpoint, signal));
 }
 
-/** Adapts a runtime connection, which already has the methods of a socket. */
+function plainSocket(connection: Deno.TcpConn): Socket {
+  connection.setNoDelay(true);
+  return systemSocket(connection);
+}
+
+/**
+ * Adapts a runtime connection, which already has the methods of a socket. The caller must have turned
+ * off Nagle's algorithm, or a frame would wait up to 40 ms for the previous one's acknowledgement.
+ */
 export function systemSocket(connection: Deno.TcpConn | Deno.TlsConn): Socket {
   const remote = formatAddress(connection.remoteAddr as Deno.NetAddr);
   const local = formatAddress(connection.localAddr as Deno.NetAddr);
-  if ("setNoDelay" in connection) connection.setNoDelay(true);
   return Object.assign(connection, { remote, local, encrypted: "handshake" in connection });
 }
 
@@ -33,7 +40,7 @@ function listenTcp(address: string): Listener {
   const listener = bindOrThrow(address, () => Deno.listen(requested));
   return {
     address: formatAddress({ hostname: requested.hostname, port: listener.addr.port }),
-    accept: async () => systemSocket(await listener.accept()),
+    accept: async () => plainSocket(await listener.accept()),
     close: () => listener.close(),
   };
 }

@@ -25,9 +25,11 @@ export function connectNode(
   { tls, signal }: ConnectNodeOptions = {},
 ): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const options = { host: hostname, port, noDelay: true, allowHalfOpen: true };
+    const options = { host: hostname, port, allowHalfOpen: true };
     const connected = () => {
       socket.removeListener("error", reject);
+      // `tls.connect` ignores the option `noDelay`.
+      socket.setNoDelay(true);
       resolve(new NodeStream(socket));
     };
     const ca = tls?.certificateAuthorities ?? null;

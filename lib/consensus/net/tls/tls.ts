@@ -3,21 +3,16 @@
  * while the process runs. Open connections keep the certificate with which they started.
  */
 
-import { sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { connect } from "../../../base/platform/deno_connect.ts";
 import { systemClock } from "../../../base/time/system_clock.ts";
 import { rejectionOf } from "../../../base/tls_rejection.ts";
-import { type Address, formatAddress, parseAddress } from "../addresses/address.ts";
-import { type Listener, type Socket, type Sockets, wrappedSocket } from "../socket.ts";
-import { bindOrThrow, systemSocket } from "../tcp.ts";
-import type { GuardedTlsListener } from "./tls_handshakes.ts";
+import { type Address, parseAddress } from "../addresses/address.ts";
+import type { Listener, Socket, Sockets } from "../socket.ts";
+import { systemSocket } from "../tcp.ts";
+import { type Certificate, listenTls, type TlsListener } from "./tls_listener.ts";
 
-/** A server's certificate chain and private key, in PEM format. */
-export interface Certificate {
-  readonly cert: string;
-  readonly key: string;
-}
+export type { Certificate };
 
 export interface TlsOptions {
   /**
@@ -140,11 +135,16 @@ export class TlsSockets implements Sockets {
         `Cannot listen on ${address}: no TLS certificate is configured`,
       );
     }
-    const listener = new TlsListener(address, this.certificate, () => {
-      this.listeners.delete(listener);
-    });
+    const listener = listenTls(address, this.certificate);
     this.listeners.add(listener);
-    return listener;
+    return {
+      address: listener.address,
+      accept: () => listener.accept(),
+      close: () => {
+        this.listeners.delete(listener);
+        listener.close();
+      },
+    };
   }
 
   /** Replaces the certificate for new connections. Throws `usage` if it is invalid. */
@@ -189,137 +189,4 @@ export function checkCertificate(certificate: Certificate): void {
     const reason = thrown instanceof Error ? thrown.message : String(thrown);
     throw new TrilogError("usage", `Cannot use TLS certificate: ${reason}`, { cause: thrown });
   }
-}
-
-/**
- * The initial delay before rebinding a port that the system has not released yet. It doubles with
- * each attempt.
- */
-const REBIND_MS = 1;
-const MAX_REBIND_MS = 128;
-
-/**
- * The system's codes for temporary errors: the port is still in use, no descriptors are free, or
- * the machine does not have the address at the moment.
- */
-const TRANSIENT_CODES: readonly unknown[] = ["EADDRINUSE", "EMFILE", "ENFILE", "EADDRNOTAVAIL"];
-
-/**
- * The limit on accepted connections with an unfinished handshake, which Deno cannot close. At this
- * limit, the port switches to a listener that can close such connections but needs nearly twice the
- * CPU time.
- */
-const MAX_PENDING_HANDSHAKES = 512;
-
-class TlsListener implements Listener {
-  readonly address: string;
-  private readonly endpoint: Address;
-  private listener: Deno.TlsListener | GuardedTlsListener;
-  private renewing: Promise<void> | null = null;
-  private pendingHandshakes = 0;
-  private closed = false;
-  /** Whether the port is bound. It is false while the port is being rebound. */
-  private isBound = true;
-
-  constructor(
-    requested: string,
-    private certificate: Certificate,
-    private readonly onClosed: () => void,
-  ) {
-    const { hostname, port } = parseAddress(requested);
-    this.listener = bindOrThrow(
-      requested,
-      () => Deno.listenTls({ hostname, port, ...certificate }),
-    );
-    this.endpoint = { hostname, port: this.listener.addr.port };
-    this.address = formatAddress(this.endpoint);
-  }
-
-  async accept(): Promise<Socket> {
-    for (;;) {
-      const { listener } = this;
-      try {
-        const accepted = await listener.accept();
-        if (!("handshake" in accepted)) return accepted;
-        this.pendingHandshakes += 1;
-        if (this.pendingHandshakes === MAX_PENDING_HANDSHAKES) void this.renew(this.certificate);
-        return withFirstReadCallback(systemSocket(accepted), () => this.pendingHandshakes -= 1);
-      } catch (thrown) {
-        if (this.closed || (this.renewing === null && this.listener === listener)) throw thrown;
-        await this.renewing;
-      }
-    }
-  }
-
-  close(): void {
-    this.closed = true;
-    this.onClosed();
-    this.unbind();
-  }
-
-  /** Closes the listener if it is bound. The runtime throws if a listener is closed twice. */
-  private unbind(): void {
-    if (this.isBound) this.listener.close();
-    this.isBound = false;
-  }
-
-  /**
-   * Rebinds the port with a new certificate. The port is closed for about a millisecond, and
-   * affected clients redial.
-   */
-  async renew(certificate: Certificate): Promise<void> {
-    this.certificate = certificate;
-    while (this.renewing !== null) await this.renewing;
-    this.renewing = this.rebind();
-    await this.renewing;
-    this.renewing = null;
-  }
-
-  private async rebind(): Promise<void> {
-    this.unbind();
-    let delayMs = REBIND_MS;
-    while (!this.closed) {
-      await sleep(systemClock, delayMs);
-      delayMs = Math.min(delayMs * 2, MAX_REBIND_MS);
-      try {
-        this.listener = this.pendingHandshakes < MAX_PENDING_HANDSHAKES
-          ? Deno.listenTls({ ...this.endpoint, ...this.certificate })
-          : await guardedListener(this.endpoint, this.certificate);
-        this.isBound = true;
-        if (this.closed) this.unbind();
-        return;
-      } catch (thrown) {
-        const { name, code } = thrown as { name?: string; code?: string };
-        if (name !== "AddrInUse" && !TRANSIENT_CODES.includes(code)) throw thrown;
-      }
-    }
-  }
-}
-
-/** Creates the fallback listener. Its module is loaded lazily, because few processes need it. */
-async function guardedListener(
-  endpoint: Address,
-  certificate: Certificate,
-): Promise<GuardedTlsListener> {
-  const { GuardedTlsListener } = await import("./tls_handshakes.ts");
-  return await GuardedTlsListener.listen(endpoint, certificate);
-}
-
-/** Calls `onFirstRead` when the first read finishes, unless this side has closed the socket before. */
-function withFirstReadCallback(socket: Socket, onFirstRead: () => void): Socket {
-  let isFirstRead = true;
-  let isClosed = false;
-  return wrappedSocket(socket, {
-    read(into) {
-      if (!isFirstRead) return socket.read(into);
-      isFirstRead = false;
-      return socket.read(into).finally(() => {
-        if (!isClosed) onFirstRead();
-      });
-    },
-    close() {
-      isClosed = true;
-      socket.close();
-    },
-  });
 }

@@ -3,14 +3,12 @@
  * plain TCP while its cluster turns TLS on or off.
  */
 
-import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 import { isTls } from "../other_protocols.ts";
 import type { Listener, Socket, Sockets } from "../socket.ts";
-import { SocketStream } from "../socket_stream.ts";
 import { tcpSockets } from "../tcp.ts";
-import { NodeStream } from "../tcp_node.ts";
 import type { Certificate } from "./tls.ts";
 import { isNotTls } from "../../../base/tls_rejection.ts";
+import { type TlsUpgrade, upgradeWith } from "./tls_upgrade.ts";
 
 /** The error names (Deno) and codes (Node.js) of a connection that ended during the handshake. */
 const CLOSED: readonly unknown[] = ["UnexpectedEof", "ConnectionReset", "BrokenPipe", "ECONNRESET"];
@@ -20,11 +18,11 @@ export class MixedSockets implements Sockets {
   readonly plaintext = { open: 0, total: 0 };
   /** Called with the client's address for each accepted connection without TLS. */
   onPlaintext: (from: string) => void = () => {};
-  private context: SecureContext;
+  private upgrade: TlsUpgrade;
 
   /** `tls` makes the outgoing connections. */
   constructor(private readonly tls: Pick<Sockets, "connect">, certificate: Certificate) {
-    this.context = createSecureContext({ ...certificate });
+    this.upgrade = upgradeWith(certificate);
   }
 
   /**
@@ -44,7 +42,7 @@ export class MixedSockets implements Sockets {
   listen(address: string): Listener {
     const listener = tcpSockets.listen(address);
     const negotiation: Negotiation = {
-      secure: (socket, firstBytes) => this.secure(socket, firstBytes),
+      secure: (socket, firstBytes) => this.upgrade(socket, firstBytes),
       countPlaintext: (from) => {
         this.plaintext.open += 1;
         this.plaintext.total += 1;
@@ -60,14 +58,7 @@ export class MixedSockets implements Sockets {
 
   /** Replaces the certificate for new connections. */
   renew(certificate: Certificate): void {
-    this.context = createSecureContext({ ...certificate });
-  }
-
-  /** Uses the Node.js API, because Deno's cannot start TLS on an accepted connection. */
-  private secure(socket: Socket, firstBytes: Uint8Array): Socket {
-    const stream = new SocketStream(socket, firstBytes).on("error", () => {});
-    const options = { isServer: true, secureContext: this.context, allowHalfOpen: true };
-    return new NodeStream(new TLSSocket(stream as never, options));
+    this.upgrade = upgradeWith(certificate);
   }
 }
 
@@ -126,8 +117,7 @@ class MixedSocket implements Socket {
     if (this.state === "closed") return;
     this.state = "closed";
     this.onClosed();
-    if (this.encrypted) this.current.close();
-    this.plain.close();
+    this.current.close();
   }
 
   unref(): void {
