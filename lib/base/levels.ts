@@ -238,6 +238,11 @@ export const EIGHTH_LEVEL = 8;
 /** Requests may carry an id and a send time, and the outcomes of administrative changes are stored. */
 export const LATE_COPIES_LEVEL = EIGHTH_LEVEL;
 
+/** A quiescent coordinator partition replicates occasional writes without waking. */
+export const QUIESCENT_COORDINATORS_LEVEL = EIGHTH_LEVEL;
+/** A group that stays quiescent during writes also stays so during linearizable reads. */
+export const QUIESCENT_READS_LEVEL = EIGHTH_LEVEL;
+
 /** Brokers tell their clients which other brokers have gone silent. */
 export const SILENCE_REPORTS_LEVEL = EIGHTH_LEVEL;
 

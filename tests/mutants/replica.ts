@@ -338,8 +338,8 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "quiescent-writes-at-any-level",
     file: "lib/consensus/multiraft/replica.ts",
-    find: " && this.level >= QUIESCENT_WRITES_LEVEL",
-    put: "",
+    find: "this.level >= this.quiescentWritesLevel",
+    put: "this.quiescentWritesLevel < Infinity",
     breaks: "Followers of an earlier release wake, receive no heartbeats and campaign.",
     killers: [QUIESCENT_WRITES],
   },

@@ -99,7 +99,7 @@ export class Raft {
       case "change_members":
         return changeMembers(core, input.requestId, input.next, input.timeMs);
       case "read":
-        if (core.leadership !== null) checkLeadership(core, core.leadership);
+        if (core.leadership !== null && !input.isQuiescent) checkLeadership(core, core.leadership);
         return read(core, input.requestId);
       case "transfer_leadership":
         return transferLeadership(core, input.to);

@@ -320,7 +320,12 @@ export type Input =
     readonly timeMs: number;
   }
   /** Requests a linearizable read. A follower forwards it to the leader. */
-  | { readonly kind: "read"; readonly requestId: number }
+  | {
+    readonly kind: "read";
+    readonly requestId: number;
+    /** The host has stopped the timers, so their expiry is no reason to step down. */
+    readonly isQuiescent?: boolean;
+  }
   | { readonly kind: "transfer_leadership"; readonly to: ReplicaId }
   /** Every Ready up to this `sequence` is durable. */
   | { readonly kind: "synced"; readonly sequence: number }

@@ -69,7 +69,7 @@ type HostSettingKeys =
   | "lease"
   | "raft"
   | "batchesFollower"
-  | "writesWhileQuiescent";
+  | "quiescentWritesLevel";
 type LogSettingKeys = "newMachine" | "segmentBytes" | "compaction" | "sliceBytes";
 type Settings = Partial<Pick<TestCluster, HostSettingKeys | LogSettingKeys>>;
 
@@ -94,7 +94,7 @@ export class TestCluster extends VirtualTime {
   segmentBytes = 64 * 1024;
   quiesceAfterMs = 1_000;
   batchesFollower = false;
-  writesWhileQuiescent = false;
+  quiescentWritesLevel = Infinity;
   compaction: Compaction = "previous";
   /** Overrides of the production Raft settings. */
   readonly raft: Partial<ReturnType<typeof raftOptions>> = {};
@@ -167,7 +167,7 @@ export class TestCluster extends VirtualTime {
     });
     const machine = this.newMachine();
     const raft = { ...raftOptions(TIMING, this.lease), ...this.raft };
-    const { compaction, sliceBytes, batchesFollower, writesWhileQuiescent } = this;
+    const { compaction, sliceBytes, batchesFollower, quiescentWritesLevel } = this;
     const observer = this.observer?.(node);
     const settings = {
       raft,
@@ -175,7 +175,7 @@ export class TestCluster extends VirtualTime {
       sliceBytes,
       observer,
       batchesFollower,
-      writesWhileQuiescent,
+      quiescentWritesLevel,
     };
     node.host.open({ group, machine, store, ...settings });
   }

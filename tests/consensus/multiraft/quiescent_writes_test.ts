@@ -1,10 +1,10 @@
-/** These tests check writes that leave their group quiescent, and the failures that wake it. */
+/** These tests check requests that leave their group quiescent, and the failures that wake it. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { QUIESCENT_WRITES_LEVEL } from "../../../lib/base/levels.ts";
+import { QUIESCENT_READS_LEVEL, QUIESCENT_WRITES_LEVEL } from "../../../lib/base/levels.ts";
 import { FrameKind } from "../../../lib/consensus/multiraft/frames.ts";
 import { MAX_UNANNOUNCED_ENTRIES } from "../../../lib/consensus/multiraft/idle/quiescent_writes.ts";
 import { raiseGroupLevel } from "../../../lib/consensus/multiraft/raise_level.ts";
@@ -23,7 +23,7 @@ async function quiescentCluster(
 ) {
   const cluster = new TestCluster(size, groups, seed, {
     compaction: "manual",
-    writesWhileQuiescent: true,
+    quiescentWritesLevel: QUIESCENT_WRITES_LEVEL,
     batchesFollower: true,
     quiesceAfterMs: 200,
     newMachine: () => new CheckedRegister(),
@@ -201,5 +201,52 @@ Deno.test("a trim that a write causes is confirmed and completed on every replic
     });
     await cluster.put(leader, "trim");
     await cluster.until(`${size}: the logs are trimmed`, () => trims.every((isDone) => isDone()));
+  }
+});
+
+Deno.test("reads, alone and beside writes, wake their group only below their feature level", async () => {
+  for (const level of [QUIESCENT_READS_LEVEL - 1, QUIESCENT_READS_LEVEL]) {
+    const { cluster, leader } = await quiescentCluster({ level });
+    const [replica, hasWoken] = [cluster.replica(leader), watchWaking(cluster)];
+    for (let at = 0; at < 10; at += 1) {
+      const { commitIndex } = replica.raft;
+      if (at % 2 === 0) void replica.propose(utf8("text"));
+      assertEquals(await cluster.settle(replica.readBarrier()), commitIndex);
+      await cluster.run(at * 60);
+    }
+    await cluster.run(3_000);
+    assertEquals(hasWoken(), level < QUIESCENT_READS_LEVEL);
+  }
+});
+
+Deno.test("a quiescent leader repeats a lost round, and confirms no read while it is isolated", async () => {
+  const { cluster, leader } = await quiescentCluster({ level: QUIESCENT_READS_LEVEL });
+  cluster.isolate(leader);
+  const read = cluster.replica(leader).readBarrier();
+  await cluster.run(40);
+  cluster.network.heal();
+  await cluster.settle(read);
+  await cluster.untilQuiescent();
+  cluster.isolate(leader);
+  await assertRejects(() => cluster.settle(cluster.replica(leader).readBarrier()), TrilogError);
+});
+
+Deno.test("reads see all acknowledged writes although frames are lost and reordered", async () => {
+  for (let seed = 1; seed <= 5; seed += 1) {
+    const { cluster } = await quiescentCluster({ seed, level: QUIESCENT_READS_LEVEL });
+    const faults = { loss: 0.05, replay: 0.1, replayDelayMs: 2_000, reorder: true };
+    cluster.network.setOptions({ ...perfectLink, ...faults, delayMs: [1, 40] });
+    let [acknowledged, confirmed] = [0, 0];
+    for (let at = 0; at < 30; at += 1) {
+      const leader = await cluster.elected();
+      const [replica, expected] = [cluster.replica(leader), acknowledged];
+      if (at % 2 === 0) replica.propose(utf8("text")).then(() => acknowledged += 1, () => {});
+      if (await cluster.settle(replica.readBarrier().then(() => true, () => false))) {
+        assert(cluster.machine(leader).applied >= expected);
+        confirmed += 1;
+      }
+      await cluster.run(cluster.random.next() * 1_200);
+    }
+    assert(confirmed >= 25, `${confirmed} reads were confirmed`);
   }
 });

@@ -9,6 +9,9 @@
  * also changes the digests of the coalesced heartbeats, which therefore reveal a lost notice. If
  * the writes are not on all members in time, the group wakes, and Raft's timers resend the entries
  * or replace the leader.
+ *
+ * A leader's linearizable read is treated like a write without entries. It costs its usual round of
+ * heartbeats, needs no notice, and wakes the group if no quorum confirms it in time.
  */
 
 import type { Raft } from "../../raft/raft.ts";
@@ -27,7 +30,7 @@ const MIN_DELAY_MS = 100;
 /** How long a notice that is due waits for writes in flight before the group wakes. */
 const GRACE_MS = 200;
 
-/** The writes of a quiescent leader since its last notice. */
+/** The requests of a quiescent leader since its last notice. */
 interface Unannounced {
   readonly sinceMs: number;
   readonly afterIndex: Index;
@@ -35,7 +38,7 @@ interface Unannounced {
 }
 
 export class QuiescentWrites {
-  /** The leaders are in the order of their first unannounced writes. */
+  /** The leaders are in the order of their first unannounced requests. */
   private readonly leaders = new Map<Replica, Unannounced>();
 
   constructor(
@@ -50,8 +53,12 @@ export class QuiescentWrites {
   /** Returns whether a quiescent replica handles an input without waking. */
   admit(replica: Replica, input: Input, nowMs: number): boolean {
     if (!replica.writesWhileQuiescent || replica.divergence.wantsChecksums) return false;
-    if (input.kind !== "propose") return isPartOfWrite(input, replica.raft);
-    const { lastIndex } = replica.raft;
+    const { raft, readsWhileQuiescent } = replica;
+    const isRequest = input.kind === "propose" || (input.kind === "read" && readsWhileQuiescent);
+    if (!isRequest) {
+      return isPartOfWrite(input, raft) || (readsWhileQuiescent && isPartOfRead(input, raft));
+    }
+    const { lastIndex } = raft;
     const unannounced = this.leaders.get(replica);
     if (unannounced !== undefined) {
       return lastIndex - unannounced.afterIndex < MAX_UNANNOUNCED_ENTRIES;
@@ -73,6 +80,7 @@ export class QuiescentWrites {
       unannounced.dueSinceMs ??= nowMs;
       if (replica.raft.isFullyReplicated) {
         leaders.delete(replica);
+        if (replica.raft.lastIndex === unannounced.afterIndex) continue;
         this.coalescer.sendCommitNotice(replica);
         this.onAnnounced(replica, nowMs);
       } else if (nowMs - unannounced.dueSinceMs >= GRACE_MS) this.coalescer.wake(replica);
@@ -106,4 +114,12 @@ function isPartOfWrite(input: Input, raft: Raft): boolean {
   if (message.from !== raft.leader) return false;
   return message.kind === "append_request" ||
     (message.kind === "heartbeat_request" && message.round === NOTICE_ROUND);
+}
+
+/** Whether an input belongs to a round of heartbeats under the current leader. */
+function isPartOfRead(input: Input, raft: Raft): boolean {
+  if (input.kind !== "message" || input.message.term !== raft.term) return false;
+  const { kind, from } = input.message;
+  if (kind === "heartbeat_response") return raft.role === "leader";
+  return kind === "heartbeat_request" && from === raft.leader;
 }

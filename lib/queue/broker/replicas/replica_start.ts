@@ -4,7 +4,11 @@
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
-import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
+import {
+  COORDINATOR_LEVEL,
+  QUIESCENT_COORDINATORS_LEVEL,
+  QUIESCENT_WRITES_LEVEL,
+} from "../../../base/levels.ts";
 import type { Host } from "../../../consensus/multiraft/host.ts";
 import { raftOptions } from "../../../consensus/multiraft/raft_options.ts";
 import type { LogStore } from "../../../consensus/storage/store.ts";
@@ -124,7 +128,13 @@ function startOfItsKind(
   }
   const machine = new GroupMachine(options.limits, options.memory?.detailsPool);
   // A snapshot of the group state replaces the log entries before it.
-  const storage = { machine, store, compaction: "previous", storesDueTimes: true } as const;
+  const storage = {
+    machine,
+    store,
+    compaction: "previous",
+    storesDueTimes: true,
+    quiescentWritesLevel: QUIESCENT_COORDINATORS_LEVEL,
+  } as const;
   const replica = openReplica(manifest, storage, options);
   return new CoordinatorPartition(manifest, machine, replica, options.clock);
 }
@@ -133,7 +143,7 @@ function openReplica(
   manifest: ReplicaManifest,
   storage: Pick<
     Parameters<Host["open"]>[0],
-    "machine" | "store" | "compaction" | "storesDueTimes" | "writesWhileQuiescent"
+    "machine" | "store" | "compaction" | "storesDueTimes" | "quiescentWritesLevel"
   >,
   options: ReplicaStartOptions,
 ): Replica {
@@ -154,7 +164,12 @@ function startPartition(
 ): ServedPartition {
   const machine = new PartitionMachine(options.limits);
   // The log holds the messages, so only retention may delete its entries.
-  const storage = { machine, store, compaction: "manual", writesWhileQuiescent: true } as const;
+  const storage = {
+    machine,
+    store,
+    compaction: "manual",
+    quiescentWritesLevel: QUIESCENT_WRITES_LEVEL,
+  } as const;
   const replica = openReplica(manifest, storage, options);
   const partition = new ServedPartition(manifest, machine, replica, options.clock);
   partition.compaction = () =>
