@@ -564,6 +564,15 @@ export class Client {
   }
 
   /**
+   * Refreshes the metadata of the topics in use in the background.
+   *
+   * @internal
+   */
+  keepMetadataRecent(): void {
+    this.link.metadata.keepRecent();
+  }
+
+  /**
    * Returns the cached number of partitions of a topic, or null if the topic is not cached.
    *
    * @internal

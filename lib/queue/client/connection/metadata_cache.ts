@@ -28,6 +28,8 @@ export const LINEARIZABLE_TIMEOUT_MS = 1_000;
 
 /** Metadata that is older than this is refreshed when it is used. */
 const MAX_AGE_MS = 2_000;
+/** It leaves a refresh one second before the metadata ceases to be recent. */
+export const KEEP_RECENT_MS = 2 * MAX_AGE_MS - 1_000;
 /** The delays between refreshes after failures, while the metadata does not change. */
 const REFRESH_BACKOFF: BackoffRange = { firstMs: 20, longestMs: 1_000 };
 /**
@@ -199,6 +201,12 @@ export class MetadataCache {
     this.update(consistency, UPDATE_TIMEOUT_MS).catch(
       ignoreBecause("the requests that need it report their own failure"),
     );
+  }
+
+  /** Called every {@link KEEP_RECENT_MS}, it spares {@link recentTopic} its wait. */
+  keepRecent(): void {
+    if (this.topicsInUse.size === 0) return;
+    this.update("stale", UPDATE_TIMEOUT_MS).catch(ignoreBecause("the cached metadata is used"));
   }
 
   private refreshIfOld(): void {

@@ -16,6 +16,8 @@ export class JobSender {
   /** The batchers that have jobs, by partition. */
   private readonly batchers = new Map<string, UniqueBatcher>();
   private defaultDeadline: Deadline | null = null;
+  /** The number of jobs that wait for recent metadata. */
+  private waitingJobs = 0;
 
   constructor(
     private readonly access: EnqueueAccess & PartitionAccess,
@@ -39,8 +41,17 @@ export class JobSender {
     );
     const release = access.backlog?.reserve(topic, message.sizeBytes);
     try {
-      const lookUp = () => topicForDelay(access, topic, delayMs);
-      const { partitions: { length } } = await setUpWithin(deadline, access, lookUp);
+      // A job that any partition can take needs no recent metadata, but must not overtake one that does.
+      const mayWait = id !== undefined || message.key !== null || delayMs > 0 ||
+        this.waitingJobs > 0;
+      const lookUp = () => mayWait ? topicForDelay(access, topic, delayMs) : access.topic(topic);
+      let length: number;
+      this.waitingJobs += Number(mayWait);
+      try {
+        length = (await setUpWithin(deadline, access, lookUp)).partitions.length;
+      } finally {
+        this.waitingJobs -= Number(mayWait);
+      }
       if (id === undefined) {
         const { partition, offset } = await this.producer.sendEncoded(topic, message, { deadline });
         return { address: formatJobAddress({ topic, partition, offset }), duplicate: false };
