@@ -14,7 +14,7 @@ async function idleQueue(maxLevel = undefined) {
   // The second job raises the feature level of a partition that was created with the cluster.
   for (let job = 0; job < 2; job += 1) {
     await runJob();
-    await cluster.run(5_000);
+    await cluster.run(12_000);
   }
   return { cluster, client, queue, handled, runJob };
 }
