@@ -11,9 +11,10 @@ const MAX_UNUSED_BYTES = 32 * 1024 * 1024;
 /** MessagePack does not use this byte, and no record has it as its kind. */
 const POISON = 0xc1;
 
-const acquired = new WeakSet<ArrayBufferLike>();
+/** The buffers in use, each with its whole view, which is reused too. */
+const acquired = new WeakMap<ArrayBufferLike, Uint8Array>();
 /** The unused buffers in order of release. The last one is probably still in the CPU cache. */
-const unused: ArrayBufferLike[] = [];
+const unused: Uint8Array[] = [];
 let unusedBytes = 0;
 let maxUnusedBytes = MAX_UNUSED_BYTES;
 let isChecking = false;
@@ -52,10 +53,11 @@ export function acquireBytes(length: number): Uint8Array {
  */
 export function acquireBuffer(minBytes: number, maxFactor: number): Uint8Array {
   const maxBytes = roundUpSize(minBytes) * maxFactor;
-  const at = unused.findLastIndex(({ byteLength: size }) => size >= minBytes && size <= maxBytes);
-  const buffer = at < 0 ? new ArrayBuffer(roundUpSize(minBytes)) : take(at);
-  acquired.add(buffer);
-  return new Uint8Array(buffer);
+  let at = unused.length - 1;
+  while (at >= 0 && (unused[at].length < minBytes || unused[at].length > maxBytes)) at -= 1;
+  const whole = at < 0 ? new Uint8Array(roundUpSize(minBytes)) : take(at);
+  acquired.set(whole.buffer, whole);
+  return whole;
 }
 
 /**
@@ -64,9 +66,11 @@ export function acquireBuffer(minBytes: number, maxFactor: number): Uint8Array {
  */
 export function releaseBuffer(bytes: Uint8Array): void {
   const { buffer } = bytes;
-  if (!acquired.delete(buffer)) return;
+  const whole = acquired.get(buffer);
+  if (whole === undefined) return;
+  acquired.delete(buffer);
   poison(bytes);
-  unused.push(buffer);
+  unused.push(whole);
   unusedBytes += buffer.byteLength;
   while (unusedBytes > maxUnusedBytes) take(0);
 }
@@ -90,8 +94,8 @@ function roundUpSize(length: number): number {
   return Math.max(Math.ceil(length / step) * step, MIN_POOLED_BYTES);
 }
 
-function take(at: number): ArrayBufferLike {
-  const [buffer] = unused.splice(at, 1);
+function take(at: number): Uint8Array {
+  const buffer = at === unused.length - 1 ? unused.pop()! : unused.splice(at, 1)[0];
   unusedBytes -= buffer.byteLength;
   return buffer;
 }

@@ -115,11 +115,20 @@ export function nullable<T>(codec: Codec<T>): Codec<T | null> {
 /** Returns a codec for a list of values of one type. */
 export function list<T>(codec: Codec<T>): Codec<readonly T[]> {
   return {
-    encode: (values, level, onOmitted) =>
-      values.map((value) => codec.encode(value, level, onOmitted)),
+    encode(values, level, onOmitted) {
+      const items = new Array<Packable>(values.length);
+      for (let at = 0; at < values.length; at += 1) {
+        items[at] = codec.encode(values[at], level, onOmitted);
+      }
+      return items;
+    },
     decode(packed, valueName, level) {
       if (!Array.isArray(packed)) throw malformed(valueName, "not a list");
-      return packed.map((item: Packable) => codec.decode(item, valueName, level));
+      const values = new Array<T>(packed.length);
+      for (let at = 0; at < packed.length; at += 1) {
+        values[at] = codec.decode(packed[at], valueName, level);
+      }
+      return values;
     },
   };
 }
@@ -172,6 +181,7 @@ export function since<T>(
 export interface RecordLayout<T> {
   /** Returns a new list. */
   readonly toList: (value: T) => unknown[];
+  /** Must neither keep nor change the list. Destructuring it would allocate for each field. */
   readonly fromList: (values: readonly never[]) => T;
 }
 
@@ -246,11 +256,14 @@ export function record<T extends object>(
       if (packed.length < requiredFieldCount || packed.length > maxFields) {
         throw malformed(valueName, `${packed.length} fields instead of ${maxFields}`);
       }
-      const values = new Array<unknown>(names.length);
+      // Most fields decode to themselves, so the list is copied only when one does not.
+      let values: unknown[] = packed.length === names.length ? packed : new Array(names.length);
       for (let at = 0; at < names.length; at += 1) {
-        values[at] = at < packed.length
+        const value = at < packed.length
           ? decoders[at](packed[at], names[at], level)
           : absentValues[at - requiredFieldCount];
+        if (values === packed && value !== packed[at]) values = packed.slice();
+        if (values !== packed) values[at] = value;
       }
       return fromList(values as never[]);
     },

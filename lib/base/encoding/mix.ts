@@ -9,9 +9,14 @@ import type { Packable } from "./msgpack.ts";
  * Mixes the integer `value` (up to 2^53) into `sum`. The result depends on the order of the values.
  */
 export function mix(sum: number, value: number): number {
+  return mixSigned(sum, value) >>> 0;
+}
+
+/** V8 allocates memory for half of all unsigned results, but for no signed one. */
+function mixSigned(sum: number, value: number): number {
   let mixed = Math.imul(sum ^ value, 0x85ebca6b);
   mixed = Math.imul(mixed ^ (mixed >>> 15) ^ (value / 2 ** 32), 0xc2b2ae35);
-  return (mixed ^ (mixed >>> 13)) >>> 0;
+  return mixed ^ (mixed >>> 13);
 }
 
 /**
@@ -41,6 +46,6 @@ const MAX_ITEMS = 8;
 /** Returns the checksum of a list of numbers. */
 export function mixOf(...values: readonly number[]): number {
   let sum = values.length;
-  for (const value of values) sum = mix(sum, value);
-  return sum;
+  for (let at = 0; at < values.length; at += 1) sum = mixSigned(sum, values[at]);
+  return sum >>> 0;
 }

@@ -265,6 +265,9 @@ const SHORT_STRING_BYTES = 64;
  */
 const FEW_ITEMS = 16;
 
+/** Two views of the input would take many times the memory of the number. */
+const floatBytes = new DataView(new ArrayBuffer(8));
+
 class Reader {
   at = 0;
 
@@ -302,7 +305,7 @@ class Reader {
       case 0xca:
         return viewOf(this.slice(4)).getFloat32(0);
       case 0xcb:
-        return viewOf(this.slice(8)).getFloat64(0);
+        return this.float64();
       case 0xcc:
         return this.unsigned8();
       case 0xcd:
@@ -399,6 +402,12 @@ class Reader {
     this.skip(4);
     const { bytes, at } = this;
     return (bytes[at - 4] << 24 | bytes[at - 3] << 16 | bytes[at - 2] << 8 | bytes[at - 1]) >>> 0;
+  }
+
+  private float64(): number {
+    floatBytes.setUint32(0, this.unsigned32());
+    floatBytes.setUint32(4, this.unsigned32());
+    return floatBytes.getFloat64(0);
   }
 
   private exact(value: number): number {

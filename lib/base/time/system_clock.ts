@@ -3,6 +3,7 @@
  * that may use them directly.
  */
 
+import { appended, NO_ITEMS } from "../collections/short_lists.ts";
 import process from "node:process";
 import { busyLoopYielder } from "../async/busy_loops.ts";
 import type { Clock, Timer } from "./clock.ts";
@@ -50,7 +51,7 @@ export const systemClock: Clock = {
       return void setImmediate(run);
     }
     if (chainLength === 0 && chained.length === 0) queueMicrotask(scheduleChained);
-    chained.push(run);
+    chained = appended(chained, run);
   },
 };
 systemClock.yieldIfBusy = busyLoopYielder(systemClock);
@@ -68,7 +69,7 @@ export function clockWithRealTurns(): Clock {
 const MAX_CHAIN_LENGTH = 3;
 /** The number of times that waiting calls have run since the current event began. */
 let chainLength = 0;
-let chained: (() => void)[] = [];
+let chained: readonly (() => void)[] = NO_ITEMS;
 
 let callsWithoutNextTick = 0;
 
@@ -89,10 +90,10 @@ function scheduleChained(): void {
 function runChained(): void {
   if (chained.length === 0) return void (chainLength = 0);
   const calls = chained;
-  chained = [];
+  chained = NO_ITEMS;
   chainLength += 1;
   queueMicrotask(scheduleChained);
-  for (const run of calls) run();
+  calls.forEach((run) => run());
 }
 
 function timeout(delayMs: number, run: () => void): Timer {
