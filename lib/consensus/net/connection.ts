@@ -26,6 +26,7 @@ import { UNTHROTTLED_BYTES } from "../../base/load/request_throttle.ts";
 import type { NetCounters } from "./reports/counters.ts";
 import { FrameDecoder, FrameEncoder } from "./frame.ts";
 import { isTls, protocolOf } from "./other_protocols.ts";
+import type { OutgoingBytes } from "./outgoing_bytes.ts";
 import type { Socket } from "./socket.ts";
 
 /**
@@ -119,6 +120,8 @@ export class Connection {
   private flushScheduled = false;
   private writing = false;
   private writingBytes = 0;
+  /** The frames that are being written. */
+  private outgoing: OutgoingBytes | null = null;
   /** The stream position after the last large frame that was sent. */
   private largeFrameEnd = 0;
   /** The number of bytes of large frames that have been written or read so far. */
@@ -221,7 +224,7 @@ export class Connection {
     this.flushedPosition = this.sentPosition;
     this.lingerTimer = this.options.clock.after(LINGER_MS, () => this.closeSocket());
     this.end(reason);
-    if (!this.writing) void this.flush();
+    if (!this.writing) this.flush();
   }
 
   /** Closes the connection immediately, without a close frame. */
@@ -327,49 +330,65 @@ export class Connection {
   private scheduleFlush(): void {
     if (this.flushScheduled || this.writing) return;
     this.flushScheduled = true;
-    queueMicrotask(() => {
-      this.flushScheduled = false;
-      if (!this.writing) void this.flush();
-    });
+    queueMicrotask(this.onFlushDue);
   }
 
-  private async flush(): Promise<void> {
+  private readonly onFlushDue = (): void => {
+    this.flushScheduled = false;
+    if (!this.writing) this.flush();
+  };
+
+  /**
+   * Starts the next write, whose end calls this method again. As an asynchronous function, this loop
+   * would allocate a kilobyte for each write.
+   */
+  private flush(): void {
+    const { socket, counters } = this.options;
     this.writing = true;
     try {
-      while (this.encoder.bytes > 0 && !this.socketClosed) await this.writeOnce();
-      if (this.closeReason !== null) await this.closeWrite();
-    } catch (thrown) {
-      this.fail(thrown);
-    }
-    this.writing = false;
-  }
-
-  private async closeWrite(): Promise<void> {
-    if (this.socketClosed || this.writeClosed) return;
-    this.writeClosed = true;
-    await this.options.socket.closeWrite();
-  }
-
-  private async writeOnce(): Promise<void> {
-    const { socket, counters } = this.options;
-    this.writingBytes = this.encoder.bytes;
-    const outgoing = this.encoder.take();
-    this.flushedPosition = this.sentPosition;
-    for (const part of outgoing.parts) {
-      for (let written = 0; written < part.length;) {
+      const bytes = this.nextBytes();
+      if (bytes !== null) {
         counters.writes += 1;
-        const count = await socket.write(written === 0 ? part : part.subarray(written));
-        written += count;
-        counters.bytesOut += count;
-        if (this.sentPosition - this.queuedBytes < this.largeFrameEnd) {
-          this.largeFrameProgress += count;
-        }
-        this.writingBytes -= count;
-        if (this.waiters.size > 0) this.wakeWaiters();
+        socket.write(bytes).then(this.onWritten, this.onWriteFailed);
+        return;
       }
+      this.writing = false;
+      if (this.closeReason === null || this.socketClosed || this.writeClosed) return;
+      this.writeClosed = true;
+      socket.closeWrite().catch(this.onWriteFailed);
+    } catch (thrown) {
+      this.onWriteFailed(thrown);
     }
-    outgoing.release();
   }
+
+  private nextBytes(): Uint8Array | null {
+    const unwritten = this.outgoing?.unwritten ?? null;
+    if (unwritten !== null) return unwritten;
+    this.outgoing?.release();
+    this.outgoing = null;
+    if (this.encoder.bytes === 0 || this.socketClosed) return null;
+    this.writingBytes = this.encoder.bytes;
+    this.outgoing = this.encoder.take();
+    this.flushedPosition = this.sentPosition;
+    return this.outgoing.unwritten;
+  }
+
+  private readonly onWritten = (count: number): void => {
+    this.outgoing!.advance(count);
+    this.options.counters.bytesOut += count;
+    if (this.sentPosition - this.queuedBytes < this.largeFrameEnd) {
+      this.largeFrameProgress += count;
+    }
+    this.writingBytes -= count;
+    if (this.waiters.size > 0) this.wakeWaiters();
+    this.flush();
+  };
+
+  private readonly onWriteFailed = (thrown: unknown): void => {
+    this.outgoing = null;
+    this.fail(thrown);
+    this.writing = false;
+  };
 
   /**
    * Sends the close frame. It is omitted if it is too large, because nothing may prevent a

@@ -64,7 +64,7 @@ export class FrameEncoder {
   ): number {
     const { bytes: copied, omitted } = packShared(value, mayBorrow ? MIN_BORROWED_BYTES : Infinity);
     let length = copied.length;
-    for (const { bytes } of omitted) length += bytes.length;
+    for (let at = 0; at < omitted.length; at += 1) length += omitted[at].bytes.length;
     this.lastPayloadBytes = length;
     if (length > maxFrameBytes) throw frameTooLarge(length, maxFrameBytes);
     if (this.bytes + FRAME_HEADER_BYTES + length > maxBufferedBytes) return 0;
@@ -78,7 +78,8 @@ export class FrameEncoder {
     buffer[this.used + 3] = length;
     buffer.set(copied, start);
     this.used = end;
-    for (const { position, bytes } of omitted) {
+    for (let at = 0; at < omitted.length; at += 1) {
+      const { position, bytes } = omitted[at];
       (this.borrowed ??= []).push(borrow(start + position, bytes));
     }
     this.borrowedBytes += length - copied.length;
@@ -99,7 +100,7 @@ export class FrameEncoder {
       Math.max(neededBytes, this.buffer.length * 2),
       BUFFER_SLACK_FACTOR,
     );
-    larger.set(this.buffer.subarray(0, this.used));
+    if (this.used > 0) larger.set(this.buffer.subarray(0, this.used));
     releaseBuffer(this.buffer);
     this.buffer = larger;
   }
@@ -141,7 +142,7 @@ export class FrameDecoder {
 
   /** Supplies the next chunk after `next` returned null. The decoder does not modify it. */
   push(chunk: Uint8Array): void {
-    const unread = this.chunk.subarray(this.at);
+    const unread = this.at < this.chunk.length ? this.chunk.subarray(this.at) : EMPTY_BYTES;
     this.at = 0;
     if (unread.length > 0 && follows(unread, chunk)) {
       this.chunk = new Uint8Array(unread.buffer, unread.byteOffset, unread.length + chunk.length);

@@ -624,8 +624,8 @@ class Router implements FrameSink, Client {
    * not have the current one.
    */
   private peerFrame(frame: readonly Packable[]): void {
-    const [, group, from, body] = checkFrame(frame, 4);
-    const [{ peers }] = this.addressedIdentities;
+    const { 1: group, 2: from, 3: body } = checkFrame(frame, 4);
+    const { peers } = this.addressedIdentities[0];
     const { replicaId } = this.identity;
     const isValid = this.isFromCluster && from === replicaId;
     if (isValid) this.deliver(peers, replicaId!, asText(group), body);

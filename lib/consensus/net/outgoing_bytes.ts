@@ -28,12 +28,23 @@ export function borrow(position: number, bytes: Uint8Array): Borrowed {
 export class OutgoingBytes {
   /** The bytes in the order of the stream. No part is empty, unless there are no frames. */
   readonly parts: readonly Uint8Array[];
+  /** The bytes for the next write, or null once all parts are written. */
+  unwritten: Uint8Array | null;
+  private nextPart = 1;
 
   constructor(
     private readonly copied: Uint8Array,
     private readonly borrowed: readonly Borrowed[] | null,
   ) {
     this.parts = borrowed === null ? [copied] : interleave(copied, borrowed);
+    this.unwritten = this.parts[0];
+  }
+
+  /** Records that the socket has accepted the first `count` bytes of {@link unwritten}. */
+  advance(count: number): void {
+    const bytes = this.unwritten!;
+    if (count < bytes.length) this.unwritten = bytes.subarray(count);
+    else this.unwritten = this.nextPart < this.parts.length ? this.parts[this.nextPart++] : null;
   }
 
   /**

@@ -37,7 +37,7 @@ export function encodeDiskReport({ isFull, roomBytes, memory }: DiskReport): Pac
   if (memory === undefined) return disk;
   const tables = memory.tables.map((
     one,
-  ) => [one.partition, one.epoch, one.appliedIndex, ...one.sizes]);
+  ) => [one.partition, one.epoch, one.appliedIndex].concat(one.sizes));
   return [...disk, memory.budgetBytes, memory.usedUp, tables];
 }
 
@@ -56,10 +56,10 @@ export function decodeDiskReport(packed: Packable | undefined): DiskReport {
 function decodeTables(packed: Packable | undefined): TableReport[] {
   if (!Array.isArray(packed)) return [];
   return packed.filter((row) => Array.isArray(row) && row.length >= 3 && row.every(Number.isFinite))
-    .map(([partition, epoch, appliedIndex, ...sizes]) => ({
-      partition,
-      epoch,
-      appliedIndex,
-      sizes,
+    .map((row) => ({
+      partition: row[0],
+      epoch: row[1],
+      appliedIndex: row[2],
+      sizes: row.slice(3),
     }));
 }
