@@ -233,9 +233,9 @@ export const replicaMutants: readonly Mutant[] = [
     name: "frame-reaches-another-group",
     file: "lib/consensus/multiraft/host.ts",
     find: "    const replica = this.groups.get(group);\n" +
-      "    const [kind, content] = splitFrame(body);",
+      "    const { 0: kind, 1: content } = splitFrame(body);",
     put: "    const replica = this.groups.get(group) ?? this.groups.values().next().value;\n" +
-      "    const [kind, content] = splitFrame(body);",
+      "    const { 0: kind, 1: content } = splitFrame(body);",
     breaks: "A frame for a group that is not hosted here is delivered to another group.",
     killers: [HOST],
   },

@@ -371,17 +371,20 @@ export class ServerProcess {
   private policy(nonce: number, keys: ClusterKeys): HandshakePolicy {
     const { directory, options } = this;
     const startCounter = directory.startCounter * START_NONCES + nonce;
+    let local: ReturnType<HandshakePolicy["local"]> | null = null;
     return {
       credential: { kind: "peer", key: keys.peer },
       newNonce: () => options.newIdentity() + options.newIdentity(),
       level: this.maxLevel,
       isolation: options.isolation,
-      local: () => ({
-        clusterId: directory.cluster,
-        replicaId: directory.replicaId,
-        name: directory.name,
-        startCounter,
-      }),
+      // Every frame asks for the identity.
+      local() {
+        const { cluster: clusterId, replicaId, name } = directory;
+        if (
+          local?.clusterId === clusterId && local.replicaId === replicaId && local.name === name
+        ) return local;
+        return local = { clusterId, replicaId, name, startCounter };
+      },
       admitPeer: (peer) => this.checkPeer(peer),
     };
   }

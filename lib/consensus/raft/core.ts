@@ -3,6 +3,7 @@
  * Ready, and the transition to follower, which any part may trigger. It is internal to this folder.
  */
 
+import { appended, NO_ITEMS } from "../../base/collections/short_lists.ts";
 import type { Random } from "../../base/prng.ts";
 import { Durability } from "./durability.ts";
 import { Log } from "./log.ts";
@@ -29,21 +30,21 @@ import type {
 
 /** The output that has been produced since the last Ready. */
 export interface Output {
-  messages: Message[];
-  messagesAfterSync: Message[];
-  outcomes: Outcome[];
-  fetches: Fetch[];
-  snapshotsToSend: ReplicaId[];
+  messages: readonly Message[];
+  messagesAfterSync: readonly Message[];
+  outcomes: readonly Outcome[];
+  fetches: readonly Fetch[];
+  snapshotsToSend: readonly ReplicaId[];
   snapshot: SnapshotMeta | null;
 }
 
 export function emptyOutput(): Output {
   return {
-    messages: [],
-    messagesAfterSync: [],
-    outcomes: [],
-    fetches: [],
-    snapshotsToSend: [],
+    messages: NO_ITEMS,
+    messagesAfterSync: NO_ITEMS,
+    outcomes: NO_ITEMS,
+    fetches: NO_ITEMS,
+    snapshotsToSend: NO_ITEMS,
     snapshot: null,
   };
 }
@@ -240,16 +241,20 @@ export class Core {
 
   /** Queues a message that may be sent at once. */
   send(message: Message): void {
-    this.out.messages.push(message);
+    this.out.messages = appended(this.out.messages, message);
   }
 
   /** Queues a message that may be sent only when all state changes so far are durable. */
   sendAfterSync(message: Message): void {
-    this.out.messagesAfterSync.push(message);
+    this.out.messagesAfterSync = appended(this.out.messagesAfterSync, message);
+  }
+
+  report(outcome: Outcome): void {
+    this.out.outcomes = appended(this.out.outcomes, outcome);
   }
 
   reject(requestId: number, reason: RejectReason): void {
-    this.out.outcomes.push({ kind: "rejected", requestId, reason, leader: this.leader });
+    this.report({ kind: "rejected", requestId, reason, leader: this.leader });
   }
 
   /**
@@ -267,7 +272,7 @@ export class Core {
         index,
       });
     } else if (index === null) this.reject(requestId, "leadership_lost");
-    else this.out.outcomes.push({ kind: "readable", requestId, index });
+    else this.report({ kind: "readable", requestId, index });
   }
 
   /** Fails all pending reads. After a change of leader, none of them can be confirmed. */

@@ -51,7 +51,7 @@ export function propose(
   }
   preceding?.forEach((one) => appendEntry(core, leadership, EntryKind.command, timeMs, one));
   const id = appendEntry(core, leadership, EntryKind.command, timeMs, data);
-  core.out.outcomes.push({ kind: "accepted", requestId, id });
+  core.report({ kind: "accepted", requestId, id });
 }
 
 /**
@@ -75,7 +75,7 @@ export function changeMembers(
   if (busy) return core.reject(requestId, "membership_change_in_progress");
   if (validateTarget(target) !== null) return core.reject(requestId, "invalid_membership");
   const id = appendMembership(core, leadership, enterMembership(core.membership, target), timeMs);
-  core.out.outcomes.push({ kind: "accepted", requestId, id });
+  core.report({ kind: "accepted", requestId, id });
 }
 
 /** Returns the send time of the latest round that a quorum responded to. */

@@ -18,6 +18,7 @@
  * `index, term, kind, timeMs, data`. `snapshot_installed` is never sent.
  */
 
+import { appended } from "../../base/collections/short_lists.ts";
 import { assert, unreachable } from "../../base/assert.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
@@ -216,7 +217,7 @@ export function levelIn(message: Message): number {
  */
 function entriesFromWire(wire: Packable, prev: LogId, leaderTerm: number): Entry[] {
   if (!Array.isArray(wire) || wire.length % ENTRY_FIELDS !== 0) throw malformed("no entry list");
-  const entries: Entry[] = [];
+  let entries: Entry[] = [];
   let { index: lastIndex, term: lastTerm } = prev;
   for (let at = 0; at < wire.length; at += ENTRY_FIELDS) {
     const index = wholeOf(wire[at]);
@@ -231,7 +232,7 @@ function entriesFromWire(wire: Packable, prev: LogId, leaderTerm: number): Entry
     if (entry.kind === EntryKind.emptied && data.length > 0) {
       throw malformed("an emptied entry has data");
     }
-    entries.push(entry);
+    entries = appended(entries, entry);
     lastIndex = index;
     lastTerm = term;
   }

@@ -5,6 +5,7 @@
  * send. `core.out` holds the output since the last Ready.
  */
 
+import { appended } from "../../base/collections/short_lists.ts";
 import type { Core } from "./core.ts";
 import type { Entry, HardState, Ready } from "./types.ts";
 
@@ -84,7 +85,7 @@ function fetchEntriesToApply(core: Core): void {
   const from = core.log.applying + 1;
   if (core.fetching.get(core.id) === from) return;
   core.fetching.set(core.id, from);
-  core.out.fetches.push({
+  core.out.fetches = appended(core.out.fetches, {
     to: core.id,
     from,
     maxBytes: APPLY_BATCH_BYTES,

@@ -5,6 +5,7 @@
  * A probe is an AppendEntries request that tests where a follower's log matches the leader's.
  */
 
+import { appended } from "../../base/collections/short_lists.ts";
 import type { Core, Leadership } from "./core.ts";
 import { advanceCommit } from "./commit.ts";
 import { isDeferred } from "./deferral.ts";
@@ -57,8 +58,10 @@ export function sendDeferred(core: Core, leadership: Leadership): void {
  */
 export function evictEntries({ log, leadership, durability, options }: Core): void {
   let firstNeeded = Infinity;
-  for (const { state, next } of leadership?.progress.values() ?? []) {
-    if (state === "replicate") firstNeeded = Math.min(firstNeeded, next);
+  if (leadership !== null) {
+    for (const { state, next } of leadership.progress.values()) {
+      if (state === "replicate") firstNeeded = Math.min(firstNeeded, next);
+    }
   }
   const keptBytes = options.cacheRoomBytes?.() ?? options.entryCacheBytes;
   log.evict(durability.index, firstNeeded, keptBytes);
@@ -95,7 +98,7 @@ function sendPipelined(
 ): void {
   sendEntries(core, leadership, progress, entries);
   let bytes = 0;
-  for (const entry of entries) bytes += entryBytes(entry);
+  for (let at = 0; at < entries.length; at += 1) bytes += entryBytes(entries[at]);
   const last = entries[entries.length - 1].index;
   progress.recordSent(last, bytes, leadership.rounds.latest, core.nowMs);
 }
@@ -124,7 +127,7 @@ function sendEntries(
 function fetchFor(core: Core, progress: Progress): void {
   if (core.fetching.get(progress.id) === progress.next) return;
   core.fetching.set(progress.id, progress.next);
-  core.out.fetches.push({
+  core.out.fetches = appended(core.out.fetches, {
     to: progress.id,
     from: progress.next,
     maxBytes: core.options.maxAppendBytes,
@@ -154,7 +157,7 @@ export function onFetchedFor(core: Core, to: ReplicaId, entries: readonly Entry[
  */
 function startSnapshot(core: Core, progress: Progress): void {
   progress.toSnapshot(core.log.base.index);
-  core.out.snapshotsToSend.push(progress.id);
+  core.out.snapshotsToSend = appended(core.out.snapshotsToSend, progress.id);
 }
 
 /**

@@ -205,8 +205,8 @@ class SegmentLog implements LogStore {
     if (hardState !== null) addHardState(writer, hardState);
     const entriesAt = writer.end;
     if (entries.length > 1) writer.reserve(recordBytesOf(entries));
-    for (const entry of entries) {
-      const { index, term, timeMs, kind, data } = entry;
+    for (let at = 0; at < entries.length; at += 1) {
+      const { index, term, timeMs, kind, data } = entries[at];
       writer.add(RecordKind.entry, kind, index, term, timeMs, data);
     }
     const count = entries.length + (hardState === null ? 0 : 1);
@@ -583,8 +583,9 @@ class SegmentLog implements LogStore {
 function checkEntries(entries: readonly Entry[], base: Index, last: Index): void {
   if (entries.length === 0) return;
   const { index } = entries[0];
-  assert(index <= last + 1, `entry ${index} leaves a gap after ${last}`);
-  assert(index > base, `entry ${index} lies below the snapshot at ${base}`);
+  // The messages are built only on failure, because every append passes here.
+  if (index > last + 1) assert(false, `entry ${index} leaves a gap after ${last}`);
+  if (index <= base) assert(false, `entry ${index} lies below the snapshot at ${base}`);
   for (let at = 1; at < entries.length; at += 1) {
     assert(entries[at].index === index + at, "entries follow each other");
   }

@@ -409,15 +409,15 @@ export class DivergenceDetector<HostedReplica extends ComparedReplica> {
     const { raft, group } = this.replica;
     const local = this.local.get(index);
     if (local === undefined) return;
-    const remote = [...this.remote.get(index) ?? []].map(([id, { checksum }]) =>
-      [id, checksum] as const
-    );
-    const reachable = hasTimedOut
-      ? remote.filter(([id]) => this.context.msSinceLastContact(id) < DISPUTE_TIMEOUT_MS)
-      : remote;
-    const checksums = new Map([...reachable, [this.context.self, local]]);
+    const checksums = new Map<ReplicaId, number>();
+    const differing: ReplicaId[] = [];
+    this.remote.get(index)?.forEach(({ checksum }, id) => {
+      const isReachable = !hasTimedOut || this.context.msSinceLastContact(id) < DISPUTE_TIMEOUT_MS;
+      if (isReachable) checksums.set(id, checksum);
+      if (checksum !== local) differing.push(id);
+    });
+    checksums.set(this.context.self, local);
     const verdict = verdictOn(local, checksums, raft.membership, hasTimedOut);
-    const differing = remote.filter(([, checksum]) => checksum !== local).map(([id]) => id);
     const messagePrefix =
       `Cannot continue serving ${group}: the local state after entry ${index} differs from ` +
       "that of";

@@ -86,12 +86,18 @@ export class PeerClocks {
   record(peer: ReplicaId, { server, wallMs, nowMs, settledMs }: ClockReading): void {
     const atMs = this.clock.monotonicMs();
     // No delay turns a clock back, so the readings from before a correction stop counting at once.
-    const earlier = (this.peers.get(peer)?.slice(1 - KEPT_READINGS) ?? [])
+    const readings = (this.peers.get(peer)?.slice(1 - KEPT_READINGS) ?? [])
       .filter(({ sentAtMs }) => sentAtMs <= wallMs + MAX_STEP_MS);
-    const offsets = { wallMs: wallMs - atMs, nowMs: nowMs - atMs, settledMs: settledMs - atMs };
+    readings.push({
+      server,
+      sentAtMs: wallMs,
+      wallMs: wallMs - atMs,
+      nowMs: nowMs - atMs,
+      settledMs: settledMs - atMs,
+    });
     // The peer moves to the end, so that the process that spoke last represents its server.
     this.peers.delete(peer);
-    this.peers.set(peer, [...earlier, { server, sentAtMs: wallMs, ...offsets }]);
+    this.peers.set(peer, readings);
     this.cachedRanking = null;
   }
 
@@ -122,12 +128,22 @@ export class PeerClocks {
     // Only a reading names its server, so the unheard servers are assumed to resemble the others.
     const processCount = Math.min(ownProcessCount, ...others.map(({ length }) => length));
     const unheardCount = Math.ceil((this.peers.size - heard.length) / processCount);
+    const highest = others.map((processes) => highestOf(processes.at(-1)!));
     const ranked = (kind: ReadingKind) =>
-      others.map((processes) => Math.max(...processes.at(-1)!.map((one) => one[kind])))
-        .sort((left, right) => right - left);
+      highest.map((offsets) => offsets[kind]).sort((left, right) => right - left);
     return this.cachedRanking = {
       offsets: { wallMs: ranked("wallMs"), nowMs: ranked("nowMs"), settledMs: ranked("settledMs") },
       serverCount: 1 + others.length + unheardCount,
     };
   }
+}
+
+function highestOf(readings: readonly Offsets[]): Record<ReadingKind, number> {
+  let { wallMs, nowMs, settledMs } = readings[0];
+  for (let at = 1; at < readings.length; at += 1) {
+    wallMs = Math.max(wallMs, readings[at].wallMs);
+    nowMs = Math.max(nowMs, readings[at].nowMs);
+    settledMs = Math.max(settledMs, readings[at].settledMs);
+  }
+  return { wallMs, nowMs, settledMs };
 }

@@ -117,19 +117,21 @@ export class PooledDisk extends DiskLayer {
     this.newest = file;
   }
 
-  /**
-   * @internal Syncs a file in the background, or synchronously if too many background syncs are
-   * running.
-   */
-  async sync(file: DiskFile): Promise<void> {
-    if (this.syncs * 4 >= this.capacity) return file.syncNow();
+  /** @internal Returns false if too many background syncs are running. */
+  tryBeginSync(): boolean {
+    if (this.syncs * 4 >= this.capacity) return false;
     this.syncs += 1;
-    try {
-      while (this.descriptors > this.capacity && this.closeLeastRecentlyUsed());
-      await file.sync();
-    } finally {
-      this.syncs -= 1;
-    }
+    return true;
+  }
+
+  /** @internal */
+  closeExcessFiles(): void {
+    while (this.descriptors > this.capacity && this.closeLeastRecentlyUsed());
+  }
+
+  /** @internal */
+  endSync(): void {
+    this.syncs -= 1;
   }
 
   /**
@@ -252,11 +254,14 @@ class PooledFile implements DiskFile {
     if (this.failure === null && !this.isUnsynced) return;
     const inner = this.ensureOpen();
     const { writes } = this;
+    if (!this.pool.tryBeginSync()) return this.syncNow();
     this.syncing += 1;
     try {
-      await this.pool.sync(inner);
+      this.pool.closeExcessFiles();
+      await inner.sync();
       if (writes === this.writes) this.isUnsynced = false;
     } finally {
+      this.pool.endSync();
       this.syncing -= 1;
     }
   }

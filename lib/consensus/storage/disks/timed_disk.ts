@@ -15,13 +15,13 @@ export class SyncTimes extends Histogram {
   /** The total time for which slow syncs have blocked the process. */
   blockedMs = 0;
   /** The syncs in progress, oldest first. */
-  private readonly running = new Set<RunningSync>();
+  private readonly running: RunningSync[] = [];
   private slowMs = 0;
   private countedUntilMs = -Infinity;
 
   begin(startMs: number): RunningSync {
     const sync = { startMs };
-    this.running.add(sync);
+    this.running.push(sync);
     return sync;
   }
 
@@ -31,13 +31,14 @@ export class SyncTimes extends Histogram {
       this.countSlowTime(nowMs);
       if (mode === "blocking") this.blockedMs += durationMs;
     }
-    this.running.delete(sync);
+    if (this.running.at(-1) === sync) this.running.pop();
+    else this.running.splice(this.running.indexOf(sync), 1);
     this.observeMs(durationMs);
   }
 
   /** Returns the total time during which a slow sync was running, including one that still hangs. */
   countSlowTime(nowMs: number): number {
-    const [oldest] = this.running;
+    const oldest = this.running.at(0);
     if (oldest !== undefined && nowMs - oldest.startMs > limits.slowSyncMs) {
       this.slowMs += nowMs - Math.max(oldest.startMs, this.countedUntilMs);
       this.countedUntilMs = nowMs;

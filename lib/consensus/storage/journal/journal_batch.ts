@@ -77,6 +77,12 @@ export function sizeAfter(parts: readonly JournaledWrite[]): number {
   return roundUpToPage(HEAD_BYTES + parts.length * ROW_BYTES);
 }
 
+export function dataBytesOf(rows: readonly Row[]): number {
+  let bytes = 0;
+  for (let at = 0; at < rows.length; at += 1) bytes += rows[at].length;
+  return bytes;
+}
+
 /** Builds batches in one buffer, so each batch overwrites the previous one. */
 export class BatchWriter {
   private bytes = new Uint8Array(64 * 1024);
@@ -88,9 +94,8 @@ export class BatchWriter {
 
   /** Returns the size that a batch of `parts` takes in its file. */
   sizeOf(parts: readonly JournaledWrite[]): number {
-    let size = HEAD_BYTES + this.previousBytes + parts.length * ROW_BYTES;
-    for (const { length } of parts) size += length;
-    return roundUpToPage(size);
+    const rowsBytes = this.previousBytes + parts.length * ROW_BYTES;
+    return roundUpToPage(HEAD_BYTES + rowsBytes + dataBytesOf(parts));
   }
 
   /**
@@ -109,9 +114,10 @@ export class BatchWriter {
       this.view = viewOf(this.bytes);
     }
     const rowsEnd = this.addRows(parts);
-    this.bytes.set(this.previous.subarray(0, this.previousBytes), rowsEnd);
+    for (let at = 0; at < this.previousBytes; at += 1) this.bytes[rowsEnd + at] = this.previous[at];
     let end = rowsEnd + this.previousBytes;
-    for (const { bytes } of parts) {
+    for (let row = 0; row < parts.length; row += 1) {
+      const { bytes } = parts[row];
       this.bytes.set(bytes, end);
       end += bytes.length;
     }
@@ -131,15 +137,15 @@ export class BatchWriter {
 
   /** Records that the last built batch was written, so that the next batch repeats its rows. */
   markWritten(): void {
-    const rows = this.bytes.subarray(HEAD_BYTES, this.rowsEnd);
-    if (rows.length > this.previous.length) this.previous = new Uint8Array(2 * rows.length);
-    this.previous.set(rows);
-    this.previousBytes = rows.length;
+    const length = this.previousBytes = this.rowsEnd - HEAD_BYTES;
+    if (length > this.previous.length) this.previous = new Uint8Array(2 * length);
+    for (let at = 0; at < length; at += 1) this.previous[at] = this.bytes[HEAD_BYTES + at];
   }
 
   private addRows(parts: readonly JournaledWrite[]): number {
     let at = HEAD_BYTES;
-    for (const { directory, segment, position, length } of parts) {
+    for (let row = 0; row < parts.length; row += 1) {
+      const { directory, segment, position, length } = parts[row];
       this.view.setUint32(at, directory, true);
       this.view.setUint32(at + 4, segment, true);
       this.view.setUint32(at + 8, position, true);

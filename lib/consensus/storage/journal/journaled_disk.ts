@@ -14,13 +14,14 @@
  * a sync of the segment file itself.
  */
 
+import { appended, NO_ITEMS } from "../../../base/collections/short_lists.ts";
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { type Disk, type DiskFile, isDiskFull, tryWrite } from "../disks/disk.ts";
 import { DiskLayer, FileLayer } from "../disks/disk_layer.ts";
 import { GroupCommit } from "../group_commit.ts";
-import { JOURNAL_FILES, type JournaledWrite, PAGE_BYTES } from "./journal_batch.ts";
+import { dataBytesOf, JOURNAL_FILES, type JournaledWrite, PAGE_BYTES } from "./journal_batch.ts";
 import { removeJournal } from "./journal_replay.ts";
 import { JournalRing } from "./journal_ring.ts";
 import { groupDirectory, parseSegmentPath, type SegmentPath } from "../directory/layout.ts";
@@ -67,7 +68,7 @@ export class JournaledDisk extends DiskLayer {
   private readonly directSyncQueue: JournaledFile[] = [];
   private directSyncWorkers = 0;
   /** The files for the next batch, and the promise for its sync. */
-  private nextBatchFiles: JournaledFile[] = [];
+  private nextBatchFiles: readonly JournaledFile[] = NO_ITEMS;
   private next: Promise<void> | null = null;
   /** Whether a batch is being synced. The next batch waits for it. */
   private busy = false;
@@ -180,7 +181,7 @@ export class JournaledDisk extends DiskLayer {
    * files of this turn.
    */
   syncViaJournal(file: JournaledFile): Promise<void> {
-    this.nextBatchFiles.push(file);
+    this.nextBatchFiles = appended(this.nextBatchFiles, file);
     this.next ??= this.whenFree().then(() => this.flush());
     return this.next;
   }
@@ -192,7 +193,7 @@ export class JournaledDisk extends DiskLayer {
 
   private async flush(): Promise<void> {
     const files = this.nextBatchFiles;
-    this.nextBatchFiles = [];
+    this.nextBatchFiles = NO_ITEMS;
     this.next = null;
     const journal = this.writeBatch(files);
     if (journal === null) {
@@ -201,11 +202,12 @@ export class JournaledDisk extends DiskLayer {
     }
     this.busy = true;
     const synced = this.syncJournal(journal);
-    for (const file of files) file.journalSyncInFlight = synced;
+    for (let at = 0; at < files.length; at += 1) files[at].journalSyncInFlight = synced;
     try {
       await synced;
     } finally {
-      for (const file of files) {
+      for (let at = 0; at < files.length; at += 1) {
+        const file = files[at];
         if (file.journalSyncInFlight === synced) file.journalSyncInFlight = null;
       }
       this.busy = false;
@@ -259,16 +261,10 @@ export class JournaledDisk extends DiskLayer {
    */
   private writeBatch(files: readonly JournaledFile[]): DiskFile | null {
     if (this.failure !== null) throw this.failure;
-    const parts: JournaledWrite[] = [];
-    let size = 0;
-    for (const file of files) {
-      for (const part of file.staged) {
-        parts.push(part);
-        size += part.length;
-      }
-    }
-    if (parts.length === 0 || this.isClosed) return null;
     const isAlone = files.length === 1;
+    const parts = isAlone ? files[0].staged : files.flatMap(({ staged }) => staged);
+    if (parts.length === 0 || this.isClosed) return null;
+    const size = dataBytesOf(parts);
     if (size > (isAlone ? MAX_SINGLE_FILE_JOURNALED_BYTES : files.length * MAX_JOURNALED_BYTES)) {
       return null;
     }
@@ -277,7 +273,8 @@ export class JournaledDisk extends DiskLayer {
     const journal = this.orFail(() => ring!.write(parts));
     if (ring!.lap !== lapBefore) this.syncOlderLaps(ring!.lap);
     if (journal === null) return null;
-    for (const file of files) {
+    for (let at = 0; at < files.length; at += 1) {
+      const file = files[at];
       // The file may have been synced or closed in the meantime.
       if (file.staged.length === 0) continue;
       file.markJournaled(ring!.lap);
@@ -374,7 +371,7 @@ class Staging {
 class JournaledFile extends FileLayer {
   segment: SegmentPath | null;
   /** The writes that are neither synced nor in the journal. */
-  staged: JournaledWrite[] = [];
+  staged: readonly JournaledWrite[] = NO_ITEMS;
   /** The oldest journal lap that this file needs, or null if it needs none. */
   lap: number | null = null;
   /** The oldest lap that the file needs for writes made after its last direct sync started. */
@@ -426,7 +423,8 @@ class JournaledFile extends FileLayer {
     const { directory, segment } = this.segment!;
     const copy = this.disk.staging.copy(bytes);
     this.writes += 1;
-    this.staged.push({ directory, segment, position, length: copy.length, bytes: copy });
+    const write = { directory, segment, position, length: copy.length, bytes: copy };
+    this.staged = appended(this.staged, write);
   }
 
   override truncate(size: number): void {
@@ -481,7 +479,7 @@ class JournaledFile extends FileLayer {
   /** Releases the staged writes, which are in the journal or no longer need it. */
   private unstage(): void {
     this.disk.staging.release(this.staged.length);
-    this.staged = [];
+    this.staged = NO_ITEMS;
   }
 
   /** Whether some writes can be made durable only by a direct sync. */
@@ -493,7 +491,7 @@ class JournaledFile extends FileLayer {
   markJournaled(lap: number): void {
     this.lap ??= lap;
     this.lapSinceDirectSync ??= lap;
-    for (const { length } of this.staged) this.unsyncedBytes += length;
+    this.unsyncedBytes += dataBytesOf(this.staged);
     this.unstage();
   }
 
