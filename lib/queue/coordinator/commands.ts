@@ -339,10 +339,10 @@ export function decodeCommand(
   if (kind === undefined) {
     throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
   }
-  const [, term, ...fields] = packed as readonly Packable[];
-  const command = {
-    kind,
-    ...commandTypes[kind].codec.decode(fields, kind, level),
-  } as CoordinatorCommand;
-  return { term: t.whole.decode(term, "term"), command };
+  const list = packed as readonly Packable[];
+  const fields = commandTypes[kind].codec.decode(list.slice(2), kind, level);
+  return {
+    term: t.whole.decode(list[1], "term"),
+    command: { kind, ...fields } as CoordinatorCommand,
+  };
 }

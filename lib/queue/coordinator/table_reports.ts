@@ -28,13 +28,13 @@ export function bytesIn({ sizes }: TableReport, name: DividedShare): number {
  * Returns the report of the most advanced replica of each partition. One that is down or is catching
  * up has sizes of the past.
  */
-export function latestReports(reports: Iterable<TableReport>): TableReport[] {
+export function latestReports(reports: readonly TableReport[]): TableReport[] {
   const latest = new Map<number, TableReport>();
-  for (const report of reports) {
+  reports.forEach((report) => {
     const known = latest.get(report.partition);
     if (!known || (report.epoch - known.epoch || report.appliedIndex - known.appliedIndex) > 0) {
       latest.set(report.partition, report);
     }
-  }
-  return [...latest.values()];
+  });
+  return Array.from(latest.values());
 }

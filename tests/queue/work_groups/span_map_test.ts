@@ -108,3 +108,27 @@ Deno.test("one unfinished offset does not keep the memory of the spans after it"
   for (let offset = 1; offset < 50_000; offset += 1) map.set(offset, offset + 1, 0, 0);
   assertEquals([map.size, Math.round(fullBytes / map.allocatedBytes)], [2, 98]);
 });
+
+Deno.test("the first span is the one that the generator yields first, also across chunks", () => {
+  const map = new SpanMap();
+  for (let offset = 0; offset < 1_500; offset += 1) map.append(offset + 1, 1 + offset % 2, 0);
+  map.set(500, 530, 7, 3);
+  for (let from = -1; from < 1_502; from += 1) {
+    for (const to of [from, from + 1, from + 20, Infinity]) {
+      assertEquals(map.firstSpan(from, to), map.spans(from, to).next().value ?? null);
+    }
+  }
+});
+
+Deno.test("the chunk of an emptied map serves one other map, without its content", () => {
+  const [first, second] = [new SpanMap(), new SpanMap()];
+  for (let end = 1; end <= 3; end += 1) first.append(end, end, end);
+  assertEquals(first.lowestValue(1), 1);
+  const [chunk] = first["chunks"];
+  first.dropBefore(3);
+  second.append(5, 8, 9);
+  first.append(4, 6, 7);
+  assertEquals([second["chunks"][0] === chunk, second.lowestValue(1)], [true, 9]);
+  assertEquals([...second.spans()], [{ from: 0, to: 5, tag: 8, value: 9 }]);
+  assertEquals([...first.spans()], [{ from: 3, to: 4, tag: 6, value: 7 }]);
+});

@@ -84,7 +84,8 @@ export class HeartbeatLists {
 function isSame<Item extends Listed>(before: Item | undefined, current: Item): boolean {
   if (before === undefined || before === current) return before === current;
   return (Object.keys(current) as (keyof Item)[]).every((field) => {
-    const [oldValue, newValue] = [before[field], current[field]];
+    const oldValue = before[field];
+    const newValue = current[field];
     return oldValue === newValue || Array.isArray(oldValue) && Array.isArray(newValue) &&
         oldValue.length === newValue.length && oldValue.every((value, at) =>
           value === newValue[at]

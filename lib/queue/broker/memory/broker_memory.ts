@@ -145,7 +145,8 @@ export class BrokerMemory {
     const usedBytes = new Map<ShareName, number>();
     for (const served of this.options.replicas()) {
       const tables = served.tableBytes();
-      for (const name of Object.keys(tables) as ShareName[]) {
+      let name: ShareName;
+      for (name in tables) {
         usedBytes.set(name, (usedBytes.get(name) ?? 0) + tables[name]!);
       }
     }

@@ -152,13 +152,14 @@ export class TableLimits {
     const busyCount = machine.allSharePartitions()
       .reduce((count, { table }) => count + Number(table.first < table.next), 0);
     let debouncedCount = 0;
-    for (const { settings, sharePartitions } of machine.list()) {
+    let fairCount = 0;
+    for (const group of machine.allGroups()) {
+      const { settings, sharePartitions } = group;
       if (settings.debounce) debouncedCount += sharePartitions.size;
+      if (isFair(group) && sharePartitions.values().some(({ table }) => table.first < table.next)) {
+        fairCount += 1;
+      }
     }
-    const fairCount = machine.list().filter((group) =>
-      isFair(group) &&
-      group.sharePartitions.values().some(({ table }) => table.first < table.next)
-    ).length;
     const tables = partition.tableReport();
     const measurement = { atMs, revision, tables, busyCount, debouncedCount, fairCount };
     this.measurements.set(partition, measurement);
@@ -202,7 +203,12 @@ function proportionalPart(
 
 /** The larger tables shrink to the same limit, which makes the division max-min fair. */
 function fairPart(bytesOfAll: number, otherSizes: readonly number[]): number {
-  let [leftBytes, claimants] = [bytesOfAll, otherSizes.length + 1];
+  let leftBytes = bytesOfAll;
+  let claimants = otherSizes.length + 1;
+  // Usually every table is below an equal part, and their order does not matter.
+  if (Math.max(...otherSizes) <= bytesOfAll / claimants) {
+    return Math.floor(otherSizes.reduce((left, bytes) => left - bytes, bytesOfAll));
+  }
   for (const bytes of otherSizes.toSorted((left, right) => left - right)) {
     if (bytes > leftBytes / claimants) break;
     leftBytes -= bytes;

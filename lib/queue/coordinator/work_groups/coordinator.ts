@@ -710,8 +710,8 @@ export class WorkGroupCoordinator {
     const { clock, machine } = this.options;
     const nowMs = clock.monotonicMs();
     let delayMs = Infinity;
-    for (const one of this.collaborators) {
-      delayMs = Math.min(delayMs, one.dueInMs?.(nowMs) ?? Infinity);
+    for (let at = 0; at < this.collaborators.length; at += 1) {
+      delayMs = Math.min(delayMs, this.collaborators[at].dueInMs?.(nowMs) ?? Infinity);
     }
     if (!machine.hasWork && !this.hadWork && delayMs === Infinity) return null;
     if (machine.revision !== this.knownRevision || this.backdated.isPending) {
@@ -729,7 +729,9 @@ export class WorkGroupCoordinator {
     }
     this.hadWork = machine.hasWork || (this.hadWork && !isSweep);
     let needsRound = this.backdated.isPending;
-    for (const one of this.collaborators) if (one.check?.(isSweep)) needsRound = true;
+    this.collaborators.forEach((one) => {
+      if (one.check?.(isSweep)) needsRound = true;
+    });
     if (!this.isRaisingLevel) void this.raiseLevel();
     if (!this.busy) this.followLevel();
     this.supply.check(isSweep);

@@ -43,7 +43,7 @@ export class WorkEntry implements StepContext, ChangeContext {
   readonly timeMs: LogMs;
   readonly level: number;
   private readonly recorder: ResultRecorder;
-  private readonly sent = new Map<string, readonly SentMessage[]>();
+  private readonly sent: Map<string, readonly SentMessage[]> | null = null;
 
   constructor(
     readonly state: WorkState,
@@ -54,7 +54,9 @@ export class WorkEntry implements StepContext, ChangeContext {
     this.timeMs = context.timeMs;
     this.level = levelOf(context);
     this.recorder = new ResultRecorder(state, command.results, context);
-    for (const { sharePartition, offset, delivery, messages } of command.steps?.sent ?? []) {
+    if (!command.steps?.sent?.length) return;
+    this.sent = new Map();
+    for (const { sharePartition, offset, delivery, messages } of command.steps.sent) {
       this.sent.getOrInsert(`${sharePartition}/${offset}/${delivery}`, messages);
     }
   }
@@ -88,7 +90,7 @@ export class WorkEntry implements StepContext, ChangeContext {
   }
 
   messagesOf(sharePartition: number, offset: number, delivery: number): readonly SentMessage[] {
-    if (this.sent.size === 0) return [];
+    if (this.sent === null) return [];
     return this.sent.get(`${sharePartition}/${offset}/${delivery}`) ?? [];
   }
 

@@ -73,11 +73,11 @@ export const appendUniqueMethod = batchMethod(
      */
     following: t.list(t.record(uniqueFields, {
       toList: (one) => [one.batch, one.idHash, one.dueAtMs, one.uniqueForMs],
-      fromList: ([batch, idHash, dueAtMs, uniqueForMs]) => ({
-        batch,
-        idHash,
-        dueAtMs,
-        uniqueForMs,
+      fromList: (list) => ({
+        batch: list[0],
+        idHash: list[1],
+        dueAtMs: list[2],
+        uniqueForMs: list[3],
       }),
     })),
     /**
@@ -91,7 +91,7 @@ export const appendUniqueMethod = batchMethod(
     /** The results of the first few following messages, or of all of them. */
     following: t.list(t.record(appendedFields, {
       toList: (one) => [one.offset, one.duplicate],
-      fromList: ([offset, duplicate]) => ({ offset, duplicate }),
+      fromList: (list) => ({ offset: list[0], duplicate: list[1] }),
     })),
   }),
   JOB_IDS,

@@ -49,7 +49,8 @@ export class JobPicker {
     for (let number = 0; number < QUEUE_COUNT; number += 1) this.candidates.push([]);
     for (const partition of partitions) {
       const skipsFresh = withholdsFresh && !partition.listsOnlyChildren;
-      for (const queue of partition.queues) {
+      for (let at = 0; at < partition.queues.length; at += 1) {
+        const queue = partition.queues[at];
         if (skipsFresh && (FRESH_QUEUES >>> queue.number & 1) === 1) continue;
         const mayHaveJobs = !queue.due.isComplete || queue.due.peek(round) !== null;
         if (mayHaveJobs) this.candidates[queue.number].push(queue);

@@ -264,7 +264,8 @@ export class PartitionJobs {
     this.lines?.advance(round.nowMs);
     scan.recordLosses(round);
     const isListing = order?.begin(round) ?? this.requestedIn === round;
-    for (const { due } of queues) {
+    for (let at = 0; at < queues.length; at += 1) {
+      const { due } = queues[at];
       due.isComplete = false;
       if (order === null && isListing) due.refill(round);
       else if (isListing) due.search(round);

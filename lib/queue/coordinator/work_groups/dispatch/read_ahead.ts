@@ -64,9 +64,12 @@ export class ReadAhead {
 
   /** Starts a read for each queue that is about to run out of messages. */
   readForQueues(): void {
-    const { order, clock } = this.options;
-    for (const [due, window] of this.windows) {
-      if (!due.mayHaveJobs || !this.mayRead(window) || !window.isLow(due.remaining())) continue;
+    const { order, clock, queues } = this.options;
+    for (let at = 0; at < queues.length; at += 1) {
+      const due = queues[at];
+      if (!due.mayHaveJobs) continue;
+      const window = this.windows.get(due)!;
+      if (!this.mayRead(window) || !window.isLow(due.remaining())) continue;
       if (this.large.expectedBytes > 0) {
         this.readNextJob(due, window);
         continue;

@@ -32,9 +32,14 @@ const completion = t.record({
   toList: (
     { sharePartition, offset, enqueuedAtMs, runMs, value, isOmitted },
   ) => [sharePartition, offset, enqueuedAtMs, runMs, value, isOmitted],
-  fromList: ([sharePartition, offset, enqueuedAtMs, runMs, value, isOmitted]) => (
-    { sharePartition, offset, enqueuedAtMs, runMs, value, isOmitted }
-  ),
+  fromList: (list) => ({
+    sharePartition: list[0],
+    offset: list[1],
+    enqueuedAtMs: list[2],
+    runMs: list[3],
+    value: list[4],
+    isOmitted: list[5],
+  }),
 });
 export type Completion = t.Decoded<typeof completion>;
 

@@ -52,11 +52,11 @@ const MAX_SINGLE_RESULTS = 1_000;
 const MAX_CHECKED_JOBS = 10_000;
 
 export class ResultRecorder {
-  private readonly ids = new Map<number, EntryResults["ids"][number][]>();
+  private readonly ids: Map<number, EntryResults["ids"][number][]> | null = null;
   /** The completions by share partition and offset. The first one for a job wins. */
-  private readonly completions = new Map<number, Map<number, Completion>>();
+  private readonly completions: Map<number, Map<number, Completion>> | null = null;
   /** The sorted offsets of the jobs that have details, by share partition. */
-  private readonly detailedOffsets = new Map<number, Float64Array>();
+  private detailedOffsets: Map<number, Float64Array> | null = null;
   /** The records of the jobs that the current change may finish, by offset. */
   private endingRecords: ReadonlyMap<number, JobRecord> | null = null;
   private singlesLeft = MAX_SINGLE_RESULTS;
@@ -66,11 +66,14 @@ export class ResultRecorder {
     entry: EntryResults | null,
     private readonly context: ChangeContext,
   ) {
-    for (const openId of entry?.ids ?? []) {
+    if (entry === null) return;
+    for (const openId of entry.ids) {
+      this.ids ??= new Map();
       if (!this.ids.has(openId.sharePartition)) this.ids.set(openId.sharePartition, []);
       this.ids.get(openId.sharePartition)!.push(openId);
     }
-    for (const completion of entry?.completions ?? []) {
+    for (const completion of entry.completions) {
+      this.completions ??= new Map();
       let completions = this.completions.get(completion.sharePartition);
       if (!completions) this.completions.set(completion.sharePartition, completions = new Map());
       if (!completions.has(completion.offset)) completions.set(completion.offset, completion);
@@ -92,7 +95,7 @@ export class ResultRecorder {
     if (results === undefined) return changes.forEach(apply);
     const isOpen = (offset: number) => (table.at(offset)?.state ?? "finished") !== "finished";
     // The ids come first, because one entry can admit a job and finish it.
-    const ids = (this.ids.get(number) ?? []).filter(({ offset }) =>
+    const ids = (this.ids?.get(number) ?? []).filter(({ offset }) =>
       offset >= table.next || isOpen(offset)
     );
     for (const openId of ids) results.addId(openId);
@@ -126,7 +129,7 @@ export class ResultRecorder {
 
   /** Returns the JSON text of the value with which the entry completes a job. */
   valueOf(sharePartition: number, offset: number): string | null {
-    return this.completions.get(sharePartition)?.get(offset)?.value ?? null;
+    return this.completions?.get(sharePartition)?.get(offset)?.value ?? null;
   }
 
   private recordChange(results: GroupResults, sharePartition: SharePartition, change: Change) {
@@ -139,7 +142,7 @@ export class ResultRecorder {
       const singles = this.singlesAmong(results, sharePartition, jobs, to - from);
       this.recordJobs(results, sharePartition, jobs, singles, outcome);
     };
-    for (const jobs of table.list(from, to)) {
+    for (let jobs = table.firstRange(from, to); jobs; jobs = table.firstRange(jobs.to, to)) {
       if (changedJob(jobs, change, this.context) === null) continue;
       // A history is copied from the results, so it needs one even for a job that died long ago.
       const isLongDead = kind === "drop" && jobs.diedAtMs <= oldestMs && results.cursor === null;
@@ -159,7 +162,7 @@ export class ResultRecorder {
   ): Iterable<number> {
     const { number } = sharePartition;
     const { failures } = this.state;
-    const completions = this.completions.get(number);
+    const completions = this.completions?.get(number);
     const hasRoom = to - from <= this.singlesLeft;
     if (hasRoom) this.singlesLeft -= to - from;
     if (hasRoom || changedCount <= MAX_CHECKED_JOBS) {
@@ -171,12 +174,12 @@ export class ResultRecorder {
       }
       return singles;
     }
-    const detailed = this.detailedOffsets.get(number) ?? Float64Array.from([
+    const detailed = this.detailedOffsets?.get(number) ?? Float64Array.from([
       ...results.offsetsWithIds(number),
       ...completions?.keys() ?? [],
       ...failures.offsetsOf(sharePartition),
     ]).sort();
-    this.detailedOffsets.set(number, detailed);
+    (this.detailedOffsets ??= new Map()).set(number, detailed);
     const positionOf = (offset: number) =>
       binarySearch(0, detailed.length, (at) => detailed[at] >= offset);
     return new Set(detailed.subarray(positionOf(from), positionOf(to)));
@@ -215,7 +218,7 @@ export class ResultRecorder {
     if (openId !== null) results.removeId(openId);
     if (outcome === null) return;
     const isDone = outcome === "done";
-    const completion = isDone ? this.completions.get(number)?.get(offset) : undefined;
+    const completion = isDone ? this.completions?.get(number)?.get(offset) : undefined;
     const failed = isDone || count > 1
       ? undefined
       : this.state.failures.of(sharePartition, offset).at(-1);

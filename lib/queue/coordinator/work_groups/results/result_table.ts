@@ -39,13 +39,13 @@ export class ResultTable {
 
   get bytes(): number {
     let bytes = 0;
-    for (const group of this.groups.values()) bytes += group.bytes;
+    this.groups.forEach((group) => bytes += group.bytes);
     return bytes;
   }
 
   get idBytes(): number {
     let bytes = 0;
-    for (const group of this.groups.values()) bytes += group.idBytes;
+    this.groups.forEach((group) => bytes += group.idBytes);
     return bytes;
   }
 

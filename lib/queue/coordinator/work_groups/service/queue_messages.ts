@@ -167,22 +167,28 @@ export class QueueMessages implements MessageSource {
   ) {
     const { clock } = this.client;
     const endMs = clock.monotonicMs() + waitMs;
-    const request = {
+    const leftMs = () => Math.max(0, Math.ceil(endMs - clock.monotonicMs()));
+    const first = {
       offset,
       maxBytes,
       minBytes: 1,
       isolation: "committed",
-      // This getter runs again for each retry, whose wait must end before the deadline too.
-      get maxWaitMs() {
-        return Math.max(0, Math.ceil(endMs - clock.monotonicMs()));
-      },
+      maxWaitMs: leftMs(),
     } as const;
     const send = () => {
+      const request = {
+        ...first,
+        // This getter runs again for each retry, whose wait must end before the deadline too. V8
+        // keeps it until a full collection, so a local fetch does without it.
+        get maxWaitMs() {
+          return leftMs();
+        },
+      };
       const options = { deadlineMs: request.maxWaitMs + REQUEST_MS, pin: { raftGroupId } };
       return this.client.partitionRequest(topic, partition, fetchMethod, request, options);
     };
     // After a failure, the call finds the new leader or quarantines a corrupt replica.
-    return this.fetchLocally?.({ topic, partition, raftGroupId }, request)?.catch(send) ?? send();
+    return this.fetchLocally?.({ topic, partition, raftGroupId }, first)?.catch(send) ?? send();
   }
 
   /**

@@ -4,6 +4,7 @@
  * fields that its kind needs. Most changes take four bytes.
  */
 
+import { appended } from "../../../../base/collections/short_lists.ts";
 import { TrilogError } from "../../../../base/errors.ts";
 import {
   BACKDATED_STATE_LEVEL,
@@ -205,7 +206,7 @@ export function encodeChanges(changes: readonly Change[]): Uint8Array {
  * kinds that the feature level does not have.
  */
 export function decodeChanges(bytes: Uint8Array, level: number = HIGHEST_LEVEL): Change[] {
-  const changes: Change[] = [];
+  let changes: Change[] = [];
   const reader = new VarintReader(bytes, 0, bytes.length);
   const previous = { to: 0, delivery: 0, untilMs: 0 };
   while (reader.at < bytes.length) {
@@ -228,8 +229,10 @@ export function decodeChanges(bytes: Uint8Array, level: number = HIGHEST_LEVEL):
         untilMs,
         successor: readSuccessor(reader, from, to),
       });
-    } else if (kind !== "admit") changes.push({ kind, from, to, delivery, untilMs });
-    else changes.push({ kind, from, to, delivery, untilMs, priority: readPriority(reader) });
+    } else if (kind === "admit") {
+      const priority = readPriority(reader);
+      changes = appended(changes, { kind, from, to, delivery, untilMs, priority });
+    } else changes = appended(changes, { kind, from, to, delivery, untilMs });
   }
   return changes;
 }

@@ -190,13 +190,14 @@ export const CLASS_OF_TAG: Uint8Array = Uint8Array.from(
 /** Returns the set of classes whose jobs are in one of some states. */
 export function classesOf(...states: readonly JobState[]): number {
   let classes = 0;
-  for (const state of states) {
-    if (state === "waiting") classes |= (1 << QUEUE_COUNT) - 1 | SUSPENDED;
-    else if (state === "invisible") {
-      classes |= (1 << PRIORITIES.length) - 1 << FIRST_INVISIBLE_CLASS;
-    } else classes |= 1 << FIRST_STATE_CLASS + STATES.indexOf(state);
-  }
+  for (const state of states) classes |= classesOfState(state);
   return classes;
+}
+
+export function classesOfState(state: JobState): number {
+  if (state === "waiting") return (1 << QUEUE_COUNT) - 1 | SUSPENDED;
+  if (state === "invisible") return (1 << PRIORITIES.length) - 1 << FIRST_INVISIBLE_CLASS;
+  return 1 << FIRST_STATE_CLASS + STATES.indexOf(state);
 }
 
 /**

@@ -33,6 +33,13 @@ export interface SpanFilter {
   readonly aboveValue?: number;
 }
 
+/**
+ * The table of a queue without a backlog empties after every job, and a chunk takes 12 KB. All maps
+ * share the spare chunks, so that an idle queue holds none. Their old content is never read.
+ */
+const spareChunks: Chunk[] = [];
+const MAX_SPARE_CHUNKS = 32;
+
 class Chunk {
   size = 0;
   /** The classes that occur in this chunk, or null if it has changed since they were computed. */
@@ -46,6 +53,7 @@ class Chunk {
   ) {}
 
   static empty(): Chunk {
+    if (spareChunks.length > 0) return spareChunks.pop()!;
     // A change adds at most two spans.
     const capacity = CHUNK_SPANS + 2;
     return new Chunk(
@@ -53,6 +61,13 @@ class Chunk {
       new Float64Array(capacity),
       new Float64Array(capacity),
     );
+  }
+
+  /** Nothing may refer to this chunk afterwards. */
+  release(): void {
+    this.size = 0;
+    this.classes = null;
+    if (spareChunks.length < MAX_SPARE_CHUNKS) spareChunks.push(this);
   }
 
   put(at: number, from: number, tag: number, value: number): void {
@@ -64,7 +79,7 @@ class Chunk {
 
   /** Shifts the spans from index `at` on by `distance`, which may be negative. */
   shift(at: number, distance: number): void {
-    if (distance !== 0) {
+    if (distance !== 0 && at < this.size) {
       for (const column of [this.starts, this.values, this.tags]) {
         column.copyWithin(at + distance, at, this.size);
       }
@@ -177,6 +192,7 @@ export class SpanMap {
 
   dropBefore(offset: number): void {
     if (offset >= this.end) {
+      this.chunks.pop()?.release();
       this.chunks.length = this.spanCount = 0;
       this.end = Math.max(this.end, offset);
       return;
@@ -222,6 +238,25 @@ export class SpanMap {
       current = { from: chunk.starts[at], tag: chunk.tags[at], value: chunk.values[at] };
     }
     yield { from: current.from, to: last, tag: current.tag, value: current.value };
+  }
+
+  /** Returns the first value of {@link spans}, or null, without the cost of a generator. */
+  firstSpan(from: number, to: number): Span | null {
+    const first = Math.max(from, this.from);
+    const last = Math.min(to, this.end);
+    if (first >= last) return null;
+    const { chunks } = this;
+    let index = this.chunkAt(first);
+    let at = spanIndexIn(chunks[index], first);
+    const tag = chunks[index].tags[at];
+    const value = chunks[index].values[at];
+    for (; index < chunks.length; index += 1, at = 0) {
+      for (const chunk = chunks[index]; at < chunk.size; at += 1) {
+        if (chunk.starts[at] < last && chunk.matches(at, tag, value)) continue;
+        return { from: first, to: Math.min(last, chunk.starts[at]), tag, value };
+      }
+    }
+    return { from: first, to: last, tag, value };
   }
 
   /**
@@ -341,7 +376,7 @@ export class SpanMap {
 
   /** Returns the index of the chunk that covers `offset`. */
   private chunkAt(offset: number): number {
-    return binarySearch(1, this.chunks.length, (at) => this.chunks[at].starts[0] > offset) - 1;
+    return this.chunks.length === 1 ? 0 : chunkIndexIn(this.chunks, offset);
   }
 
   /** Like `set`, for offsets within one chunk, which ends at `chunkEnd`. */
@@ -379,9 +414,20 @@ export class SpanMap {
   }
 }
 
+function chunkIndexIn(chunks: readonly Chunk[], offset: number): number {
+  return binarySearch(1, chunks.length, (at) => chunks[at].starts[0] > offset) - 1;
+}
+
 /** Returns the index of the span in a chunk that covers `offset`. */
 function spanIndexIn(chunk: Chunk, offset: number): number {
-  return binarySearch(1, chunk.size, (at) => chunk.starts[at] > offset) - 1;
+  // `binarySearch` would allocate a closure for each of the many lookups of a job.
+  let low = 1;
+  for (let high = chunk.size; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (chunk.starts[middle] > offset) high = middle;
+    else low = middle + 1;
+  }
+  return low - 1;
 }
 
 function byValueAndOffset(left: Span, right: Span): number {

@@ -32,6 +32,7 @@ import {
   CLASS_COUNT,
   CLASS_OF_TAG,
   classesOf,
+  classesOfState,
   DELIVERABLE,
   type JobProperties,
   type JobRange,
@@ -229,7 +230,7 @@ export class WorkTable {
 
   /** Returns the number of jobs in a state. For `finished`, it is the running total. */
   count(state: JobState): number {
-    return state === "finished" ? this.finishedCount : this.sizeOf(classesOf(state));
+    return state === "finished" ? this.finishedCount : this.sizeOf(classesOfState(state));
   }
 
   get spanCount(): number {
@@ -312,6 +313,12 @@ export class WorkTable {
     for (const span of this.jobs.spans(from, to)) yield jobRangeOf(span);
   }
 
+  /** Returns the first value of {@link list}, or null. */
+  firstRange(from: number, to: number): JobRange | null {
+    const span = this.jobs.firstSpan(from, to);
+    return span && jobRangeOf(span);
+  }
+
   /**
    * Yields the jobs in [from, to) that are in one of some states and are due by `dueByMs`. It skips
    * other jobs much faster than a filter on {@link list}, and the table may change between two
@@ -366,7 +373,7 @@ export class WorkTable {
       this.append(to, NEW_TAGS.normal, 0);
       this.touchedEnd = to;
     }
-    for (const span of [...this.jobs.spans(from, to)]) {
+    for (let span = this.jobs.firstSpan(from, to); span; span = this.jobs.firstSpan(span.to, to)) {
       const jobs = jobRangeOf(span);
       const changed = changedJob(jobs, change, context);
       if (changed === null) continue;
@@ -380,8 +387,7 @@ export class WorkTable {
     }
     if (this.count("dead") === 0) this.deadLetterPartitionCount = 0;
     if (this.at(this.first)?.state !== "finished") return;
-    const [head] = this.jobs.spans();
-    this.jobs.dropBefore(head.to);
+    this.jobs.dropBefore(this.jobs.firstSpan(this.first, this.next)!.to);
   }
 
   /** Returns the numbers that every job change affects, for the checksum of the state. */
