@@ -103,10 +103,9 @@ export class TableLimits {
       counts.debouncedCount += debouncedCount;
       counts.fairCount += fairCount;
     }
-    reports.push(...memory.reportedTables());
     return {
       budget: memory.smallestBudget(),
-      reports,
+      reports: reports.concat(memory.reportedTables()),
       counts,
     };
   }
@@ -123,10 +122,8 @@ export class TableLimits {
     const keysBytes = budget.shareBytes("debounced_keys") / Math.max(1, debouncedCount);
     const cacheBytes = budget.shareBytes("read_ahead") / Math.max(1, busyCount);
     const maxWindowBytes = Math.max(MIN_WINDOW_BYTES, Math.floor(cacheBytes / WINDOWS_PER_CACHE));
-    const [recordsShare, otherRecords] = [
-      budget.shareBytes("job_records"),
-      otherSizes("job_records"),
-    ];
+    const recordsShare = budget.shareBytes("job_records");
+    const otherRecords = otherSizes("job_records");
     const lowered = {
       resultsBytes: Math.min(limits.resultsBytes, partOf("results")),
       failuresBytes: Math.min(limits.failuresBytes, partOf("failures")),

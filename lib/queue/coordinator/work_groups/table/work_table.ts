@@ -393,16 +393,15 @@ export class WorkTable {
   /** Returns the numbers that every job change affects, for the checksum of the state. */
   checkedValues(): number[] {
     const counts = STATES.map((state) => this.count(state));
-    const { superseded, ...totals } = this.totals;
-    const added = [
-      ...counts.splice(SECOND_LEVEL_STATES),
-      this.next - this.touchedTo,
-      ...Object.values(totals),
-      ...this.hasAllDeliveries ? [1] : [],
-      ...superseded + this.backlogEnd > 0 ? [superseded, this.backlogEnd] : [],
-    ];
+    const { totals, totals: { superseded }, backlogEnd } = this;
+    const added = counts.splice(SECOND_LEVEL_STATES);
+    added.push(this.next - this.touchedTo);
+    let name: keyof typeof totals;
+    for (name in totals) if (name !== "superseded") added.push(totals[name]);
+    if (this.hasAllDeliveries) added.push(1);
+    if (superseded + backlogEnd > 0) added.push(superseded, backlogEnd);
     // At feature level 2 the added values are all 0, and older builds do not include them.
-    return [this.first, this.next, ...counts, ...added.some((value) => value > 0) ? added : []];
+    return [this.first, this.next].concat(counts, added.some((value) => value > 0) ? added : []);
   }
 
   /** Encodes the table. The encoding is canonical, so equal tables produce equal bytes. */
