@@ -117,7 +117,7 @@ export class MappedRpcClient extends RpcClient {
     const isReady = route === address
       ? this.serverAt(route) !== null
       : this.leadsTo(route, address);
-    if (isReady) return super.call(route, method, params, options);
+    if (isReady) return this.callUnchecked(route, method, params, options);
     // A load balancer or a reused port may lead to another server this time.
     const checkLevel = (level: number) => {
       if (route !== address && !this.leadsTo(route, address)) {
@@ -125,7 +125,7 @@ export class MappedRpcClient extends RpcClient {
       }
       options.checkLevel?.(level);
     };
-    return super.call(route, method, params, { ...options, checkLevel }).catch((thrown) => {
+    return this.callUnchecked(route, method, params, { ...options, checkLevel }).catch((thrown) => {
       // No call waits for this search, because a server that had a route is most likely just down.
       const mayHaveMoved = this.isMapped && !this.settings.bootstrap.includes(address);
       if (mayHaveMoved && toTrilogError(thrown).code === "unavailable") void this.search(address);
