@@ -24,7 +24,8 @@ const SILENCES = {
 
 async function start(seed, brokers = 3, maxLevel = undefined) {
   const cluster = await VirtualCluster.start(seed, { brokers, managers: 1 }, maxLevel);
-  const { client } = new ClientProcess(cluster.deployment, "worker", cluster.random.fork());
+  const program = new ClientProcess(cluster.deployment, "worker", cluster.random.fork());
+  const { client } = program;
   const calls = [];
   const call = client.rpc.call.bind(client.rpc);
   client.rpc.call = (address, method, ...rest) => {
@@ -44,7 +45,7 @@ async function start(seed, brokers = 3, maxLevel = undefined) {
         silentPeers.after(["unknown"], 0, new AbortController().signal)
       ),
     );
-  return { cluster, worker, calls, runJob, reports };
+  return { cluster, program, worker, calls, runJob, reports };
 }
 
 for (const [kind, silence] of Object.entries(SILENCES)) {
@@ -95,4 +96,26 @@ Deno.test("the first call after a gateway has forgotten the idle connections tak
     socket.hold();
   }
   assertEquals(await runJob(), "x");
+});
+
+Deno.test("a worker replaces its stuck connection to a witness as soon as that returns", async () => {
+  const { cluster, calls, program } = await start(3);
+  const waiting = Map.groupBy(calls.filter(({ isPending }) => isPending), ({ address }) => address);
+  const machine = cluster.deployment.brokers.find(({ address }) =>
+    waiting.get(address)?.length === 1
+  );
+  const { rpc } = program.client;
+  const before = rpc.serverAt(machine.address);
+  const end = SILENCES["dropped packets"](cluster, machine);
+  // TCP would resend only after many seconds.
+  for (const socket of cluster.deployment.streams.sockets.get(program.process)) {
+    if (socket.remote === machine.address) socket.hold();
+  }
+  await cluster.run(5_000);
+  end();
+  const isReported = () =>
+    cluster.deployment.runningBrokers.some(({ silentPeers }) => silentPeers.names.length > 0);
+  for (let step = 0; step < 50 && isReported(); step += 1) await cluster.run(100);
+  await cluster.run(300);
+  assert(![null, before].includes(rpc.serverAt(machine.address)));
 });
