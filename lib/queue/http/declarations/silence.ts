@@ -11,7 +11,8 @@ export const SILENCE_ROUTES = {
   "GET /brokers/silent": {
     operation: "listSilentBrokers",
     effect: READ,
-    does: "list the brokers that this server no longer hears, or wait until that list changes",
+    does: "list the brokers that this server no longer hears, or wait until that list changes; " +
+      "with `Accept: text/event-stream`, stream each list as a server-sent event",
     takes: {
       known: optional(text, "The last list, joined with commas. The default is the empty list."),
       wait_seconds: withDefault(
@@ -20,13 +21,13 @@ export const SILENCE_ROUTES = {
         "How long to wait for a list other than `known`. A request waits at most " +
           `${MAX_SILENCE_WAIT_SECONDS} seconds.`,
       ),
-      server: optional(
-        text,
-        "Only the server of this name waits. Any other that a load balancer picks answers at once.",
-      ),
     },
     answers: {
       silent: required(list(text), "Their names, as in the response header `trilog-server`."),
+      seconds_since_return: required(
+        nullable(whole),
+        "How long ago a broker last left the list, or null if none has.",
+      ),
       level: required(
         nullable(whole),
         "The cluster's feature level. A manager without a broker answers null, and never waits.",
