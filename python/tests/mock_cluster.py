@@ -14,10 +14,11 @@ class MockCluster(contextlib.ExitStack):
     def __init__(self):
         super().__init__()
         self.level, self.poll_status, self.tls = 8, 200, None
+        self.seconds_since_return = None
         self.hung, self.reported, self.slow = set(), set(), set()
         #: The server and the connection of each request that is not for a witness.
         self.requests = []
-        self.polls, self.waiting, self.connections, self.forgotten = [], [], [], []
+        self.polls, self.connections, self.forgotten = [], [], []
         self._changed, self._is_closed = threading.Condition(), False
         self.callback(self.set, _is_closed=True)
 
@@ -80,18 +81,29 @@ class MockCluster(contextlib.ExitStack):
         if target.path == "/brokers/silent":
             self.polls.append(head)
             status = self.poll_status
-            if query.get("server") == f"s{server}":
-                self.waiting.append(server)
-                self._await(lambda: ",".join(self._silent()) != query.get("known", ""))
-                self.waiting.remove(server)
+            if status == 200:
+                self._stream(connection, server)
         else:
             self.requests.append((server, connection))
             self._await(lambda: server not in self.slow)
         self._await(lambda: server not in self.hung and connection not in self.forgotten)
-        fields = {"silent": self._silent(), "level": self.level, "by": server, "query": query}
+        fields = {"by": server, "query": query}
         body = json.dumps({"status": "success", **fields})
         name = "" if self.poll_status == 404 else f"trilog-server: s{server}\r\n"
         return f"HTTP/1.1 {status} X\r\n{name}content-length: {len(body)}\r\n\r\n{body}".encode()
+
+    def _stream(self, connection, server):
+        text, known = f"HTTP/1.1 200 X\r\ntrilog-server: s{server}\r\n\r\n", None
+
+        def has_news():
+            return server not in self.hung and self._silent() != known
+
+        while True:
+            self._await(has_news)
+            known, seconds = self._silent(), self.seconds_since_return
+            report = {"silent": known, "level": self.level, "seconds_since_return": seconds}
+            connection.sendall(f"{text}data: {json.dumps(report)}\n\n".encode())
+            text = ""
 
     def _silent(self):
         return [f"s{server}" for server in sorted(self.reported)]

@@ -14,8 +14,9 @@ from processes import PATIENCE, eventually, run_trilog
 
 import trilog
 from trilog import _async_transport, _clock, _departures, _http, _requests, _transport, _witnesses
+from trilog._event_reader import EventReader
 from trilog._requests import Attempts, Request
-from trilog._silence import DOUBT_SECONDS, Silence, protecting_level
+from trilog._silence import DOUBT_SECONDS, RETURN_SECONDS, Silence, protecting_level
 
 FOREVER = 10 * PATIENCE
 READ = Request("GET", "/topics", None, FOREVER, FOREVER)
@@ -31,7 +32,7 @@ def checks(monkeypatch):
         monkeypatch.setattr(module, "CONNECT_TIMEOUT", FOREVER)
     for name in ("STALL_SECONDS", "CHECK_SECONDS"):
         monkeypatch.setattr(_http, name, 0.02)
-    monkeypatch.setattr(_http.Limits.__new__, "__defaults__", (None, 0.02))
+    monkeypatch.setattr(_http.Limits.__new__, "__defaults__", (None, 0.02, None))
     monkeypatch.setattr(_witnesses, "_CHECK_SECONDS", 0.02)
     monkeypatch.setattr(_witnesses, "_FIRST_GREETING_SECONDS", 0.1)
     monkeypatch.setattr(_departures, "_DOUBTFUL_RESPONSE_SECONDS", 0.05)
@@ -70,7 +71,7 @@ def test_two_of_five_servers_go_silent_at_once(mock_cluster, sender_to, other):
     sender.send(dataclasses.replace(READ, timeout=0))
     mock_cluster.set(slow={0})
     call = sender.start(CHANGE)
-    eventually(lambda: len(set(mock_cluster.waiting)) == 2)
+    eventually(lambda: len(sender.transport._servers.witnesses.claims) == 2)
     mock_cluster.silence(0, other)
     assert call.result(PATIENCE)["by"] not in (0, other)
 
@@ -80,7 +81,9 @@ def test_a_load_balancer_keeps_using_a_silent_server(mock_cluster, sender_to, pe
     sender = sender_to(mock_cluster.address(0, 1, 2, per_request=per_request))
     mock_cluster.set(slow={0, 1, 2})
     call = sender.start(POLL)
-    eventually(lambda: len(set(mock_cluster.waiting)) == 2 and mock_cluster.requests)
+    eventually(
+        lambda: len(sender.transport._servers.witnesses.claims) == 2 and mock_cluster.requests
+    )
     mock_cluster.silence(silent := mock_cluster.requests[-1][0])
     mock_cluster.set(slow=set())
     assert call.result(PATIENCE)["by"] != silent
@@ -220,11 +223,58 @@ def test_the_doubt_behind_a_load_balancer_ends(monkeypatch):
     assert silence.verdict_on(url) == "heard"
 
 
-def test_an_alias_is_told_from_a_proxy():
-    silence = Silence(["http://alias:9001", "http://proxy:80", "http://proxy:9001/queue"])
-    for url in silence.urls:
-        silence.record_name(url, "s1:9001")
-    assert list(map(silence.may_be_proxy, silence.urls)) == [False, True, True]
+def test_a_return_causes_a_short_doubt_only_behind_a_load_balancer():
+    balanced, direct = Silence([url := "http://s1:9001"]), Silence([url, "http://s2:9001"])
+    direct.record_name(url, "s1:9001")
+    for seconds, verdict in (RETURN_SECONDS, "heard"), (-FOREVER, "doubtful"):
+        for silence in (balanced, direct):
+            silence.record_return(seconds)
+        assert (balanced.verdict_on(url), direct.verdict_on(url)) == (verdict, "heard")
+
+
+def test_a_new_client_leaves_a_server_that_has_just_returned(mock_cluster, sender_to):
+    mock_cluster.set(slow={0}, seconds_since_return=-FOREVER)
+    assert sender_to(mock_cluster.address(0, 1, 2, per_request=True)).send(CHANGE)["by"] != 0
+
+
+def test_a_doubtful_attempt_leaves_before_any_regular_check(mock_cluster, sender_to, monkeypatch):
+    monkeypatch.setattr(_http, "STALL_SECONDS", FOREVER)
+    monkeypatch.setattr(_witnesses.Witnesses, "summon", lambda *_: None)
+    mock_cluster.silence(0)
+    sender = sender_to(mock_cluster.address(0, 0, 1, per_request=True))
+    sender.silence.record_report(0, ["s0"])
+    assert sender.start(READ).result(PATIENCE)["by"] == 1
+
+
+def test_misses_in_a_row_are_cheap_and_a_slow_server_gets_its_time(monkeypatch):
+    now = 0.0
+    monkeypatch.setattr(_clock, "monotonic", lambda: now)
+    monkeypatch.setattr(_witnesses.Witnesses, "summon", lambda *_: None)
+    servers = trilog.Client("balancer:80")._transport._servers
+    servers.witnesses.silence.record_report(0, ["s0"])
+    attempts, waits = Attempts(servers, dataclasses.replace(POLL, timeout=FOREVER)), []
+    for _ in range(7):
+        attempts.next_request()
+        waits.append(attempts.overdue)
+        assert not attempts.should_leave(True)
+        now += attempts.overdue + 0.001
+        assert attempts.should_leave(True)
+        assert attempts.after_error(_http.SilentServerError()).seconds == 0
+    assert waits == pytest.approx([1.05, 0.05, 0.06, 0.08, 0.12, 0.2, 0.41], abs=0.01)
+    (later := Attempts(servers, READ)).next_request()
+    assert later.overdue > waits[-1]
+    for _ in range(6):
+        later.after_response(200, b'{"status": "success"}', None, "s1")
+    assert servers.witnesses.silence.patience < 0.05
+
+
+def test_events_may_arrive_in_any_pieces():
+    events = []
+    reader = EventReader(lambda *event: events.append(event), 58)
+    for byte in b"HTTP/1.1 200 X\r\ntrilog-server: s\r\n\r\ndata:1\n\n:\n\ndata:22\n\n":
+        assert reader.idle_seconds == (58 if events else None)
+        reader.feed(bytes([byte]))
+    assert events == [(b"1", "s"), (b"22", "s")]
 
 
 def test_the_levels_that_protect_requests():

@@ -14,6 +14,8 @@ from ._http import endpoint_of
 LATE_COPIES_LEVEL = 8
 #: A load balancer is expected to stop using a silent server within this time.
 DOUBT_SECONDS = 60
+#: For this long after a server's return, its connections may still wait for TCP to resend.
+RETURN_SECONDS = 10
 #: A lease or a registration fences these routes at every level.
 _FENCED_ROUTES = frozenset(
     ("renew", "done", "retry", "release", "reject", "step", "save", "wait", "producer", "consumer")
@@ -23,7 +25,7 @@ Verdict = Literal["heard", "doubtful", "silent"]
 
 
 def protecting_level(method: str, path: str, has_identity: bool) -> float:
-    """Returns the feature level from which a late copy of a request does no harm."""
+    """Returns the feature level from which a repeated request has no second effect."""
     if method == "GET" or path == "/jobs/search":
         return 0
     if has_identity or path.endswith("/log"):
@@ -37,12 +39,15 @@ class Silence:
         self.level = 0
         #: The servers that have responded at each URL. Old and single servers have no names.
         self._names: dict[str, frozenset[str]] = {}
-        #: The current report of each long poll.
+        #: The current report of each stream.
         self._reports: list[Sequence[str]] = [(), ()]
-        #: The witness of each long poll, while it hears all servers.
+        #: The witness of each stream, while it hears all servers.
         self._well_connected: list[str | None] = [None, None]
         #: The time of the first report of each silent server.
         self._reported_at: dict[str, float] = {}
+        self._returned_at = -math.inf
+        #: How long a doubtful attempt waits. Requests share it, so that all back off together.
+        self.patience = 0.0
         #: How long a dial and a first response have last taken at each URL.
         self.greeting_seconds: dict[str, float] = {}
 
@@ -55,24 +60,26 @@ class Silence:
         if name is not None and name not in names:
             self._names[url] = names | {name}
 
-    def record_report(self, poll: int, names: Sequence[str], witness: str | None = None) -> None:
-        self._reports[poll] = names
-        self._well_connected[poll] = None if names else witness
+    def record_report(self, stream: int, names: Sequence[str], witness: str | None = None) -> None:
+        self._reports[stream] = names
+        self._well_connected[stream] = None if names else witness
         now, earlier = _clock.monotonic(), self._reported_at
         self._reported_at = {name: earlier.get(name, now) for name in self.silent}
 
-    def withdraw_report(self, poll: int) -> None:
-        """Without a poll, nothing would tell of a server's return."""
-        self.record_report(poll, ())
+    def record_response(self, seconds: float) -> None:
+        """Moves the patience halfway to twice the time of a response."""
+        self.patience = self.patience / 2 + seconds
+
+    def record_return(self, seconds_ago: float) -> None:
+        self._returned_at = max(self._returned_at, _clock.monotonic() - seconds_ago)
+
+    def withdraw_report(self, stream: int) -> None:
+        """Without a stream, nothing would tell of a server's return."""
+        self.record_report(stream, ())
 
     def is_direct(self, url: str) -> bool:
         """Whether the URL has the address that its server advertises."""
         return self._names.get(url) == frozenset([endpoint_of(url).authority])
-
-    def may_be_proxy(self, url: str) -> bool:
-        """A URL that always leads to one server, at that server's own port, is only an alias."""
-        endpoint, server = endpoint_of(url), self.server_at(url) or ""
-        return bool(endpoint.prefix) or not server.endswith(f":{endpoint.port}")
 
     def can_be_reported(self, url: str) -> bool:
         is_nameless = self._names.get(url) == frozenset()
@@ -80,15 +87,18 @@ class Silence:
 
     def verdict_on(self, url: str) -> Verdict:
         """A request is doubtful if it may be at a silent server, or just as well at another."""
-        if not any(self._reports):
+        now = _clock.monotonic()
+        is_recovering = now - self._returned_at < RETURN_SECONDS
+        if not (is_recovering or any(self._reports)):
             return "heard"
         silent, server = self.silent, self.server_at(url)
         if (server or endpoint_of(url).authority) in silent:
             return "silent"
         if server is not None or not self.can_be_reported(url):
             return "heard"
+        if is_recovering and (len(self.urls) == 1 or url in self._names):
+            return "doubtful"
         elsewhere = {self.server_at(one) or endpoint_of(one).authority for one in self.urls}
-        now = _clock.monotonic()
         ages = [now - self._reported_at.get(name, now) for name in silent - elsewhere]
         is_untried = url not in self._names
         return "doubtful" if ages and (is_untried or min(ages) < DOUBT_SECONDS) else "heard"

@@ -1,6 +1,6 @@
-"""Keeps long polls at two servers, the witnesses, which report the servers that have gone silent.
+"""Keeps streams at two servers, the witnesses, which report the servers that have gone silent.
 
-The polls run in daemon threads, and only while requests wait, so quick calls cause none.
+The streams are read in daemon threads, and only while requests wait, so quick calls cause none.
 """
 
 import contextlib
@@ -12,32 +12,30 @@ import ssl
 import sys
 import threading
 import time
-from urllib.parse import urlencode
 
 from . import _clock
 from ._cluster import CLUSTER_HEADER
 from ._connection import Connection
-from ._http import HttpRequest, HttpResponse, Limits, endpoint_of
-from ._options import Fields
+from ._event_reader import EventReader
+from ._http import HttpRequest, Limits, endpoint_of
 from ._silence import Silence
 from ._sockets import Sockets
 
-#: Proxies commonly end a request after a minute, and gateways forget a connection after four.
-_PROXIED_WAIT_SECONDS = 55
-_DIRECT_WAIT_SECONDS = 200
-#: The polls end when no request has waited for this long.
+#: A witness repeats its report every 50 seconds.
+_IDLE_SECONDS = 58
+#: The streams end when no request has waited for this long.
 _LINGER_SECONDS = 15
-#: gevent has no daemons, so a script that ends with `gevent.wait()` waits for the polls.
+#: gevent has no daemons, so a script that ends with `gevent.wait()` waits for the streams.
 _GEVENT_LINGER_SECONDS = 0.8
 _CHECK_SECONDS = 1.0
-_FIRST_GREETING_SECONDS = 0.5
+#: The time for a first report grows slowly, because a balancer can miss several times in a row.
+_FIRST_GREETING_SECONDS = 0.25
+_GREETING_GROWTH = 1.3
 _RESPONSE_SECONDS = 8
 _FIRST_PAUSE_SECONDS = 0.02
 _OUTAGE_PAUSE_SECONDS = 5
-#: A URL is left alone for this long if it has refused a poll, or offers no second server.
+#: A URL is left alone for this long if it has refused a stream, or offers no second server.
 _REST_SECONDS = 120
-#: A poll looks for another witness if a load balancer has missed its own this often in a row.
-_MAX_MISSES = 20
 
 
 def _linger_seconds() -> float:
@@ -52,12 +50,12 @@ class Witnesses:
     def __init__(self, connection: Connection, tls: ssl.SSLContext | None) -> None:
         self.connection, self.tls = connection, tls
         self.silence = Silence(connection.urls)
-        #: The poll that has chosen each server. No server reports itself, so they must differ.
+        #: The listener that has chosen each server. No server reports itself, so they must differ.
         self.claims: dict[str, int] = {}
         self.resting_until: dict[str, float] = {}
         self._process = os.getpid()
         self._needed_until = -math.inf
-        #: Only a poll's own thread takes its lock, so an interrupted caller cannot leak it.
+        #: Only a listener's own thread takes its lock, so an interrupted caller cannot leak it.
         self._running = threading.Lock(), threading.Lock()
 
     @property
@@ -82,17 +80,23 @@ class Witnesses:
     def _run(self, number: int, url: str) -> None:
         if self._running[number].acquire(blocking=False):
             try:
-                # Requests move forwards through the list, so the polls move backwards.
-                _Poll(self, number).run(self.silence.urls.index(url) - 1 - number)
+                # Requests move forwards through the list, so the listeners move backwards.
+                _Listener(self, number).run(self.silence.urls.index(url) - 1 - number)
             finally:
                 self._running[number].release()
 
 
-class _Poll:
+class _TakenError(OSError):
+    """The other listener has the server that has responded."""
+
+
+class _Listener:
     def __init__(self, witnesses: Witnesses, number: int) -> None:
         self._witnesses, self._silence, self._number = witnesses, witnesses.silence, number
         self._sockets = Sockets(witnesses.tls)
-        self._known: list[str] = []
+        #: The witness, from its first report until the end of its stream.
+        self._server: str | None = None
+        self._dialled_at = 0.0
         self._greeting_seconds = _FIRST_GREETING_SECONDS
         self._pause = _FIRST_PAUSE_SECONDS
 
@@ -101,15 +105,26 @@ class _Poll:
         while self._witnesses.are_needed:
             url, longest_pause = urls[turn % len(urls)], _OUTAGE_PAUSE_SECONDS
             try:
-                if self._is_eligible(url) and not self._visit(url):
-                    longest_pause = _REST_SECONDS
+                if self._is_eligible(url):
+                    self._listen(url)
+            except _TakenError:
+                longest_pause = _REST_SECONDS
             except OSError:
-                self._greeting_seconds = min(_RESPONSE_SECONDS, 2 * self._greeting_seconds)
+                longer = _GREETING_GROWTH * self._greeting_seconds
+                self._greeting_seconds = min(_RESPONSE_SECONDS, longer)
             finally:
-                self._silence.withdraw_report(self._number)
-                self._sockets.close()
+                self._release_witness()
             turn, self._pause = turn - 1, min(longest_pause, 1.5 * self._pause)
             self._sleep(self._pause * random.uniform(0.5, 1))
+
+    def _release_witness(self) -> None:
+        self._silence.withdraw_report(self._number)
+        self._sockets.close()
+        if self._server is not None:
+            del self._witnesses.claims[self._server]
+            self._server = None
+            if _clock.monotonic() - self._dialled_at > _CHECK_SECONDS:
+                self._pause = _FIRST_PAUSE_SECONDS
 
     def _sleep(self, seconds: float) -> None:
         """A new report ends the pause, because it changes which servers can be witnesses."""
@@ -127,63 +142,48 @@ class _Poll:
             and self._silence.server_at(url) not in self._witnesses.claims
         )
 
-    def _visit(self, url: str) -> bool:
-        """Polls the server that responds at `url`. Returns false if the other poll has that one."""
-        began, claims = _clock.monotonic(), self._witnesses.claims
-        response = self._ask(url, {}, self._greeting_seconds)
-        seconds = self._silence.greeting_seconds[url] = _clock.monotonic() - began
-        self._greeting_seconds = max(_FIRST_GREETING_SECONDS, 2 * seconds)
-        server = self._read(url, response)
-        if claims.setdefault(server, self._number) != self._number:
-            return False
-        try:
-            self._follow(url, server)
-        finally:
-            del claims[server]
-        return True
-
-    def _follow(self, url: str, server: str) -> None:
-        wait = _PROXIED_WAIT_SECONDS if self._silence.may_be_proxy(url) else _DIRECT_WAIT_SECONDS
-        misses = 0
-        while misses < _MAX_MISSES and not self._should_leave(server):
-            known, began = self._known, _clock.monotonic()
-            fields = {"server": server, "wait_seconds": wait, "known": ",".join(known)}
-            try:
-                responder = self._read(url, self._ask(url, fields, wait + _RESPONSE_SECONDS))
-            finally:
-                if has_waited := _clock.monotonic() - began > _CHECK_SECONDS:
-                    self._pause = _FIRST_PAUSE_SECONDS
-            misses = 0 if responder == server and has_waited else misses + 1
-
-    def _should_leave(self, server: str | None) -> bool:
-        return not self._witnesses.are_needed or server in self._silence.silent
-
-    def _ask(self, url: str, fields: Fields, seconds: float) -> HttpResponse:
-        connection = self._witnesses.connection
-        headers = connection.headers.copy()
+    def _listen(self, url: str) -> None:
+        """Records the reports of the server that responds at `url`, until its stream ends."""
+        connection, seconds = self._witnesses.connection, self._greeting_seconds
+        headers = {**connection.headers, "accept": "text/event-stream"}
         if connection.cluster.id is not None:
             headers[CLUSTER_HEADER] = connection.cluster.id
-        target = f"/brokers/silent?{urlencode(fields)}"
-        server, connect = fields.get("server"), min(seconds, _RESPONSE_SECONDS)
-        limits = Limits(
-            connect, seconds, math.inf, lambda _: self._should_leave(server), _CHECK_SECONDS
-        )
-        request = HttpRequest(endpoint_of(url), "GET", target, headers, None)
-        return self._sockets.exchange(request, limits)
-
-    def _read(self, url: str, response: HttpResponse) -> str:
-        """Records a report and returns its server, or raises `OSError`."""
-        if response.status == 200 and response.server is not None:
-            with contextlib.suppress(ValueError, LookupError, TypeError):
-                fields = json.loads(response.body)
-                self._known = [str(name) for name in fields["silent"]]
-                self._silence.level = int(fields["level"])
-                self._silence.record_name(url, response.server)
-                self._silence.record_report(self._number, self._known, response.server)
-                return response.server
-        if response.status < 500:
+        self._dialled_at = _clock.monotonic()
+        status = self._sockets.exchange(
+            HttpRequest(endpoint_of(url), "GET", "/brokers/silent", headers, None),
+            Limits(seconds, seconds, math.inf, self._should_leave, _CHECK_SECONDS),
+            EventReader(lambda data, server: self._record(url, data, server), _IDLE_SECONDS),
+        ).status
+        if self._server is not None:
+            return
+        self._record_greeting(url)
+        if status < 500:
             # An old server lacks the route, and repeating a wrong password would lock its user out.
-            # A server that succeeds without a name may only be starting.
-            rest = _OUTAGE_PAUSE_SECONDS if response.status == 200 else _REST_SECONDS
+            # A server that succeeds without a stream may only be starting.
+            rest = _OUTAGE_PAUSE_SECONDS if status == 200 else _REST_SECONDS
             self._witnesses.resting_until[url] = _clock.monotonic() + rest
-        raise OSError(f"the response has status {response.status}, and is no report")
+
+    def _should_leave(self, _is_connected: bool) -> bool:
+        return not self._witnesses.are_needed or self._server in self._silence.silent
+
+    def _record_greeting(self, url: str) -> None:
+        seconds = self._silence.greeting_seconds[url] = _clock.monotonic() - self._dialled_at
+        self._greeting_seconds = max(_FIRST_GREETING_SECONDS, 2 * seconds)
+        self._silence.record_response(seconds)
+
+    def _record(self, url: str, data: bytes, server: str) -> None:
+        try:
+            fields = json.loads(data)
+            names = [str(name) for name in fields["silent"]]
+            self._silence.level = int(fields["level"])
+            if (seconds := fields["seconds_since_return"]) is not None:
+                self._silence.record_return(float(seconds))
+        except (ValueError, LookupError, TypeError) as error:
+            raise OSError("the event is no report") from error
+        if self._server is None:
+            self._record_greeting(url)
+            self._silence.record_name(url, server)
+            if self._witnesses.claims.setdefault(server, self._number) != self._number:
+                raise _TakenError
+            self._server = server
+        self._silence.record_report(self._number, names, server)
