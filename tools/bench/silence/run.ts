@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench silence`) silences each of three servers in turn, and prints the
  * longest wait of each kind of client, from the moment of the fault. The probes are light, so all
- * clusters run at the same time. It needs root and nft, and takes about five minutes.
+ * clusters run at the same time. It needs root, nft and HAProxy, and takes about five minutes.
  *
  *     --only PART,...      of waits, peers (needs Go, nats-server and etcd), idle, and kafka, which
  *                          tests the manual's settings and runs only if it is named
@@ -86,6 +86,7 @@ if (import.meta.main) {
   if (findProgram("nft (as root)", ["unshare"], ["-n", "nft", "list ruleset"]) === null) {
     refuse("it needs Linux, root and nft");
   }
+  if (findProgram("haproxy", ["haproxy"], ["-v"]) === null) refuse("it needs HAProxy");
   const builds = [await thisBuild()];
   if (flags.beside !== undefined) builds.push(await buildIn(flags.beside));
   const systems: System[] = [];

@@ -7,6 +7,7 @@ import { findProgram, outputOf } from "../../../tests/support/programs.ts";
 import type { Build } from "../checkouts.ts";
 import { hasGo } from "../peers/go_client.ts";
 import { versionOf } from "../peers/peer.ts";
+import { BALANCER_ADDRESS, startBalancer } from "./balancer.ts";
 import {
   ADDRESSES,
   HOST,
@@ -42,6 +43,7 @@ export async function startTrilog(machines: Machines, { program }: Build): Promi
   await eventually("the cluster", () => run("cluster", "status", "--wait"), START_TIMEOUT_MS);
   await run("user", "add", USER, "--admin", "--new-password-file", secrets.password);
   await run("topic", "create", "stream", "--partitions", "3");
+  startBalancer(machines);
 }
 
 /** Returns the command that runs a program of the folder `probes` with the library of a build. */
@@ -50,11 +52,23 @@ export function withLibraryOf({ folder }: Build, file: string): string[] {
   return [Deno.execPath(), "run", ...flags, join(PROBES, file), folder];
 }
 
+/** Like `withLibraryOf`, for Python. `addresses` are those of the servers or of the balancer. */
+export async function withPackageOf(
+  { folder }: Build,
+  file: string,
+  addresses: readonly string[],
+): Promise<string[]> {
+  const variables = [`PYTHONPATH=${join(folder, "python/src")}`, `TRILOG_BOOTSTRAP=${addresses}`];
+  return ["env", ...variables, await pythonWithTools(), "-B", join(PROBES, file)];
+}
+
 /** Returns the commands of the probes of a build's own clients. */
 export async function libraryProbes(build: Build): Promise<string[][]> {
-  const path = `PYTHONPATH=${join(build.folder, "python/src")}`;
-  const python = ["env", path, await pythonWithTools(), "-B", join(PROBES, "library.py")];
-  return [withLibraryOf(build, "library.ts"), python];
+  return [
+    withLibraryOf(build, "library.ts"),
+    [...await withPackageOf(build, "library.py", ADDRESSES), "Python"],
+    [...await withPackageOf(build, "library.py", [BALANCER_ADDRESS]), "balanced"],
+  ];
 }
 
 export function trilog(build: Build, probes: readonly string[][]): System {

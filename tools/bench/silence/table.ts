@@ -3,6 +3,7 @@
 import type { Phase, Trial } from "./trial.ts";
 
 const WORKERS = ["worker", "Python worker"];
+const BALANCED = ["worker", "result", "add", "new"].map((probe) => `balanced ${probe}`);
 const KAFKA_ROWS = ["librdkafka", "Java"].flatMap((client) =>
   [["defaults", "its defaults"], ["manual", "the manual's settings"]].map(([name, title]): Row => [
     `${client} with ${title}, a write / until its group reads it`,
@@ -19,6 +20,8 @@ const ROWS: readonly Row[] = [
   ["an add or a write", "silent", ["add", "Python add"]],
   ["a new client with 2 s, whose first address is silent", "silent", ["new", "Python new"]],
   ["a worker, when that server returns", "back", WORKERS],
+  ["Python through HAProxy: a worker / a result / an add / a new client", "silent", BALANCED],
+  ["the same, when that server returns", "back", BALANCED],
   ["a read of the store", "silent", ["read"]],
   ["a watch of the store", "silent", ["watch"]],
   ["a lock of 10 s", "silent", ["lock"]],

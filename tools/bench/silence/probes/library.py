@@ -2,15 +2,19 @@
 
 import itertools
 import os
+import sys
 from collections.abc import Callable
 
 from notes import in_thread, note, ticks
 
 import trilog
 
+#: The names of the probes and of their queues begin with this.
+NAME = sys.argv[1]
 ADDRESSES = os.environ["TRILOG_BOOTSTRAP"].split(",")
 #: The handshakes of a new client cost processor time that the other probes need.
-NEW_CLIENT_INTERVAL = 5
+#: A balancer uses a silent server for only a few seconds, and so needs more samples.
+NEW_CLIENT_INTERVAL = 5 if len(ADDRESSES) > 1 else 2
 
 
 def finish(probe: str, number: int, operation: Callable[..., object], *arguments: int) -> None:
@@ -27,21 +31,21 @@ def add_with_new_client(tick: int, server: int) -> None:
 
 
 def await_results() -> None:
-    calls = trilog.Client().queue("python-calls")
+    calls = trilog.Client().queue(f"{NAME}-calls")
     for number in itertools.count():
-        finish("Python result", number, lambda data: calls.add(data).result())
+        finish(f"{NAME} result", number, lambda data: calls.add(data).result())
 
 
-adds, jobs = trilog.Client().queue("adds"), trilog.Client().queue("python-jobs")
-jobs.handler(lambda job: note("Python worker", job.data, "end"))
+adds, jobs = trilog.Client().queue("adds"), trilog.Client().queue(f"{NAME}-jobs")
+jobs.handler(lambda job: note(f"{NAME} worker", job.data, "end"))
 worker = trilog.Worker(jobs)
 in_thread(worker.run)
 worker.ready.wait()
 for tick, server in ticks():
     if tick == 1:
         in_thread(await_results)
-    note("Python add", tick, "begin")
-    in_thread(finish, "Python add", tick, adds.add)
+    note(f"{NAME} add", tick, "begin")
+    in_thread(finish, f"{NAME} add", tick, adds.add)
     if tick % NEW_CLIENT_INTERVAL == 0:
-        note("Python new", tick, "begin")
-        in_thread(finish, "Python new", tick, add_with_new_client, server)
+        note(f"{NAME} new", tick, "begin")
+        in_thread(finish, f"{NAME} new", tick, add_with_new_client, server)

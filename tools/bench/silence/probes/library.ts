@@ -33,6 +33,12 @@ function time(probe: string, operation: Operation): void {
   feed(probe, (tick, server) => operation(tick, server).then(() => note(probe, tick, "end")));
 }
 
+/** Returns the names of a probe and its queue, and those of each program of library.py. */
+function withPython(probe: string, queue: string): string[][] {
+  const others = ["Python", "balanced"].map((name) => [`${name} ${probe}`, `${name}-${queue}`]);
+  return [[probe, queue], ...others];
+}
+
 async function probeAdds(): Promise<void> {
   const adds = newClient().queue("adds");
   await adds.add(0);
@@ -50,7 +56,7 @@ async function probeAdds(): Promise<void> {
 
 async function probeWorkers(): Promise<void> {
   await newClient().queue("jobs").process((job) => note("worker", job.data, "end")).ready;
-  for (const [probe, name] of [["worker", "jobs"], ["Python worker", "python-jobs"]]) {
+  for (const [probe, name] of withPython("worker", "jobs")) {
     const queue = feeder.queue(name);
     await queue.add(0);
     feed(probe, (tick) => queue.add(tick));
@@ -59,7 +65,7 @@ async function probeWorkers(): Promise<void> {
 
 /** A caller is already waiting at the fault. Its wait counts from the return of the handler. */
 async function probeResults(): Promise<void> {
-  for (const [probe, name] of [["result", "calls"], ["Python result", "python-calls"]]) {
+  for (const [probe, name] of withPython("result", "calls")) {
     await newClient().queue(name).process(async (job) => {
       await once(ticks, "tick");
       note(probe, job.data, "begin");
