@@ -3,8 +3,12 @@
 import { existsSync } from "@std/fs";
 import { basename, resolve, toFileUrl } from "@std/path";
 import { Client } from "../../lib/queue/client/mod.ts";
-import { binary } from "../../tests/e2e/harness.ts";
+import { binary, type Harness } from "../../tests/e2e/harness.ts";
+import { outputOf } from "../../tests/support/programs.ts";
 import { refuse } from "./figures.ts";
+
+/** The title of a second copy of this build. Its difference from the first is that of chance. */
+export const CONTROL = "control";
 
 export interface Build {
   readonly title: string;
@@ -34,4 +38,25 @@ export async function buildIn(folder: string): Promise<Build> {
 export async function thisBuild(): Promise<Build> {
   const checkout = checkoutIn(resolve(import.meta.dirname!, "../.."));
   return { title: "this build", ...checkout, program: await binary(), library: Client };
+}
+
+/** Returns this build, those in the folders and, if there are any, the control. */
+export async function comparedBuilds(folders: readonly string[]): Promise<Build[]> {
+  const others = await Promise.all(folders.map(buildIn));
+  const current = await thisBuild();
+  return others.length === 0 ? [current] : [current, ...others, { ...current, title: CONTROL }];
+}
+
+/** Returns a file with the client library of a build, which Node.js can import. */
+export async function bundleLibrary(harness: Harness, { folder }: Build): Promise<string> {
+  const library = harness.temporaryPath("client.mjs");
+  const source = resolve(folder, "lib/queue/client/mod.ts");
+  const bundle = ["bundle", "--quiet", "--platform", "deno", "--output", library, source];
+  await outputOf([Deno.execPath(), ...bundle], { cwd: folder });
+  return library;
+}
+
+/** Returns the name of a build in a table of the manual, where a folder's name would mean nothing. */
+export function releaseTitle({ title, version }: Build): string {
+  return title === CONTROL ? title : `trilog ${version}`;
 }

@@ -170,6 +170,18 @@ export const BENCHMARKS: Scripts = {
     description: "measure the servers' processor time for messages of 1 KiB from kcat, and for " +
       "500 schedules that tick together (--only bulk,schedules --previous BINARY)",
   },
+  "production": {
+    script: "tools/bench/production/run.ts",
+    needsBinary: true,
+    description: "the main benchmark of jobs: three servers with TLS and delayed links, beside " +
+      "BullMQ, RabbitMQ and other checkouts ([FOLDER...] --only PART,... --loads 10@80:5); needs root",
+  },
+  "clients": {
+    script: "tools/bench/production/clients.ts",
+    needsBinary: true,
+    description: "measure a job's wait for every client, with TLS and without ([FOLDER...] " +
+      "--only CLIENT,... --rounds N)",
+  },
   "builds": {
     script: "tools/bench/builds.ts",
     needsBinary: true,

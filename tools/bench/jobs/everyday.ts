@@ -3,11 +3,9 @@
  * are separate Node.js processes, for trilog as for BullMQ.
  */
 
-import { join } from "@std/path";
 import { Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
 import { Servers } from "../../../tests/e2e/servers.ts";
-import { outputOf } from "../../../tests/support/programs.ts";
-import type { Build } from "../checkouts.ts";
+import { type Build, bundleLibrary, releaseTitle } from "../checkouts.ts";
 import { comparedCells, measureInterleaved, median, report } from "../figures.ts";
 import { REDIS_SYNCED, startRedis } from "../peers/bullmq.ts";
 import { startNodeProgram } from "../peers/node_program.ts";
@@ -45,11 +43,8 @@ function withClients(harness: Harness, pid: number, ...args: (string | number)[]
   return { pid, producer: start(), worker: start() };
 }
 
-async function startTrilog(harness: Harness, { folder }: Build): Promise<Subject> {
-  const library = harness.temporaryPath("client.mjs");
-  const source = join(folder, "lib/queue/client/mod.ts");
-  const bundle = ["bundle", "--quiet", "--platform", "deno", "--output", library, source];
-  await outputOf([Deno.execPath(), ...bundle], { cwd: folder });
+async function startTrilog(harness: Harness, build: Build): Promise<Subject> {
+  const library = await bundleLibrary(harness, build);
   const servers = new Servers(harness, 1);
   const { pid } = await servers.started(1);
   return withClients(harness, pid, servers.addresses[0].split(":")[1], library);
@@ -146,7 +141,7 @@ export async function compareEverydayJobs(options: EverydayOptions): Promise<voi
     for (const [at, build] of builds.entries()) {
       subjects.push(await startTrilog(harnesses[at], build));
     }
-    const others = builds.slice(1).map(({ version }) => `trilog ${version}`);
+    const others = builds.slice(1).map(releaseTitle);
     if (bullmq !== null) {
       const { pid, port } = await startRedis(harnesses[0], REDIS_SYNCED);
       subjects.push(withClients(harnesses[0], pid, port));

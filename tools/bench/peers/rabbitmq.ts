@@ -18,15 +18,15 @@ const ON_LOOPBACK = "-kernel inet_dist_use_interface {127,0,0,1}";
  * Finds `rabbitmqctl` without running it, because a run leaves an `epmd` process behind if there is
  * none yet.
  */
-function findControl(): string | null {
+export function findControl(): string | null {
   const onPath = (Deno.env.get("PATH") ?? "").split(":").map((path) => join(path, "rabbitmqctl"));
   return [DEBIAN, ...onPath].find((path) => existsSync(path)) ?? null;
 }
 
-function version(): string | null {
+export function installedVersion(): string | null {
   const control = findControl();
   if (control === null) console.log("not installed: rabbitmqctl");
-  if (control === null || !hasGo()) return null;
+  if (control === null) return null;
   const plugins = [...Deno.readDirSync(join(Deno.realPathSync(control), "../../plugins"))];
   return /\brabbit-([\d.]*\d)/.exec(plugins.map(({ name }) => name).join(" "))?.[1] ?? "unknown";
 }
@@ -34,7 +34,7 @@ function version(): string | null {
 export const rabbitmq: Peer = {
   name: "RabbitMQ",
   confirms: "synced",
-  version,
+  version: () => hasGo() ? installedVersion() : null,
 
   async start(harness) {
     const directory = harness.temporaryDirectory();
@@ -73,16 +73,29 @@ function startWith(harness: Harness, env: Record<string, string>, program: strin
   harness.startCommand("env", ...settings, program);
 }
 
+function nodeSettings(directory: string, at: number, port: number): Record<string, string> {
+  const nodes = [0, 1, 2].map((node) => `r${node}@localhost`);
+  return {
+    RABBITMQ_DIST_PORT: String(freePort()),
+    ...nodeFiles(directory, at, nodes, [`listeners.tcp.1 = 127.0.0.1:${port}`]),
+  };
+}
+
 /**
  * Writes the configuration files of a node and returns the environment variables that refer to
  * them.
  */
-function nodeSettings(directory: string, at: number, port: number): Record<string, string> {
+export function nodeFiles(
+  directory: string,
+  at: number,
+  nodes: readonly string[],
+  settings: readonly string[],
+): Record<string, string> {
   const path = (ending: string) => join(directory, `${at}.${ending}`);
   const lines = [
-    `listeners.tcp.1 = 127.0.0.1:${port}`,
+    ...settings,
     "cluster_formation.peer_discovery_backend = classic_config",
-    ...[0, 1, 2].map((n) => `cluster_formation.classic_config.nodes.${n + 1} = r${n}@localhost`),
+    ...nodes.map((node, n) => `cluster_formation.classic_config.nodes.${n + 1} = ${node}`),
     "log.file.level = warning",
   ];
   Deno.writeTextFileSync(path("conf"), `${lines.join("\n")}\n`);
@@ -91,8 +104,7 @@ function nodeSettings(directory: string, at: number, port: number): Record<strin
     // This makes the script replace itself with the node, so that stopping the process stops the
     // node.
     RUNNING_UNDER_SYSTEMD: "true",
-    RABBITMQ_NODENAME: `r${at}@localhost`,
-    RABBITMQ_DIST_PORT: String(freePort()),
+    RABBITMQ_NODENAME: nodes[at],
     RABBITMQ_MNESIA_BASE: path("data"),
     RABBITMQ_LOG_BASE: path("log"),
     RABBITMQ_CONFIG_FILE: path("conf"),

@@ -22,8 +22,8 @@ const CONFIG = join(import.meta.dirname!, "../../../deno.json");
 /** The round trips between the first and second site, the first and third, and the second and third. */
 export type RoundTrips = readonly [number, number, number];
 
-const hostOf = (site: number) => `10.77.0.${site + 1}`;
-const addressOf = (site: number) => `${hostOf(site)}:9001`;
+export const hostOf = (site: number) => `10.77.0.${site + 1}`;
+export const addressOf = (site: number) => `${hostOf(site)}:9001`;
 const BOOTSTRAP = SITES.map(addressOf).join();
 
 export class Sites {

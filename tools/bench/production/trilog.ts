@@ -1,0 +1,72 @@
+/** This module runs a build of trilog with one server at each site. */
+
+import { isSelfExtracting } from "../../../tests/e2e/forms.ts";
+import { eventually, sleep } from "../../../tests/e2e/harness.ts";
+import { outputOf } from "../../../tests/support/programs.ts";
+import type { Build } from "../checkouts.ts";
+import { addressOf, hostOf, SITES } from "../sites/sites.ts";
+import { allocatedBy, WITH_ALLOCATIONS } from "./allocations.ts";
+import { nameOf } from "./network.ts";
+import { type Secrets, START_TIMEOUT_MS, type System, USER } from "./system.ts";
+
+const ADDRESSES = SITES.map(addressOf);
+const POLL_MS = 500;
+
+export const withRack = (title: string) => `${title}, leading rack`;
+
+export async function offersLeadingRack({ program }: Build): Promise<boolean> {
+  return (await outputOf([program, "cluster", "--help"])).includes("leader-rack");
+}
+
+export function tlsFlags(secrets: Secrets, host: string): string[] {
+  const own = ["--tls-cert", secrets.certificateFile(host), "--tls-key", secrets.keyFile(host)];
+  return ["--tls-ca", secrets.authorityFile, ...own];
+}
+
+/** With `hasLeadingRack`, the application's site leads. */
+export function trilog({ title, program }: Build, library: string, hasLeadingRack = false): System {
+  // Only this form starts an ordinary deno, which is known to read the variables of the count.
+  const isCounted = isSelfExtracting(program);
+  return {
+    title: hasLeadingRack ? withRack(title) : title,
+    async start(harness, sites, secrets) {
+      const token = ["--token-file", secrets.tokenFile];
+      const servers = SITES.map((site) =>
+        sites[site].start(
+          ...isCounted ? WITH_ALLOCATIONS : [],
+          ...[program, "server", "--id", `s${site + 1}`, "--rack", nameOf(site)],
+          ...["--data", harness.temporaryPath("data"), "--listen", ADDRESSES[site]],
+          ...["--join", ADDRESSES.join(), ...token, ...tlsFlags(secrets, hostOf(site))],
+        )
+      );
+      const access = [...token, "--tls-ca", secrets.authorityFile, "--bootstrap", ADDRESSES.join()];
+      const run = (command: string, input = "") =>
+        sites[0].runOk([program, ...command.split(" "), ...access], input);
+      for (const server of servers) {
+        await server.line("stderr", /registered/, { timeoutMs: START_TIMEOUT_MS });
+      }
+      await run("cluster status --wait");
+      if (hasLeadingRack) await run(`cluster leader-rack ${nameOf(0)}`);
+      await run("user add root --admin", secrets.password);
+      await run(`user add ${USER}`, secrets.password);
+      await run(`grant ${USER} admin jobs-*`);
+      return {
+        pids: servers.map(({ pid }) => pid),
+        target: { kind: "trilog", addresses: ADDRESSES, library },
+        async settle() {
+          await run("cluster status --wait");
+          if (!hasLeadingRack) return;
+          await eventually("all leaders in the leading rack", async () => {
+            await sleep(POLL_MS);
+            const { partitions, ledInRack } = JSON.parse(await run("cluster leader-rack --json"));
+            return partitions > 0 && ledInRack === partitions;
+          }, START_TIMEOUT_MS);
+        },
+        async allocatedBytes() {
+          if (!isCounted) return NaN;
+          return (await Promise.all(servers.map(allocatedBy))).reduce((sum, bytes) => sum + bytes);
+        },
+      };
+    },
+  };
+}
