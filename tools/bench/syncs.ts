@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench syncs FOLDER`) counts the syncs of three servers that share a disk
  * like a Mac's (device_syncs.c), beside those of the build in another checkout. It needs Linux and a C
- * compiler, writes a table in docs/figures/capacity.md and takes four minutes.
+ * compiler, writes a table in docs/figures/capacity.md and takes five minutes.
  *
  *     --rounds N    the number of fresh clusters of each build, of which the median is used (default 3)
  */
@@ -9,7 +9,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
 import { freeAddress, type Harness, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { type Build, buildIn, thisBuild } from "./checkouts.ts";
+import { type Build, comparedBuilds, releaseTitle } from "./checkouts.ts";
 import { formatInteger, median, refuse, report } from "./figures.ts";
 
 /** A step includes the background work that follows it, until there is no sync for this long. */
@@ -21,6 +21,7 @@ const ROWS = [
   "first queue and worker",
   "topic of 64 partitions",
   "100 messages in turn",
+  "postponed by earlier steps",
   "stop",
   "warnings of a slow disk",
 ];
@@ -84,10 +85,16 @@ async function measure(
       await harness.runOk([...work, "--", "cat"]);
     }),
     await syncsOf(() => run("topic", "create", "many", "--partitions", "64").then(healthy)),
-    await syncsOf(async () => {
-      for (let count = 0; count < 100; count += 1) await produce(addresses[0]);
-    }),
   ];
+  // The group would admit every message, at the cost of as many syncs as storing it.
+  await syncsOf(() => run("group", "delete", "g"));
+  const produceAll = async () => {
+    for (let count = 0; count < 100; count += 1) await produce(addresses[0]);
+  };
+  // The syncs that new replicas have postponed come in one burst, which spares at least one series.
+  const series = [await syncsOf(produceAll), await syncsOf(produceAll), await syncsOf(produceAll)];
+  const least = Math.min(...series);
+  counts.push(least, series.reduce((sum, count) => sum + count - least, 0));
   const log = servers.map((server) => server.text("stderr")).join("");
   const stop = await syncsOf(() =>
     Promise.all(servers.map((server) => server.terminate(STEP_TIMEOUT_MS)))
@@ -99,7 +106,7 @@ async function measure(
  * Each build has a device of its own and mostly waits for it, so they run side by side. Only their
  * starts compete for processors, and these take turns.
  */
-async function measureBoth(builds: readonly Build[], library: string): Promise<number[][]> {
+async function measureAll(builds: readonly Build[], library: string): Promise<number[][]> {
   const measurements: Promise<number[]>[] = [];
   for (const build of builds) {
     const started = Promise.withResolvers<void>();
@@ -120,15 +127,19 @@ async function produce(address: string): Promise<void> {
 if (import.meta.main) {
   const flags = parseArgs(Deno.args, { string: ["rounds", "_"], default: { rounds: "3" } });
   if (flags._.length !== 1) refuse("name the folder of one earlier checkout");
-  const builds = [await thisBuild(), await buildIn(String(flags._[0]))];
+  const builds = await comparedBuilds(flags._.map(String));
   await withHarness(async (outer) => {
     const library = await compileLibrary(outer);
     const rounds: number[][][] = [];
-    while (rounds.length < Number(flags.rounds)) rounds.push(await measureBoth(builds, library));
+    while (rounds.length < Number(flags.rounds)) rounds.push(await measureAll(builds, library));
     const rows = ROWS.map((title, row) => [
       title,
       ...builds.map((_, at) => formatInteger(median(rounds.map((round) => round[at][row])))),
     ]);
-    await report("syncs", ["syncs of three servers", "this build", builds[1].version], rows);
+    await report("syncs", [
+      "syncs of three servers",
+      "this build",
+      ...builds.slice(1).map(releaseTitle),
+    ], rows);
   });
 }
