@@ -1,7 +1,8 @@
 /**
  * This benchmark (`deno task bench builds FOLDER...`) finds out whether trilog has become slower. Each
  * folder is a checkout with a compiled dist/trilog, which runs with that checkout's client library.
- * Several folders show between which commits a loss appeared. It prints medians and writes no file.
+ * Several folders show between which commits a loss appeared. A second copy of this build is the
+ * control. It prints medians and writes no file.
  *
  *     --only LOAD,...   any of jobs, results, steps, children, ids, ids-one-server, delays, failovers,
  *                       http, trickle, bulk, sqs, commands, python, python-worker, workflow-steps,
@@ -16,7 +17,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import type { Client } from "../../lib/queue/client/mod.ts";
 import { Harness } from "../../tests/e2e/harness.ts";
-import { type Build, buildIn, thisBuild } from "./checkouts.ts";
+import { type Build, comparedBuilds } from "./checkouts.ts";
 import {
   comparedCells,
   formatInteger,
@@ -208,8 +209,7 @@ if (
 }
 if (!(Number(flags.scale) > 0)) refuse("--scale takes a number above 0");
 if (flags._.length === 0) refuse("name the folder of an earlier build");
-const others = await Promise.all(flags._.map((folder: unknown) => buildIn(String(folder))));
-const builds = [await thisBuild(), ...others];
+const builds = await comparedBuilds(flags._.map(String));
 const rows: string[][] = [];
 for (const load of names.map((name) => LOADS[name])) {
   // Two starts of one build can differ by a tenth, with the places of leaders and V8's choices.
@@ -233,6 +233,6 @@ for (const load of names.map((name) => LOADS[name])) {
     }
   }
 }
-const titles = others.flatMap(({ title }) => [title, "ratio"]);
+const titles = builds.slice(1).flatMap(({ title }) => [title, "ratio"]);
 await report(null, ["", "this build", ...titles], rows);
 console.log("The target is to lose at most 5 % against the previous release.");

@@ -3,7 +3,7 @@
  * messages, and for schedules that tick together. It prints medians and writes no file.
  *
  *     --only PART,...      bulk (which needs kcat) or schedules (default: both)
- *     --previous BINARY    also measures another build, in alternating rounds
+ *     --previous BINARY    also measures another build and a control, in alternating rounds
  *     --rounds N           the number of measurements (default 7)
  *     --partitions N,...   the partition counts of the bulk loads (default 1,8,64)
  */
@@ -12,6 +12,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { resolve } from "@std/path";
 import { binary, eventually, Harness, sleep } from "../../tests/e2e/harness.ts";
 import { measureInterleaved, median, refuse, report } from "./figures.ts";
+import { CONTROL } from "./checkouts.ts";
 import { startServers } from "./job_queues.ts";
 import { KafkaClients } from "./peers/kafka_clients.ts";
 import type { Nodes } from "./peers/peer.ts";
@@ -54,9 +55,11 @@ function rowOf(title: string, unit: number, costs: readonly (readonly Cost[])[])
     const system = format(rounds.map(({ system }) => system));
     return `${format(rounds.map(({ total }) => total))} (${system} in the kernel)`;
   });
-  if (costs.length === 1) return [title, ...cells];
-  const ratios = costs[0].map(({ total }, round) => total / costs[1][round].total);
-  return [title, ...cells, median(ratios).toFixed(2)];
+  const others = costs.slice(1).flatMap((theirs, at) => {
+    const ratios = costs[0].map(({ total }, round) => total / theirs[round].total);
+    return [cells[at + 1], median(ratios).toFixed(2)];
+  });
+  return [title, cells[0], ...others];
 }
 
 async function measureBulk(
@@ -162,7 +165,7 @@ if (![rounds, ...partitionCounts].every((count) => Number.isInteger(count) && co
 }
 const programs = [
   await binary(),
-  ...typeof flags.previous === "string" ? [resolve(flags.previous)] : [],
+  ...typeof flags.previous === "string" ? [resolve(flags.previous), await binary()] : [],
 ];
 const rows: string[][] = [];
 for (const part of parts) {
@@ -182,4 +185,5 @@ for (const part of parts) {
     await Promise.all(harnesses.map((harness) => harness.dispose()));
   }
 }
-await report(null, ["", "this build", ...programs.length > 1 ? ["previous", "ratio"] : []], rows);
+const others = programs.length > 1 ? ["previous", "ratio", CONTROL, "ratio"] : [];
+await report(null, ["", "this build", ...others], rows);

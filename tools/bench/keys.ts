@@ -10,8 +10,9 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { resolve, toFileUrl } from "@std/path";
-import { Harness, sleep, withHarness } from "../../tests/e2e/harness.ts";
+import { binary, Harness, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { formatInteger, measureInterleaved, median, report, spread } from "./figures.ts";
+import { CONTROL } from "./checkouts.ts";
 import { type Backlog, type Cost, KeyedQueues } from "./keyed_queues.ts";
 import { memoryMiB } from "./processor_time.ts";
 
@@ -124,17 +125,20 @@ async function measureScaling(queues: KeyedQueues): Promise<Row[]> {
 async function compareWithEarlier(queues: KeyedQueues, folder: string): Promise<void> {
   const { Client } = await import(toFileUrl(resolve(folder, "lib/queue/client/mod.ts")).href);
   const harness = new Harness(resolve(folder, "dist/trilog"));
+  const controlHarness = new Harness(await binary());
   try {
     const earlier = await KeyedQueues.start(harness, Client);
-    await earlier.run({ ...PLAIN, jobs: scaled(40_000) });
-    const [now, before] = await measureInterleaved(
+    const control = await KeyedQueues.start(controlHarness);
+    for (const fresh of [earlier, control]) await fresh.run({ ...PLAIN, jobs: scaled(40_000) });
+    const [now, before, again] = await measureInterleaved(
       Number(flags.rounds),
-      [queues, earlier],
+      [queues, earlier, control],
       (subject) => subject.run(PLAIN),
     );
     const ratio = medianOf(now, "perSecond") / medianOf(before, "perSecond");
     await report(null, ["a plain queue", "figure", "target"], [
       ["the earlier build", describe(before), ""],
+      [CONTROL, describe(again), ""],
       [
         "this build",
         describe(now),
@@ -142,7 +146,7 @@ async function compareWithEarlier(queues: KeyedQueues, folder: string): Promise<
       ],
     ]);
   } finally {
-    await harness.dispose();
+    await Promise.all([harness.dispose(), controlHarness.dispose()]);
   }
 }
 

@@ -3,7 +3,7 @@
  * 1,000 queues with histories. At both sizes it measures a creation, a scrape, a backup and a restart.
  * It needs Linux.
  *
- *     FOLDER       another checkout with a compiled binary, which is measured afterwards
+ *     FOLDER       another checkout with a compiled binary, which is measured next, before the control
  *     --queues N   the larger number of queues (default 1,000)
  */
 
@@ -20,7 +20,7 @@ import {
   sleep,
   withHarness,
 } from "../../tests/e2e/harness.ts";
-import { type Build, buildIn, thisBuild } from "./checkouts.ts";
+import { type Build, comparedBuilds } from "./checkouts.ts";
 import { formatInteger, median, refuse, report } from "./figures.ts";
 import { enforcedLimit } from "./memory_limit.ts";
 import { memoryMiB, spentMicros } from "./processor_time.ts";
@@ -204,6 +204,5 @@ if (import.meta.main) {
   const count = Number(flags.queues ?? MANY_QUEUES);
   const least = FEW_QUEUES + MEASURED_CREATIONS;
   if (!Number.isInteger(count) || count < least) refuse(`--queues must be ${least} or more`);
-  const others = await Promise.all(flags._.map((folder) => buildIn(String(folder))));
-  for (const build of [await thisBuild(), ...others]) await measure(build, count);
+  for (const build of await comparedBuilds(flags._.map(String))) await measure(build, count);
 }

@@ -18,7 +18,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { resolve, toFileUrl } from "@std/path";
 import { binary, Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { buildIn, thisBuild } from "./checkouts.ts";
+import { comparedBuilds, CONTROL } from "./checkouts.ts";
 import {
   formatInteger,
   measureInterleaved,
@@ -72,7 +72,7 @@ type Figures = Partial<Record<keyof typeof TITLES, string>>;
 
 interface System {
   readonly title: string;
-  readonly kind: "trilog" | "earlier" | "peer";
+  readonly kind: "trilog" | "earlier" | "control" | "peer";
   /** The binary of trilog that its harness runs. */
   readonly program: string;
   /** Whether it takes part in the comparison of jobs with results. */
@@ -106,6 +106,7 @@ async function findSystems(): Promise<Systems> {
     const { Client } = await import(library.href);
     const program = resolve(flags.earlier, "dist/trilog");
     add("earlier trilog", "earlier", (harness) => trilogJobs(harness, Client), { program });
+    add(CONTROL, "control", trilogJobs);
   }
   const [rabbit, bullmq] = flags.alone ? [null, null] : [rabbitmq.version(), bullmqTitle()];
   if (rabbit !== null) add(`RabbitMQ ${rabbit}`, "peer", rabbitJobs);
@@ -349,8 +350,7 @@ function compareIdleQueues(systems: Systems): Promise<void> {
 }
 
 async function compareEveryday(): Promise<void> {
-  const builds = [await thisBuild()];
-  if (typeof flags.earlier === "string") builds.push(await buildIn(flags.earlier));
+  const builds = await comparedBuilds(typeof flags.earlier === "string" ? [flags.earlier] : []);
   const bullmq = flags.alone ? null : bullmqTitle();
   const mark = markOf("everyday jobs", bullmq !== null);
   await compareEverydayJobs({ builds, bullmq, rounds: EVERYDAY_ROUNDS, mark, scaled });

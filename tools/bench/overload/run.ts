@@ -12,7 +12,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { nowMs, withHarness } from "../../../tests/e2e/harness.ts";
 import { findPython } from "../../../tests/support/programs.ts";
-import { buildIn, thisBuild } from "../checkouts.ts";
+import { comparedBuilds } from "../checkouts.ts";
 import { formatInteger, refuse, report, runBench } from "../figures.ts";
 import { Cluster, type Figure } from "./cluster.ts";
 import { measureSlowDisk, measureSyncs } from "./disks.ts";
@@ -51,15 +51,15 @@ if (Deno.build.os !== "linux") refuse("this benchmark needs Linux");
 if (parts.includes("kafka") && findPython("confluent_kafka") === null) {
   refuse("install Python's confluent_kafka, or leave out the part kafka with --only");
 }
-const builds = await Promise.all([thisBuild(), ...flags._.map(String).map(buildIn)]);
+const builds = await comparedBuilds(flags._.map(String));
 const missed: string[] = [];
 
 /** Returns the title and the cell of each figure. `byBuild` begins with this build. */
-function judge(part: string, [current, earlier]: readonly Figure[][]): string[][] {
+function judge(part: string, [current, earlier, control]: readonly Figure[][]): string[][] {
   return current.map(({ title, text, isMet }, at) => {
     if (isMet === false) missed.push(`${part}: ${title}: ${text}`);
     const cell = (isMet === false ? `**${text}**` : text) +
-      (earlier ? ` (${earlier[at].text})` : "");
+      (earlier ? ` (${earlier[at].text}; control: ${control[at].text})` : "");
     console.error(`${part}: ${title}: ${cell}`);
     return [title, cell];
   });

@@ -2,7 +2,7 @@
 
 import { markdownTable } from "../../../tests/support/readme_table.ts";
 import { median } from "../figures.ts";
-import { DEFAULT_ROUNDS, PREVIOUS, type Row } from "./part.ts";
+import { DEFAULT_ROUNDS, OTHER_BUILDS, type Row } from "./part.ts";
 import { formatFigure } from "./rows.ts";
 
 export interface Result {
@@ -63,7 +63,7 @@ export function comparisonTable(
 /** Returns a table of the rows that have a baseline, or null if none of them was measured. */
 export function baselineTable(results: readonly Result[], rows: readonly Row[]): string | null {
   const lines = rows.flatMap((row) =>
-    ["trilog", PREVIOUS].flatMap((system) => {
+    ["trilog", ...OTHER_BUILDS].flatMap((system) => {
       const { baseline } = row;
       const values = valuesOf(results, row, system);
       if (baseline === undefined || values.length === 0) return [];

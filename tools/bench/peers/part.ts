@@ -1,11 +1,14 @@
 /** This module declares the parts of the benchmark, their loads, and the rows that these produce. */
 
+import { CONTROL } from "../checkouts.ts";
 import type { Harness } from "../../../tests/e2e/harness.ts";
 import type { KafkaClients } from "./kafka_clients.ts";
 import type { Figures, Nodes } from "./peer.ts";
 
 /** The name of the build that `--previous` adds. */
 export const PREVIOUS = "previous trilog";
+/** `--previous` also adds a second copy of this build. The results of neither are saved. */
+export const OTHER_BUILDS: readonly string[] = [PREVIOUS, CONTROL];
 export const DEFAULT_ROUNDS = 5;
 
 /** The unit of a result. Higher is better only for rates. Plain counts are not compared. */

@@ -5,7 +5,7 @@ import { outputOf } from "../../../tests/support/programs.ts";
 import { markdownTable, writeReadmeTable } from "../../../tests/support/readme_table.ts";
 import { barChart } from "./chart.ts";
 import { baselineTable, comparisonTable, type Result } from "./comparison.ts";
-import { type Part, PREVIOUS, type Row, type TableName } from "./part.ts";
+import { OTHER_BUILDS, type Part, PREVIOUS, type Row, type TableName } from "./part.ts";
 import type { Peer } from "./peer.ts";
 import { median } from "../figures.ts";
 import { formatFigure, PARTS } from "./rows.ts";
@@ -50,7 +50,7 @@ function partsIn(table: TableName): Part[] {
 /** Returns the results for the table of all systems and for its chart. */
 function peerResults(results: readonly Result[]): Result[] {
   const titles = new Set(partsIn("peers").flatMap(rowsOf).map(({ title }) => title));
-  return results.filter(({ row, system }) => titles.has(row) && system !== PREVIOUS);
+  return results.filter(({ row, system }) => titles.has(row) && !OTHER_BUILDS.includes(system));
 }
 
 function besideFirstPeer(parts: readonly Part[]): (readonly [Row, string])[] {
@@ -79,7 +79,7 @@ export function printedTablesOf(results: readonly Result[], peers: readonly Peer
   const previousRows = rowsIn(results.filter(({ system }) => system === PREVIOUS));
   const withTargets = [
     besideFirstPeer(partsIn("targets")),
-    previousRows.map((row) => [row, PREVIOUS] as const),
+    previousRows.flatMap((row) => OTHER_BUILDS.map((name) => [row, name] as const)),
   ].map((pairs) => comparisonTable(results, pairs, { showsTargets: true }));
   const ofPage = pageTablesOf(results, peers);
   const baselines = baselineTable(results, rowsIn(results));
@@ -124,7 +124,7 @@ export async function saveResults(fresh: readonly Result[], peers: readonly Peer
   const earlier = Deno.readTextFileSync(RESULTS).split("\n").filter((line) => line !== "")
     .map((line): Result => JSON.parse(line))
     .filter(({ row }) => !fresh.some((result) => result.row === row));
-  const all = [...earlier, ...fresh].filter(({ system }) => system !== PREVIOUS);
+  const all = [...earlier, ...fresh].filter(({ system }) => !OTHER_BUILDS.includes(system));
   const results = rowsIn(all).flatMap(({ title }) => all.filter(({ row }) => row === title));
   Deno.writeTextFileSync(RESULTS, results.map((result) => `${JSON.stringify(result)}\n`).join(""));
   const chart = join(DOCS, "figures/peers.svg");

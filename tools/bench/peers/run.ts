@@ -11,7 +11,7 @@
  *                        cluster
  *     --rounds N         the number of measurements, of which the median is used (default 5)
  *     --kills N          the number of trilog leaders to kill (default 100)
- *     --previous BINARY  also measures another build of trilog
+ *     --previous BINARY  also measures another build of trilog, and a control
  *     --alone            leaves out the other systems; implies --print
  *     --print            prints the results without writing any file
  *     --scale X          multiplies the everyday loads and Kafka's bulk loads by X, to try the
@@ -22,6 +22,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { existsSync } from "@std/fs";
 import { resolve } from "@std/path";
 import { binary, withHarness } from "../../../tests/e2e/harness.ts";
+import { CONTROL } from "../checkouts.ts";
 import { refuse } from "../figures.ts";
 import type { Result } from "./comparison.ts";
 import { etcd } from "./etcd.ts";
@@ -69,7 +70,10 @@ if (import.meta.main) {
   const withGoClients = [nats, rabbitmq, etcd].map(withRepeatedFailovers);
   const others = isAlone ? [] : [trilogKv(current), floor, kafka, ...withGoClients];
   const peers: Peer[] = [trilog(current), ...others];
-  if (previous !== null) peers.push({ ...trilog(previous), name: PREVIOUS, isOurs: true });
+  if (previous !== null) {
+    peers.push({ ...trilog(previous), name: PREVIOUS, isOurs: true });
+    peers.push({ ...trilog(current), name: CONTROL, isOurs: true });
+  }
   const failures = new Failures();
   // A client of a system that has failed may reject after its round has ended.
   globalThis.addEventListener("unhandledrejection", (event) => {

@@ -5,7 +5,7 @@
 
 import { existsSync } from "@std/fs";
 import { Harness, nowMs } from "../../../tests/e2e/harness.ts";
-import { type Part, PREVIOUS } from "./part.ts";
+import { OTHER_BUILDS, type Part } from "./part.ts";
 import type { Nodes, Peer } from "./peer.ts";
 
 const START_ATTEMPTS = 2;
@@ -47,7 +47,7 @@ export class Systems {
   /** The systems that are not installed or could not be started. */
   private readonly unavailable = new Set<string>();
 
-  /** The first of `peers` is trilog. It and its previous build take part in everything. */
+  /** The first of `peers` is trilog. It and its other builds take part in everything. */
   constructor(
     private readonly peers: readonly Peer[],
     private readonly binary: string,
@@ -57,7 +57,7 @@ export class Systems {
   /** Returns the systems of a part. Starts those that are not running or have lost a node. */
   async of(part: Part): Promise<System[]> {
     const peers = this.peers.filter(({ name }, at) =>
-      at === 0 || name === PREVIOUS || part.peers.includes(name)
+      at === 0 || OTHER_BUILDS.includes(name) || part.peers.includes(name)
     );
     for (const peer of peers) {
       const system = this.running.get(peer.name);
