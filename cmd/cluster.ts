@@ -5,6 +5,7 @@
 
 import { printAddressHints } from "../lib/cli/cluster/address_hints.ts";
 import { drainBroker, rebalanceBrokers, removeBroker } from "../lib/cli/cluster/brokers.ts";
+import { showLeaderRack } from "../lib/cli/cluster/leader_rack.ts";
 import { showLevel } from "../lib/cli/cluster/level.ts";
 import { runAddManager, runRemoveManager, runReplaceManager } from "../lib/cli/cluster/managers.ts";
 import { showReplicas } from "../lib/cli/cluster/replicas.ts";
@@ -147,6 +148,27 @@ const replicas = managersCommand({
     count: { help: "the new number of replicas", choices: ["3", "5"], optional: true },
   },
   run: showReplicas,
+});
+
+const leaderRack = managersCommand({
+  name: "leader-rack",
+  summary: "show, set or clear the rack whose brokers lead all partitions",
+  details: "Name the rack in which the applications run. The leaders move in the background.\n" +
+    "Partitions that were placed by hand wait for `trilog cluster rebalance`.\n" +
+    "\n" +
+    "If a broker of that rack fails or restarts, others lead until it has run for 30\n" +
+    "seconds. That time doubles with each relapse, up to 16 minutes. Setting the rack\n" +
+    "again ends the wait. A backup does not contain the setting.",
+  examples: [
+    "trilog cluster leader-rack",
+    "trilog cluster leader-rack east",
+    "trilog cluster leader-rack --clear",
+  ],
+  positionals: { rack: { help: "the --rack of the brokers that should lead", optional: true } },
+  flags: {
+    clear: { type: "boolean", help: "let rebalancing spread the leaders over all racks again" },
+  },
+  run: showLeaderRack,
 });
 
 const newManagerArgument = {
@@ -423,6 +445,7 @@ export const command = defineCommand({
     remove,
     rebalance,
     replicas,
+    leaderRack,
     move,
     addManager,
     replaceManager,

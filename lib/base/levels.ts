@@ -243,6 +243,9 @@ export const QUIESCENT_COORDINATORS_LEVEL = EIGHTH_LEVEL;
 /** A group that stays quiescent during writes also stays so during linearizable reads. */
 export const QUIESCENT_READS_LEVEL = EIGHTH_LEVEL;
 
+/** An operator can name the rack whose brokers lead the partitions. */
+export const LEADER_RACK_LEVEL = EIGHTH_LEVEL;
+
 /** Brokers tell their clients which other brokers have gone silent. */
 export const SILENCE_REPORTS_LEVEL = EIGHTH_LEVEL;
 

@@ -22,6 +22,7 @@ import {
 import { faultToleranceOf } from "../../monitor/explain/reports/fault_tolerance.ts";
 import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/findings/fitness_findings.ts";
 import { growthOf } from "../../monitor/explain/reports/growth.ts";
+import { leaderRackOf, leaderRackText } from "../../monitor/explain/reports/leader_rack.ts";
 import { rackToleranceOf } from "../../monitor/explain/reports/rack_tolerance.ts";
 import { storeUsageOf, usageText } from "../../monitor/explain/findings/store_findings.ts";
 import { findingLines } from "../../consensus/diagnosis/format_findings.ts";
@@ -56,9 +57,11 @@ export function statusLines(
       ? [`${HEADLINES[clusterState(status, stale, impairments)]}: ${parts}`]
       : [`${HEADLINES.trouble}: ${outage}.`, parts]),
     `cluster ${clusterId}, metadata version ${version}, managers' term ${term}`,
-    ...stale
-      ? []
-      : [...rackLines(status), ...toleranceLines(evidenceOf(status, { contacts }), width)],
+    ...stale ? [] : [
+      ...rackLines(status),
+      ...leaderRackLines(status, width),
+      ...toleranceLines(evidenceOf(status, { contacts }), width),
+    ],
     "",
     ...tableLines(
       ["MANAGER", "ADDRESS", "ROLE", right("BEHIND"), right("LAST CONTACT")],
@@ -102,6 +105,11 @@ function rackLines(status: ClusterStatus): string[] {
   if (tolerance === null) return [];
   if (tolerance.anyRackMayFail) return ["racks: any one may fail"];
   return [`racks: ${tolerance.reason}. ${tolerance.advice}`];
+}
+
+function leaderRackLines(status: ClusterStatus, width: number): string[] {
+  const report = leaderRackOf(status);
+  return report === null ? [] : wrapped(leaderRackText(report), width);
 }
 
 /** Describes the key-value store, if the cluster has one. */

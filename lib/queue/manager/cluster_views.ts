@@ -135,6 +135,10 @@ export class ClusterViews {
       closedTopics: [...state.restoredTopics.values()].filter(({ isOpen }) => !isOpen).length,
       isClosed: state.isClosed,
       replicaCount: replicaCountOf(state),
+      leaderRack: state.leaderRack === null ? null : {
+        rack: state.leaderRack,
+        onProbation: [...state.brokers.keys()].filter((id) => state.isOnProbation(id)).sort(),
+      },
     };
   }
 }

@@ -22,6 +22,7 @@ import { declareLiveness, initialise, numberNodes } from "../metadata/brokers.ts
 import type { Command } from "../metadata/command.ts";
 import { requiredMinReplicas, setMinReplicas } from "../metadata/replication_factor.ts";
 import { drain, removeBroker } from "../metadata/drains.ts";
+import { setLeaderRack } from "../metadata/leader_rack.ts";
 import type { MetadataMachine } from "../metadata/machine.ts";
 import { movePartition } from "../metadata/moves.ts";
 import { recover, withNewEpochOffset } from "../metadata/recoveries.ts";
@@ -47,6 +48,7 @@ import { ClusterViews } from "./cluster_views.ts";
 import type { BrokerRequests } from "./full_disks.ts";
 import { TopicService } from "./topic_service.ts";
 import type { Marks } from "../../base/marks.ts";
+import { ProbationTimer } from "./probation_timer.ts";
 import { rebalanceFence } from "./rebalance_fence.ts";
 
 export interface ManagerOptions {
@@ -103,6 +105,7 @@ export class Manager {
   private readonly brokers: BrokerService;
   private readonly extensions: readonly ReturnType<ManagerExtension>[];
   private readonly maintenance: ReplicaMover;
+  private readonly probations: ProbationTimer;
   private readonly users: UserService;
   private readonly topics: TopicService;
   private readonly defaultRetention: DefaultRetention;
@@ -139,6 +142,7 @@ export class Manager {
       settings: options.maintenance ?? NO_REPLICA_MOVES,
       heartbeats: this.brokers.heartbeats,
     });
+    this.probations = new ProbationTimer(context);
     this.defaultRetention = new DefaultRetention(context, options.defaultRetentionMs ?? 0);
     this.views = new ClusterViews({
       ...context,
@@ -207,6 +211,7 @@ export class Manager {
     this.serveCommand(protocol.drainBrokerMethod, drain, gate.cluster);
     this.serveCommand(protocol.removeBrokerMethod, removeBroker, gate.cluster);
     this.serveCommand(protocol.setReplicaCountMethod, setReplicaCount, gate.cluster);
+    this.serveCommand(protocol.setLeaderRackMethod, setLeaderRack, gate.cluster);
     serve(rpc, protocol.recoverPartitionMethod, async (request, call) => {
       await leadership.awaitCurrentUsers(call);
       gate.cluster(request, call);
@@ -293,6 +298,7 @@ export class Manager {
       );
     }
     this.brokers.reportChanges();
+    this.probations.check(term);
     this.maintenance.check(term);
   }
 

@@ -20,6 +20,7 @@ import {
 import { serverFields } from "../protocol/method.ts";
 import { nodeNumbers } from "../protocol/mod.ts";
 import { change, command, leaderChange } from "./command.ts";
+import { recordFailure } from "./leader_rack.ts";
 import { withoutReplica } from "./reports.ts";
 import { type Broker, type MetadataState, sortedValues } from "./state.ts";
 
@@ -96,6 +97,8 @@ export const replaceBroker = leaderChange({
 function admitBroker(state: MetadataState, fields: RegisterFields, timeMs: number): void {
   refuseForeignIdentity(state, fields);
   const existing = state.brokers.get(fields.id);
+  // A known broker registers again when it has restarted.
+  if (existing !== undefined) recordFailure(state, existing.replicaId);
   const replaced = existing !== undefined && existing.replicaId !== fields.replicaId;
   const moved = existing?.address !== fields.address || existing.rack !== fields.rack ||
     existing.server !== fields.server || existing.publicAddress !== fields.publicAddress;
@@ -167,6 +170,7 @@ export const declareLiveness = leaderChange({
     };
     set(fields.dead, false);
     set(fields.alive, true);
+    for (const replicaId of fields.dead) recordFailure(state, replicaId);
   },
 });
 

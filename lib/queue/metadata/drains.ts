@@ -8,7 +8,7 @@ import { isValidName, limits } from "../../base/limits.ts";
 import { drainBrokerMethod, removeBrokerMethod } from "../protocol/cluster/maintenance.ts";
 import { change } from "./command.ts";
 import { assignReplicas } from "./moves.ts";
-import { cheapest, countServers } from "./placement.ts";
+import { cheapest, countServers, leaderRankOf } from "./placement.ts";
 import { hasRaisedReplicas, replicaCountOf } from "./replica_count.ts";
 import { type Broker, kindOf, type MetadataState, type MetadataView } from "./state.ts";
 import { usableLoads } from "./topics.ts";
@@ -134,7 +134,7 @@ function movePreferredLeaders(state: MetadataState, replicaId: string): void {
       if (replicas[0] !== replicaId) continue;
       const others = loads.filter((load) => replicas.includes(load.replicaId));
       if (others.length === 0) continue;
-      const chosen = cheapest(others, ({ leaders, replicas }) => [leaders, replicas]);
+      const chosen = cheapest(others, (load) => [leaderRankOf(load), load.leaders, load.replicas]);
       chosen.leaders += 1;
       const first = chosen.replicaId;
       const otherReplicas = replicas.filter((id) => id !== first && id !== replicaId);

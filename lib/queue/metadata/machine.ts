@@ -9,7 +9,8 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { concatBytes } from "../../base/encoding/bytes.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
+import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
 import {
   BACKDATED_STATE_LEVEL,
   FIRST_LEVEL,
@@ -42,6 +43,7 @@ import {
 } from "./command.ts";
 import { setMinReplicas } from "./replication_factor.ts";
 import { setReplicaCount } from "./replica_count.ts";
+import { relaxProbation, setLeaderRack } from "./leader_rack.ts";
 import { setDefaultRetention } from "./default_retention.ts";
 import { addAssignedPartitions, createAssignedTopic } from "./replica_assignments.ts";
 import { drain, removeBroker } from "./drains.ts";
@@ -108,6 +110,8 @@ const commandList: readonly AnyCommand[] = [
   numberNodes,
   setMinReplicas,
   setReplicaCount,
+  setLeaderRack,
+  relaxProbation,
   setDefaultRetention,
   addUser,
   setPassword,
@@ -238,6 +242,8 @@ export class MetadataMachine implements StateMachine {
     if (this.current.isClosed) sizes.push(1);
     if (this.current.chosenReplicas !== null) sizes.push(this.current.chosenReplicas);
     if (this.current.refusals.size > 0) sizes.push(this.current.refusals.size);
+    const { leaderRack, probations } = this.current;
+    if (leaderRack !== null) sizes.push(crc32c(utf8(leaderRack)), probations.size);
     const routine = backupRoutine ? [backupRoutine.everyMs, backupRoutine.storedAtMs ?? 0] : [];
     return mixOf(version, placementVersion, ...numbers, ...sizes, ...routine);
   }

@@ -9,7 +9,7 @@
  * balancing move never increases rack sharing, so the process terminates. In a partition with one
  * or two replicas, no replica leaves its server for balancing, because such a partition has only
  * one voter, and one server must hold the voters of all such partitions. Preferred leaders are
- * balanced when no replica is moving. Changing a preferred leader copies no data.
+ * balanced when no replica is moving. That copies no data (`leader_planner.ts`).
  *
  * A move that copies data is planned only if the copy leaves room on its disk (`copy_room.ts`).
  */
@@ -22,7 +22,8 @@ import type { CopyRoom } from "./copy_room.ts";
 import { hasRaisedReplicas, replicaCountOf } from "./replica_count.ts";
 import { replicasWithoutCriticalCopy, replicasWithoutSurplus } from "./shrinking_moves.ts";
 import { isValidMove, mayHold, type PlannedMove, sharesServer } from "./moves.ts";
-import { cheapest, type Load, sharedRacks } from "./placement.ts";
+import { LeaderPlanner, type PlanDraft } from "./leader_planner.ts";
+import { cheapest, LEADER_RANK, type Load, sharedRacks, withLeader } from "./placement.ts";
 import { lostMajority } from "./recoveries.ts";
 import { kindOf, type MetadataView, type Partition, type PartitionKind } from "./state.ts";
 import { usableLoads } from "./topics.ts";
@@ -116,9 +117,12 @@ export function planMoves(state: MetadataView, options: MovePlanOptions): Planne
   for (const planner of planners.toReversed()) planner.addMissingReplicas();
   // A rise to five replicas delays balancing, but not the replacement of lost replicas.
   budget.remainingMoves = Math.max(0, budget.remainingMoves - raising);
+  // An operator has asked for this, so it waits neither for `rebalancing` nor for dead brokers.
+  for (const planner of planners) planner.leadFromLeaderRack();
   if (mayRebalance(state, options)) {
     // Every queue needs a coordinator partition, so their racks must not wait for any balancing.
     for (const planner of planners) planner.spreadOverRacks();
+    for (const planner of planners.toReversed()) planner.copyToLeaderRack();
     for (const planner of planners) planner.balance();
   }
   return planners.flatMap((planner) => planner.moves());
@@ -145,11 +149,11 @@ function hasStableMembership(partition: Partition): boolean {
   return partition.membershipIndex > 0 && hasDesiredVoters(partition);
 }
 
-class Planner {
+class Planner implements PlanDraft {
   /** The brokers that can take new replicas, with their load after the planned moves. */
   private readonly loads: Load[];
   private readonly moved = new Map<string, readonly string[]>();
-  private readonly loadOf: ReadonlyMap<string, Load>;
+  readonly loadOf: ReadonlyMap<string, Load>;
   /**
    * The partitions that can move between two brokers, by source and destination. The best candidate
    * is last.
@@ -204,7 +208,47 @@ class Planner {
       this.budget.remainingMoves -= 1;
     }
     const isIdle = this.budget.moving === 0 && this.moved.size === 0;
-    if (isIdle || this.options.maxConcurrentMoves === Infinity) this.balanceLeaders();
+    if (isIdle || this.options.maxConcurrentMoves === Infinity) this.leaderBalancer().balance();
+  }
+
+  private leaderBalancer(): LeaderPlanner {
+    const mayChange = (one: Partition) => this.isFullyReplicated(one) && this.mayBalance(one);
+    return new LeaderPlanner(this, this.partitions.filter(mayChange));
+  }
+
+  leadFromLeaderRack(): void {
+    const { state, options: { level = HIGHEST_LEVEL } } = this;
+    if (state.leaderRack === null) return;
+    const partitions = this.partitions.filter((partition) =>
+      !this.moved.has(partition.raftGroupId) && this.isFullyReplicated(partition) &&
+      hasStableMembership(partition) && !this.isPinned(partition) &&
+      !lostMajority(state, partition) && isValidMove(state, partition, level)
+    );
+    new LeaderPlanner(this, partitions).followRanks();
+  }
+
+  /** Gives each partition a replica in the leader rack, which it may lack among many racks. */
+  copyToLeaderRack(): void {
+    const inRack = this.loads.filter(({ leaderRank }) => leaderRank === LEADER_RANK.inLeaderRack);
+    for (const partition of this.partitions) {
+      if (inRack.length === 0 || this.budget.remainingMoves === 0) return;
+      const { raftGroupId, replicas } = partition;
+      if (this.moved.has(raftGroupId) || !this.isFullyReplicated(partition)) continue;
+      const members = this.remainingLoads(replicas, "");
+      if (this.hasLeaderRack(members) || !this.mayBalance(partition)) continue;
+      const { replicaId: leaving } = cheapest(
+        members.slice(1),
+        (load) => [-sharedRacks(load, members), -load.replicas],
+      );
+      const target = this.targetFor(partition, replicas, leaving, inRack);
+      if (target === null) continue;
+      this.move(partition, replicas.map((id) => id === leaving ? target : id));
+      this.budget.remainingMoves -= 1;
+    }
+  }
+
+  private hasLeaderRack(loads: readonly Load[]): boolean {
+    return loads.some(({ rack }) => rack === this.state.leaderRack);
   }
 
   moves(): PlannedMove[] {
@@ -217,7 +261,7 @@ class Planner {
     }));
   }
 
-  private replicasOf(partition: Partition): readonly string[] {
+  replicasOf(partition: Partition): readonly string[] {
     return this.moved.get(partition.raftGroupId) ?? partition.replicas;
   }
 
@@ -285,17 +329,17 @@ class Planner {
 
   private withLiveLeader(replicas: readonly string[]): readonly string[] {
     const first = replicas.find((id) => this.state.brokerOf(id)?.alive && !this.isLost(id));
-    if (first === undefined) return replicas;
-    return [first, ...replicas.filter((id) => id !== first)];
+    return first === undefined ? replicas : withLeader(replicas, first);
   }
 
   private targetFor(
     partition: Partition,
     replicas: readonly string[],
     leaving: string,
+    among: readonly Load[] = this.loads,
   ): string | null {
     const others = replicas.filter((id) => id !== leaving);
-    const candidates = this.loads.filter(({ replicaId }) =>
+    const candidates = among.filter(({ replicaId }) =>
       !replicas.includes(replicaId) && mayHold(this.state, replicaId, partition.raftGroupId) &&
       !sharesServer(this.state, replicaId, others) && this.hasRoom(replicaId, partition)
     );
@@ -303,7 +347,13 @@ class Planner {
     const remainingLoads = this.remainingLoads(replicas, leaving);
     const target = cheapest(
       candidates,
-      (load) => [sharedRacks(load, remainingLoads), load.replicas],
+      (
+        load,
+      ) => [
+        sharedRacks(load, remainingLoads),
+        Number(!this.hasLeaderRack([load, ...remainingLoads])),
+        load.replicas,
+      ],
     );
     return target.replicaId;
   }
@@ -320,7 +370,7 @@ class Planner {
       .filter((load) => load !== undefined);
   }
 
-  private move(partition: Partition, replicas: readonly string[]): void {
+  move(partition: Partition, replicas: readonly string[]): void {
     const before = this.replicasOf(partition);
     for (const load of this.loads) {
       const { replicaId } = load;
@@ -331,9 +381,12 @@ class Planner {
     this.moved.set(partition.raftGroupId, replicas);
   }
 
+  private isPinned({ raftGroupId }: Partition): boolean {
+    return this.options.rebalancing !== "all" && this.state.pinned.has(raftGroupId);
+  }
+
   private mayBalance(partition: Partition): boolean {
-    return hasStableMembership(partition) &&
-      (this.options.rebalancing === "all" || !this.state.pinned.has(partition.raftGroupId)) &&
+    return hasStableMembership(partition) && !this.isPinned(partition) &&
       partition.replicas.every((id) => this.state.brokerOf(id)?.alive === true && !this.isLost(id));
   }
 
@@ -432,12 +485,17 @@ class Planner {
 
   /**
    * Returns the partitions whose replica on `source` can move to the rack of `destination` without
-   * sharing a rack with more of the partition's other replicas than it does now.
+   * sharing a rack with more of the partition's other replicas than it does now. The last replica
+   * in the leader rack stays there.
    */
   private rackCandidatesFor(source: Load, destination: Load): Partition[] {
     this.movableOf ??= this.movableByBroker();
     return (this.movableOf.get(source.replicaId) ?? []).filter(({ replicas }) => {
       const remainingLoads = this.remainingLoads(replicas, source.replicaId);
+      if (
+        source.rack === this.state.leaderRack &&
+        !this.hasLeaderRack([destination, ...remainingLoads])
+      ) return false;
       return sharedRacks(destination, remainingLoads) <= sharedRacks(source, remainingLoads);
     });
   }
@@ -451,89 +509,5 @@ class Planner {
       for (const id of partition.replicas) findMovablePartition.get(id)?.push(partition);
     }
     return findMovablePartition;
-  }
-
-  /**
-   * Balances the preferred leaders. The loop terminates because every change makes the leader
-   * counts more even.
-   */
-  private balanceLeaders(): void {
-    for (let isEven = false; !isEven;) {
-      isEven = true;
-      for (const partition of this.partitions) {
-        if (this.preferLeastLoadedLeader(partition)) isEven = false;
-      }
-      if (isEven) isEven = !this.shiftLeaderAlongChain();
-    }
-  }
-
-  /**
-   * Shifts one leadership along a chain of brokers, each of which gains one leadership and loses
-   * one. This is needed if a broker shares no partition with any broker that leads fewer
-   * partitions. If no such chain exists, the distribution is optimal.
-   */
-  private shiftLeaderAlongChain(): boolean {
-    const led = new Map<Load, Partition[]>(this.loads.map((load) => [load, []]));
-    for (const partition of this.partitions) {
-      const leader = this.loadOf.get(this.replicasOf(partition)[0]);
-      if (leader === undefined || !this.isFullyReplicated(partition)) continue;
-      if (this.mayBalance(partition)) led.get(leader)!.push(partition);
-    }
-    const sources = this.loads.toSorted((left, right) => right.leaders - left.leaders);
-    const visited = new Set<Load>();
-    for (const source of sources) {
-      const chain = this.chainFrom(source, led, visited);
-      for (const [partition, destination] of chain) this.setPreferredLeader(partition, destination);
-      if (chain.length > 0) return true;
-    }
-    return false;
-  }
-
-  /**
-   * Returns the shortest chain from `source` to a broker that leads at least two fewer partitions,
-   * as a list of partitions with their new leaders. `visited` holds the brokers that earlier
-   * searches have visited without success. They can be skipped, because those searches started from
-   * brokers with at least as many leaderships.
-   */
-  private chainFrom(
-    source: Load,
-    led: ReadonlyMap<Load, readonly Partition[]>,
-    visited: Set<Load>,
-  ): (readonly [Partition, Load])[] {
-    const chains = new Map<Load, (readonly [Partition, Load])[]>([[source, []]]);
-    for (const [from, chain] of chains) {
-      if (visited.has(from)) continue;
-      visited.add(from);
-      if (source.leaders - from.leaders >= 2) return chain;
-      for (const partition of led.get(from)!) {
-        for (const destination of this.remainingLoads(this.replicasOf(partition), from.replicaId)) {
-          if (!chains.has(destination)) {
-            chains.set(destination, [...chain, [partition, destination]]);
-          }
-        }
-      }
-    }
-    return [];
-  }
-
-  private setPreferredLeader(partition: Partition, { replicaId }: Load): void {
-    const otherReplicas = this.replicasOf(partition).filter((id) => id !== replicaId);
-    this.move(partition, [replicaId, ...otherReplicas]);
-  }
-
-  /**
-   * Makes the least loaded replica the preferred leader. Returns false unless that replica's broker
-   * leads at least two fewer partitions than the current preferred leader.
-   */
-  private preferLeastLoadedLeader(partition: Partition): boolean {
-    if (!this.isFullyReplicated(partition) || !this.mayBalance(partition)) return false;
-    const replicas = this.replicasOf(partition);
-    const members = this.remainingLoads(replicas, "");
-    const first = this.loadOf.get(replicas[0]);
-    if (first === undefined || members.length < 2) return false;
-    const better = cheapest(members, (load) => [load.leaders]);
-    if (first.leaders - better.leaders < 2) return false;
-    this.setPreferredLeader(partition, better);
-    return true;
   }
 }

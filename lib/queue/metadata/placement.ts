@@ -28,6 +28,20 @@ export interface PlacementBroker {
    */
   readonly replicas: number;
   readonly leaders: number;
+  /** One of {@link LEADER_RANK}. The default is `ordinary`. */
+  readonly leaderRank?: number;
+}
+
+/** Among the replicas of a partition, one with the lowest rank should lead; see `leader_rack.ts`. */
+export const LEADER_RANK = { inLeaderRack: 0, ordinary: 1, onProbation: 2 } as const;
+
+export function leaderRankOf({ leaderRank = LEADER_RANK.ordinary }: PlacementBroker): number {
+  return leaderRank;
+}
+
+/** Returns the replicas with `leader` as the preferred leader. */
+export function withLeader(replicas: readonly string[], leader: string): string[] {
+  return [leader, ...replicas.filter((id) => id !== leader)];
 }
 
 /**
@@ -85,7 +99,10 @@ export type Load = { -readonly [Field in keyof PlacementBroker]: PlacementBroker
 
 function placeOne(loads: readonly Load[], assigned: readonly Load[], replicas: number): string[] {
   const leader = assigned[0] ??
-    cheapest(loads, (load) => [Number(!load.alive), load.leaders, load.replicas]);
+    cheapest(
+      loads,
+      (load) => [Number(!load.alive), leaderRankOf(load), load.leaders, load.replicas],
+    );
   leader.leaders += 1;
   const chosen = [leader, ...assigned.slice(1)];
   while (chosen.length < replicas) {

@@ -25,6 +25,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { change } from "./command.ts";
+import { watchingLeaders } from "./leader_rack.ts";
 import { leaderReportFields } from "../protocol/cluster/membership.ts";
 import { partitionFields } from "../protocol/method.ts";
 import { type MetadataState, type Partition, tombstoneKey } from "./state.ts";
@@ -80,7 +81,9 @@ export const report = change({
   name: "partitions.report",
   fields: t.extended(reportFields, { fields: 3, added: [[]] }),
   apply(state, fields) {
-    for (const update of fields.partitions) applyReport(state, update);
+    watchingLeaders(state, fields.partitions, () => {
+      for (const update of fields.partitions) applyReport(state, update);
+    });
     for (const update of fields.replicas) applyReplicaReport(state, update);
     const validRetirements = fields.retired.filter((retirement) =>
       isValidRetirement(state, retirement)

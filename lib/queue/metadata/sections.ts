@@ -33,6 +33,7 @@ import { detachedUser } from "./users.ts";
 import {
   backupRoutineCodec,
   brokerCodec,
+  probationCodec,
   recoveryCodec,
   registrationCodec,
   sortedValues,
@@ -131,4 +132,9 @@ export const sections: readonly Section[] = [
     all: (state) => state.refusals.stored(),
     add: (state, refusal) => state.refusals.add(refusal),
   })),
+  optional(listSection("leader_rack", t.label, {
+    all: ({ leaderRack }) => leaderRack === null ? [] : [leaderRack],
+    add: (state, rack) => state.leaderRack = rack,
+  })),
+  optional(recordSection("probations", probationCodec, "broker", (state) => state.probations)),
 ];

@@ -192,6 +192,17 @@ export const backupRoutineCodec = t.record({
 });
 export type BackupRoutine = t.Decoded<typeof backupRoutineCodec>;
 
+export const probationCodec = t.record({
+  broker: t.name,
+  /** It is false once the broker may lead again. The record then stays to recognise a relapse. */
+  isActive: t.flag,
+  relapses: t.whole,
+  /** The metadata version in which the record last changed. */
+  version: t.whole,
+});
+/** The recent failures of a broker in the leader rack; see `leader_rack.ts`. */
+export type Probation = t.Decoded<typeof probationCodec>;
+
 /** A partition with the topic it belongs to. */
 export interface PartitionInTopic {
   readonly topic: Topic;
@@ -274,6 +285,10 @@ export class MetadataState extends LevelOneGroupState {
   minReplicas: number = limits.partitionReplicas;
   /** The number of replicas that an operator has set, or null if none has; see `replica_count.ts`. */
   chosenReplicas: number | null = null;
+  /** The rack whose brokers should lead, or null; see `leader_rack.ts`. */
+  leaderRack: string | null = null;
+  /** The probations of registered brokers, by name. There are none without a leader rack. */
+  readonly probations = new Map<string, Probation>();
   /** The retention time for new topics, or 0 for no limit; see `default_retention.ts`. */
   defaultRetentionMs = 0;
   /** The next value of each counter, by name. Counters never decrease. */
@@ -381,6 +396,11 @@ export class MetadataState extends LevelOneGroupState {
     this.brokerIds.delete(replicaId);
     this.silences.delete(replicaId);
     this.draining.delete(id);
+    this.probations.delete(id);
+  }
+
+  isOnProbation(brokerName: string): boolean {
+    return this.probations.get(brokerName)?.isActive === true;
   }
 
   setTopic(topic: Topic): void {

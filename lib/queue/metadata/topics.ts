@@ -16,12 +16,14 @@ import {
   cheapest,
   countServers,
   isUsable,
+  LEADER_RANK,
   type Load,
   type PlacementBroker,
   placePartitions,
   serverOf,
 } from "./placement.ts";
 import {
+  type Broker,
   kindOf,
   type MetadataState,
   type MetadataView,
@@ -134,8 +136,14 @@ export function placementBrokers(state: MetadataView, kind: PartitionKind): Plac
     rack: broker.rack,
     alive: broker.alive,
     draining: state.draining.has(broker.id),
+    leaderRank: rankOf(state, broker),
     ...state.loadOf(broker.replicaId, kind),
   }));
+}
+
+function rankOf(state: MetadataView, { id, rack }: Broker): number {
+  if (rack !== state.leaderRack) return LEADER_RANK.ordinary;
+  return state.isOnProbation(id) ? LEADER_RANK.onProbation : LEADER_RANK.inLeaderRack;
 }
 
 /**

@@ -198,6 +198,7 @@ const samples: readonly Sample[] = [
     heartbeatIntervalMs: 1_000,
     closedTopics: 2,
     replicaCount: 5,
+    leaderRack: { rack: "east", onProbation: ["b1"] },
     isClosed: true,
   }),
   sample(produceMethod, { ...where, batch: new Uint8Array([1, 2]), acks: "quorum" }, {

@@ -55,6 +55,7 @@ export function cluster(more: Partial<ClusterStatus> = {}): ClusterStatus {
     heartbeatIntervalMs: 1_000,
     closedTopics: 0,
     replicaCount: 3,
+    leaderRack: null,
     ...more,
   };
 }

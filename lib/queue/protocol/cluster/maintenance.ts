@@ -4,7 +4,12 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { COMPACTION_LEVEL, REPLICA_COUNT_LEVEL, SALVAGE_LEVEL } from "../../../base/levels.ts";
+import {
+  COMPACTION_LEVEL,
+  LEADER_RACK_LEVEL,
+  REPLICA_COUNT_LEVEL,
+  SALVAGE_LEVEL,
+} from "../../../base/levels.ts";
 import {
   changed,
   commandMethod,
@@ -38,6 +43,15 @@ export const setReplicaCountMethod = commandMethod(
   { count: t.whole },
   changed,
   { since: REPLICA_COUNT_LEVEL, act: "set the number of replicas" },
+);
+
+/** Names the rack whose brokers should lead, or none. The leaders move in the background. */
+export const setLeaderRackMethod = commandMethod(
+  "manager.set_leader_rack",
+  MANAGERS_CHANGE,
+  { rack: t.nullable(t.label) },
+  changed,
+  { since: LEADER_RACK_LEVEL, act: "set the leader rack" },
 );
 
 export const rebalanceMethod = method(

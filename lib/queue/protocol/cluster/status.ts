@@ -6,6 +6,7 @@
 import * as t from "../../../base/encoding/codec.ts";
 import {
   CLOSED_CLUSTERS_LEVEL,
+  LEADER_RACK_LEVEL,
   REPLICA_COUNT_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
 } from "../../../base/levels.ts";
@@ -110,5 +111,11 @@ export const clusterStatusMethod = queryMethod("manager.cluster_status", {
   isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
   /** The number of replicas that `trilog cluster replicas` has set. A small cluster has fewer. */
   replicaCount: t.since(REPLICA_COUNT_LEVEL, t.whole, limits.partitionReplicas),
+  /** The rack that should lead, with the names of its brokers that may not lead yet. */
+  leaderRack: t.since(
+    LEADER_RACK_LEVEL,
+    t.nullable(t.record({ rack: t.label, onProbation: t.list(t.name) })),
+    null,
+  ),
 });
 export type ClusterStatus = ResponseOf<typeof clusterStatusMethod>;

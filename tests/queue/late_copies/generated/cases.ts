@@ -570,6 +570,12 @@ const clusterCases = [
     await drain(false)(stage, name);
     return { count: 5 };
   }]),
+  cases({
+    needs: "servers",
+    isShared: true,
+    reverse: send(protocol.setLeaderRackMethod, { rack: null }),
+    observe: (stage) => metadata(stage).leaderRack,
+  }, [protocol.setLeaderRackMethod, { rack: "r0" }]),
   cases(
     {
       prepare: createTopic,

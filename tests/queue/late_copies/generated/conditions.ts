@@ -174,6 +174,7 @@ export async function failuresUnder(condition: Condition, cases: readonly Case[]
     retentionEveryMs: 5_000,
     managers: 0,
     brokers: servers,
+    racks: 1,
     growth: { initialMembers: servers },
     hasOracles: false,
     ...condition.isDiskFull && { managerSpareBytes: 1024 * 1024 },
