@@ -73,7 +73,12 @@ export function drawPlan(seed: number, given: Selection = {}): Plan {
     programs: declared.flatMap(({ programs = [] }) => programs),
   };
   const choices = chooseActions(random.fork(), drawing, selection);
-  const events = drawEvents(random.fork(), drawing, choices, selection);
+  const events = [
+    ...drawEvents(random.fork(), drawing, choices, selection),
+    ...drawAddedEvents(drawing, selection),
+  ].sort((left, right) =>
+    Number(right.isEarly ?? 0) - Number(left.isEarly ?? 0) || left.atMs - right.atMs
+  );
   const damages = events.some(({ kind }) => ACTIONS.get(kind)!.action.damages);
   const staysFull = events.some(({ kind }) => kind.startsWith("lasting_full_disk"));
   const cluster = {
@@ -169,6 +174,7 @@ function favouredKinds({ workloads }: Setting): string[] {
 function possibleActions(random: Prng, setting: DrawingSetting): Choice[] {
   const favoured = favouredKinds(setting);
   return ALL_ACTIONS.flatMap((entry) => {
+    if (entry.action.addedShare !== undefined) return [];
     const owner = setting.workloads.find(({ name }) => name === entry.workload?.name);
     if (entry.workload !== null && !owner) return [];
     if (entry.action.appliesTo?.(setting, owner?.settings) === false) return [];
@@ -218,9 +224,27 @@ function drawEvents(
     favoursHolds ? [8, 20] : [2, 6, 15],
   );
   add(choices.filter(({ kind }) => kind in LASTING_FAULTS), [1]);
-  return events.sort((left, right) =>
-    Number(right.isEarly ?? 0) - Number(left.isEarly ?? 0) || left.atMs - right.atMs
-  );
+  return events;
+}
+
+/** Draws the actions that have an `addedShare`. A preset gets them only if it names them. */
+function drawAddedEvents(
+  setting: DrawingSetting,
+  { kinds, candidates, workloads }: Selection,
+): PlannedEvent[] {
+  const random = new Prng(setting.seed ^ 0x1eade5);
+  return ALL_ACTIONS.flatMap(({ kind, action }) => {
+    const { addedShare } = action;
+    if (addedShare === undefined || action.appliesTo?.(setting, undefined) === false) return [];
+    const isAllowed = (kinds ?? candidates)?.includes(kind) ?? workloads === undefined;
+    if (!isAllowed || (kinds === undefined && !random.chance(addedShare))) return [];
+    // The first event is early, so that most faults meet its effect.
+    return Array.from({ length: random.pick([1, 2, 4]) }, (_, at) => ({
+      kind,
+      atMs: random.below(Math.ceil(setting.loadMs / (at === 0 ? 4 : 1))),
+      ...action.draw(random, setting, undefined),
+    }));
+  });
 }
 
 /** Events that are spread over a whole run rarely coincide in threes, as many faults require. */

@@ -32,6 +32,11 @@ export interface Action<Fields = never, Target = MixWorld, Settings = undefined>
   readonly atMost?: number;
   /** The number of its events that a plan has even if the seed has not enabled it. */
   atLeast?(setting: DrawingSetting, settings: Settings): number;
+  /**
+   * The share of the seeds that get this shared action from a separate generator, which leaves their
+   * other events unchanged. It is then never drawn with the others.
+   */
+  readonly addedShare?: number;
   /** Whether it destroys data on a disk. Such seeds have the oracles of Raft, and no lasting fault. */
   readonly damages?: boolean;
   /** Whether it may also occur while the cluster is still being set up. */

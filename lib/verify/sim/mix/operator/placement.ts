@@ -1,5 +1,6 @@
 /** This module declares the operator's commands that move replicas between brokers. */
 
+import { LEADER_RACK_LEVEL } from "../../../../base/levels.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import { raftGroupName } from "../../../../queue/broker/replicas/replica_manifest.ts";
@@ -10,6 +11,7 @@ import {
   drainBrokerMethod,
   movePartitionMethod,
   rebalanceMethod,
+  setLeaderRackMethod,
   setReplicaCountMethod,
 } from "../../../../queue/protocol/mod.ts";
 import type { Machine } from "../../deployment/machine.ts";
@@ -171,4 +173,20 @@ const rebalance = sharedAction({
     ),
 });
 
-export const PLACEMENT_COMMANDS = { move, drain, rebalance };
+const leaderRack = sharedAction({
+  role: "operator",
+  summary: "the leader rack is set or cleared",
+  addedShare: 0.3,
+  appliesTo: ({ cluster }) =>
+    cluster.brokers > 1 && cluster.racks > 0 && cluster.newLevel >= LEADER_RACK_LEVEL,
+  draw: (random) => ({ number: random.below(12), clears: random.chance(0.25) }),
+  describe: ({ clears }) => `the operator ${clears ? "clears" : "sets"} the leader rack`,
+  run({ number, clears }, world) {
+    const brokers = world.memberBrokers;
+    const rack = clears ? null : brokers[number % brokers.length].rack;
+    world.during("transfer", "", world.plan.cluster.electionTimeoutMs);
+    return command(world, "leader_rack", rack ?? "", setLeaderRackMethod, { rack });
+  },
+});
+
+export const PLACEMENT_COMMANDS = { move, drain, rebalance, leader_rack: leaderRack };
