@@ -172,6 +172,7 @@ export function statusObject(
     faultTolerance: faultToleranceOf(evidenceOf(status, { stale, contacts })),
     rackTolerance: stale ? null : rackToleranceOf(status),
     ...otherFields,
+    leaderRack: leaderRackOf(status),
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
     partitions: rows.filter(isUserPartition),
     homes: rows.filter((row) => !isUserPartition(row) && !isStorePartition(row)),
