@@ -7,8 +7,8 @@ import { memoryMiB, percentOfCore } from "../processor_time.ts";
 import { createSecrets, Machines } from "./machines.ts";
 import { startTrilog, withLibraryOf } from "./systems.ts";
 
-/** By then, every client has repeated its first poll. */
-const SETTLE_MS = 12_000;
+/** By then, every client has repeated its polls, and the servers have collected their logins' garbage. */
+const SETTLE_MS = 60_000;
 
 export async function compareIdleCosts(
   harness: Harness,

@@ -5,18 +5,18 @@
  *
  *     --only PART,...      of waits, peers (needs Go, nats-server and etcd), idle, and kafka, which
  *                          tests the manual's settings and runs only if it is named
- *     --beside FOLDER      also measures another checkout, which must have been compiled
+ *     --beside FOLDER      also measures another compiled checkout, and a control
  *     --faults FAULT,...   of drop and suspend
  *     --silent SECONDS     how long each server is silent (default 28)
  *     --back SECONDS       how long its return is watched (default 15)
  *     --clients N          the number of idle clients (default 1000)
- *     --idle SECONDS       how long they are measured (default 90, a multiple of all their polls)
+ *     --idle SECONDS       how long they are measured (default 90)
  */
 
 import { parseArgs } from "node:util";
 import { type Harness, sleep, withHarness } from "../../../tests/e2e/harness.ts";
 import { findProgram } from "../../../tests/support/programs.ts";
-import { buildIn, thisBuild } from "../checkouts.ts";
+import { comparedBuilds } from "../checkouts.ts";
 import { refuse, report } from "../figures.ts";
 import { compareIdleCosts } from "./idle.ts";
 import { kafkaProbes } from "./kafka.ts";
@@ -87,8 +87,7 @@ if (import.meta.main) {
     refuse("it needs Linux, root and nft");
   }
   if (findProgram("haproxy", ["haproxy"], ["-v"]) === null) refuse("it needs HAProxy");
-  const builds = [await thisBuild()];
-  if (flags.beside !== undefined) builds.push(await buildIn(flags.beside));
+  const builds = await comparedBuilds(flags.beside === undefined ? [] : [flags.beside]);
   const systems: System[] = [];
   for (const build of builds) {
     const probes = parts.includes("waits") ? await libraryProbes(build) : [];
