@@ -264,6 +264,24 @@ export class RecordReader {
     };
   }
 
+  /** Whether {@link at} would need no read. */
+  holdsRecordAt(position: number): boolean {
+    const at = position - this.start;
+    const roomBytes = this.window.length - at - RECORD_HEADER_BYTES;
+    return at >= 0 && roomBytes >= 0 && this.view.getUint32(at + 4, true) <= roomBytes;
+  }
+
+  /**
+   * Returns the size of an entry's data according to its unverified header, without loading that data.
+   * It is 0 if the bytes at `position` do not look like an entry.
+   */
+  claimedEntryBytes(position: number): number {
+    if (!this.load(position, RECORD_HEADER_BYTES)) return 0;
+    const at = position - this.start;
+    const isEntry = this.plausible(at) && this.window[at + 8] === RecordKind.entry;
+    return isEntry ? this.view.getUint32(at + 4, true) - this.window[at + 10] : 0;
+  }
+
   /**
    * Returns the first valid record at or after `from` by trying every position. It loads the rest
    * of the file into memory, and takes time linear in the file's length.

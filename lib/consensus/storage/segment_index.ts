@@ -7,7 +7,8 @@
  * A run stores the position of about one entry per 16 KiB, and a read scans forward from there.
  * When a segment is closed, its runs are written to an index file, so that opening a long log scans
  * only its last segment. The index file is only a cache. If it is missing or corrupt, the segment
- * is scanned.
+ * is scanned. The positions of a closed segment are in memory only while it is being read
+ * (position_cache.ts).
  */
 
 import { binarySearch } from "../../base/collections/binary_search.ts";
@@ -42,7 +43,7 @@ import { checksumSeed, countOf, type StoredRecord } from "./record.ts";
 import { membership, type NewSegment } from "./segment.ts";
 import type { GroupIdentity, LogDirectory } from "./store.ts";
 
-const POINT_SPACING_BYTES = 16 * 1024;
+export const POINT_SPACING_BYTES = 16 * 1024;
 
 export interface IndexedMembership {
   readonly index: Index;
@@ -59,8 +60,10 @@ export class Run {
   /** The position after the record of `last`, or after records that have since been superseded. */
   end = 0;
   /** The sparse index, as ascending pairs of a log index and the position of its record. */
-  readonly pointIndexes: Index[] = [];
-  readonly pointPositions: number[] = [];
+  pointIndexes: Index[] = [];
+  pointPositions: number[] = [];
+  /** If this is false, only the first point is in memory. */
+  hasAllPoints = true;
   memberships: IndexedMembership[] = [];
   /**
    * The record that was read last. It saves a consumer at the end of the log a scan for each
@@ -74,13 +77,30 @@ export class Run {
 
   /** Adds a record that holds `count` entries from `index` on. */
   add(index: Index, count: number, position: number, end: number): void {
+    this.addPoint(index, position);
+    this.last = index + count - 1;
+    this.end = end;
+  }
+
+  /** Adds a point, unless it is too near to the previous one. */
+  addPoint(index: Index, position: number): void {
     const newest = this.pointPositions.length - 1;
     if (newest < 0 || position - this.pointPositions[newest] >= POINT_SPACING_BYTES) {
       this.pointIndexes.push(index);
       this.pointPositions.push(position);
     }
-    this.last = index + count - 1;
-    this.end = end;
+  }
+
+  dropPoints(): void {
+    if (this.pointIndexes.length <= 1) return;
+    this.pointIndexes = [this.pointIndexes[0]];
+    this.pointPositions = [this.pointPositions[0]];
+    this.hasAllPoints = false;
+  }
+
+  /** Returns the position of the last point at or before a position of this run. */
+  pointAtMost(position: number): number {
+    return this.pointPositions[lastAtMost(this.pointPositions, position)];
   }
 
   /** Returns the nearest known record at or before the record of `index`. */
@@ -140,7 +160,10 @@ export class LogIndex {
   }
 
   runsOf(segment: number): Run[] {
-    return this.runs.filter((run) => run.segment === segment);
+    const { runs } = this;
+    const firstFrom = (number: number) =>
+      binarySearch(0, runs.length, (at) => runs[at].segment >= number);
+    return runs.slice(firstFrom(segment), firstFrom(segment + 1));
   }
 
   /** Whether a segment's record holds current entries of the log, as opposed to superseded ones. */
@@ -233,7 +256,7 @@ export class LogIndex {
 
   /** Whether the segment contains an entry above `index`. */
   hasEntriesAbove(segment: number, index: Index): boolean {
-    return this.runs.some((run) => run.segment === segment && run.last > index);
+    return this.runsOf(segment).some((run) => run.last > index);
   }
 
   /**
@@ -360,9 +383,14 @@ export function writeIndexFile(
 
 /**
  * Reads the runs of a closed segment from its index file. Returns null if the file is missing or
- * invalid.
+ * invalid. Opening a log needs only the first point of each run.
  */
-export function readIndexFile(logDir: LogDirectory, number: number, bytes: number): Run[] | null {
+export function readIndexFile(
+  logDir: LogDirectory,
+  number: number,
+  bytes: number,
+  points: "first" | "all" = "first",
+): Run[] | null {
   const { disk, directory, identity } = logDir;
   const path = joinPath(directory, indexName(number));
   if (!disk.exists(path)) return null;
@@ -370,7 +398,7 @@ export function readIndexFile(logDir: LogDirectory, number: number, bytes: numbe
     const payload = readChecked(disk, path, Magic.index, indexSeed(identity, number));
     const content = indexFileCodec.decode(unpack(payload), path);
     if (content.number !== number || content.bytes !== bytes) return null;
-    return content.runs.map((item) => unpackRun(number, item));
+    return content.runs.map((item) => unpackRun(number, item, points === "all"));
   } catch {
     return null;
   }
@@ -386,13 +414,15 @@ function packPoints(run: Run): Uint8Array {
   return bytes;
 }
 
-function unpackRun(segment: number, item: Decoded<typeof runCodec>): Run {
+function unpackRun(segment: number, item: Decoded<typeof runCodec>, withAllPoints: boolean): Run {
   const run = new Run(segment, item.term, item.first);
   run.last = item.last;
   run.end = item.end;
   run.memberships = [...item.memberships];
   const view = viewOf(item.points);
-  for (let at = 0; at + 8 <= item.points.length; at += 8) {
+  run.hasAllPoints = withAllPoints || item.points.length <= 8;
+  const endByte = run.hasAllPoints ? item.points.length : 8;
+  for (let at = 0; at + 8 <= endByte; at += 8) {
     run.pointIndexes.push(item.first + view.getUint32(at, true));
     run.pointPositions.push(view.getUint32(at + 4, true));
   }

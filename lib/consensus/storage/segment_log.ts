@@ -141,6 +141,7 @@ class SegmentLog implements LogStore {
     this.files = new SegmentFiles(logDir);
     this.snapshotFiles = new SnapshotFiles(logDir, recovered.snapshots);
     const { index, hardState } = recovered;
+    for (const run of index.runs) if (run.segment !== segmentFile.number) run.dropPoints();
     this.recovered = {
       hardState,
       snapshot: index.base,
@@ -334,6 +335,7 @@ class SegmentLog implements LogStore {
     if (reset === null) {
       const content = encodeIndexFile(this.identity, { ...segmentFile, records }, this.index);
       writeIndexFile(this.logDir, segmentFile.number, content, this.logger);
+      for (const run of this.index.runsOf(segmentFile.number)) run.dropPoints();
     }
     const { header: { number, first }, initialBytes: bytes } = created;
     const next: SegmentFile = { number, first, bytes };
@@ -366,9 +368,16 @@ class SegmentLog implements LogStore {
     this.markIfFarBehind();
   }
 
-  read(from: Index, maxBytes: number): Entry[] {
+  read(from: Index, maxBytes: number, isStrict?: boolean): Entry[] {
     this.commit.check();
-    return this.files.read(this.index, this.segments, from, maxBytes, this.active.segment);
+    return this.files.read(
+      this.index,
+      this.segments,
+      from,
+      maxBytes,
+      this.active.segment,
+      isStrict,
+    );
   }
 
   findDamage(index: Index): Damage | null {

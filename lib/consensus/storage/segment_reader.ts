@@ -3,10 +3,19 @@
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../raft/types.ts";
 import { corrupt, CorruptFileError } from "./recovery/corrupt_file.ts";
-import { countOf, RecordKind, RecordReader, type StoredRecord } from "./record.ts";
+import {
+  countOf,
+  RECORD_HEADER_BYTES,
+  RecordKind,
+  RecordReader,
+  type StoredRecord,
+} from "./record.ts";
 import { openSegment, type Segment, type SegmentFile } from "./segment.ts";
-import type { LogIndex, Run } from "./segment_index.ts";
+import { type LogIndex, POINT_SPACING_BYTES, type Run } from "./segment_index.ts";
 import type { LogDirectory } from "./store.ts";
+import { PositionCache } from "./position_cache.ts";
+
+const positions = new PositionCache();
 
 const OPEN_FILES = 4;
 const MIN_WINDOW_BYTES = 16 * 1024;
@@ -17,6 +26,8 @@ interface ReadResult {
   readonly entries: Entry[];
   bytes: number;
   readonly maxBytes: number;
+  /** Whether the limit also applies to the first entry. */
+  readonly isStrict: boolean;
 }
 
 /**
@@ -24,12 +35,26 @@ interface ReadResult {
  */
 const EMPTIED_ENTRY_BYTES = 32;
 
+function fits(bytes: number, result: ReadResult): boolean {
+  return result.bytes + bytes <= result.maxBytes ||
+    (result.entries.length === 0 && !result.isStrict);
+}
+
+/**
+ * Returns how much to read at `position` for `wantedBytes` of entries. Every record begins within the
+ * spacing after a point, so later bytes would be the middle of a record that is too large.
+ */
+function windowBytesOf(run: Run, position: number, wantedBytes: number): number {
+  const end = position + Math.min(wantedBytes + MIN_WINDOW_BYTES, MAX_WINDOW_BYTES);
+  if (end >= run.end) return end - position;
+  return Math.min(end, run.pointAtMost(end) + POINT_SPACING_BYTES + RECORD_HEADER_BYTES) - position;
+}
+
 /** Adds an entry. Returns false if it would exceed the size limit. */
 function addEntry(entry: Entry, bytes: number, result: ReadResult): boolean {
-  const { entries, maxBytes } = result;
-  if (entries.length > 0 && result.bytes + bytes > maxBytes) return false;
+  if (!fits(bytes, result)) return false;
   result.bytes += bytes;
-  entries.push(entry);
+  result.entries.push(entry);
   return true;
 }
 
@@ -87,12 +112,14 @@ export class SegmentFiles {
     from: Index,
     maxBytes: number,
     active?: Segment,
+    isStrict = false,
   ): Entry[] {
-    const result: ReadResult = { entries: [], bytes: 0, maxBytes };
+    const result: ReadResult = { entries: [], bytes: 0, maxBytes, isStrict };
     try {
       for (let run = index.runOf(from); run !== null; run = index.runOf(run.last + 1)) {
         const segmentFile = segments[run.segment - segments[0].number];
         const segment = run.segment === active?.header.number ? active : this.segment(segmentFile);
+        positions.load(this.logDir, segment, segmentFile.bytes, run);
         if (!this.readRun(segment, run, Math.max(from, run.first), result)) break;
       }
     } catch (thrown) {
@@ -108,10 +135,10 @@ export class SegmentFiles {
     const reader = new RecordReader(segment.file, path, segment.seed, run.end, 0);
     let { index: expected, position } = run.pointBefore(from);
     while (expected <= run.last) {
-      // Limit the window, so that the first record beyond the size limit does not cause a large
-      // read.
-      const readAheadBytes = Math.max(0, result.maxBytes - result.bytes) + MIN_WINDOW_BYTES;
-      reader.windowBytes = Math.min(readAheadBytes, MAX_WINDOW_BYTES);
+      if (!reader.holdsRecordAt(position)) {
+        reader.windowBytes = windowBytesOf(run, position, result.maxBytes - result.bytes);
+        if (expected >= from && !fits(reader.claimedEntryBytes(position), result)) return false;
+      }
       let record = reader.at(position);
       if (record === null && expected < from) {
         record = findAfterCorruption(segment, run, position, from);

@@ -145,9 +145,9 @@ export interface LogStore {
    * Returns the entries from `from` on that fit into `maxBytes` of data, but at least one. The
    * result is empty if `from` is outside the log. It stops before corrupt bytes, and throws
    * `corrupt` if the first entry is unreadable. The caller owns the returned bytes and may modify
-   * them.
+   * them. If `isStrict` is true, the first entry must fit too.
    */
-  read(from: Index, maxBytes: number): Entry[];
+  read(from: Index, maxBytes: number, isStrict?: boolean): Entry[];
 
   /**
    * Returns the first unreadable range in the segment that contains `index`, or null if the segment

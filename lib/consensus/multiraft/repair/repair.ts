@@ -122,13 +122,13 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
    * returns null, and calls `onRepaired` when the repair is done. Throws `corrupt` if the group has no
    * other member, and `shutting_down` if the replica is closed.
    */
-  read(from: Index, maxBytes: number, onRepaired?: () => void): Entry[] | null {
+  read(from: Index, maxBytes: number, onRepaired?: () => void, isStrict?: boolean): Entry[] | null {
     if (this.closed) {
       const message = `Cannot read entries of ${this.replica.group}: its replica is closing`;
       throw new TrilogError("shutting_down", message);
     }
     try {
-      return this.store.read(from, maxBytes);
+      return this.store.read(from, maxBytes, isStrict);
     } catch (thrown) {
       if (!isCorrupt(thrown) || this.otherMembers().length === 0) throw thrown;
       if (onRepaired !== undefined) this.repairListeners.push(onRepaired);

@@ -482,8 +482,13 @@ export class BatchReader {
    * been read.
    */
   private read(index: number, maxBytes: number): readonly Entry[] {
+    const { replica } = this.partition;
+    const isStrict = !this.isAtFirstBatch;
     try {
-      return this.partition.replica.readCommitted(index, maxBytes);
+      const entries = replica.readCommitted(index, maxBytes, isStrict);
+      // The next batch does not fit, so waiting for later ones would gain nothing.
+      if (isStrict && entries.length === 0 && index <= replica.store.lastIndex()) this.complete();
+      return entries;
     } catch (thrown) {
       if (this.bytes === 0 || !(thrown instanceof TrilogError)) throw thrown;
       return [];
