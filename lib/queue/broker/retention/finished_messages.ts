@@ -17,6 +17,7 @@ import type { FinishedOffsets } from "./finished_offsets.ts";
 import { type FinishedRangeSource, OpenJobCompaction } from "./open_job_compaction.ts";
 import { dropBefore, hasEmptySegments, trimCandidates } from "./retention.ts";
 import type { ServedPartition } from "../served_partition.ts";
+import { binarySearch } from "../../../base/collections/binary_search.ts";
 
 /**
  * The size of a topic's segments is derived from its size limit. If the topic has no size limit,
@@ -93,10 +94,11 @@ function segmentDeletion(partition: ServedPartition, finished: number): Deletion
   // A segment may start within a large batch, which has no offsets until its last entry is applied.
   const isApplied = (first: number) =>
     replica.appliedIndex >= Math.min(first + MAX_BATCH_ENTRIES, replica.raft.lastIndex);
-  const index = trimCandidates(partition).findLast((first) =>
-    isApplied(first) && machine.offsetFrom(first) <= finished
-  );
-  if (index === undefined) return null;
+  const starts = trimCandidates(partition);
+  const isNeeded = (at: number) =>
+    !isApplied(starts[at]) || machine.offsetFrom(starts[at]) > finished;
+  if (starts.length === 0 || isNeeded(0)) return null;
+  const index = starts[binarySearch(1, starts.length, isNeeded) - 1];
   return { before: machine.offsetFrom(index), command: { kind: "trim", index } };
 }
 

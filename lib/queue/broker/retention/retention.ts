@@ -45,6 +45,7 @@ import { OverdueMessages } from "./overdue_messages.ts";
 import { segmentsOf } from "./round_boundaries.ts";
 import { proposeBoundsCommand, type ServedPartition } from "../served_partition.ts";
 import { batchStartOf } from "../fetch/stored_batches.ts";
+import { binarySearch } from "../../../base/collections/binary_search.ts";
 
 export class Retention {
   readonly compaction: Compaction;
@@ -313,11 +314,14 @@ export function hasEmptySegments(partition: ServedPartition): boolean {
  * little would be deleted are omitted.
  */
 export function trimCandidates(partition: ServedPartition): number[] {
-  return segmentsOf(partition).slice(1)
-    .filter(({ first, previousAppendMs }) =>
-      previousAppendMs !== null && isTrimWorthwhile(partition, first)
-    )
+  const starts = segmentsOf(partition).slice(1)
+    .filter(({ previousAppendMs }) => previousAppendMs !== null)
     .map(({ first }) => first);
+  // A later start deletes at least as much, and the first is nearly always worthwhile.
+  if (starts.length === 0 || isTrimWorthwhile(partition, starts[0])) return starts;
+  return starts.slice(
+    binarySearch(1, starts.length, (at) => isTrimWorthwhile(partition, starts[at])),
+  );
 }
 
 /** Deletes the entries before the last applied trim. It is cheap if there are none. */
