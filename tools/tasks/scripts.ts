@@ -60,6 +60,12 @@ export const BENCHMARKS: Scripts = {
       "compare the rate, delay, processor time and failover of jobs with five replicas " +
       "and with three; writes a table of docs/figures.md",
   },
+  "neighbours": {
+    script: "tools/bench/neighbours.ts",
+    needsBinary: true,
+    description: "measure the longest wait of a job beside bulk and compaction, and the bytes " +
+      "that a replay reads",
+  },
   "tls": {
     script: "tools/bench/tls.ts",
     needsBinary: true,

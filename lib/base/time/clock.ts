@@ -47,6 +47,11 @@ export interface Clock {
    * a loop that runs an application's code. A clock that stands still while code runs needs none.
    */
   yieldIfBusy?(): Promise<void> | null;
+  /**
+   * Resolves when a bulk task may take its next step, in a time slice that all such tasks share. A
+   * clock that stands still while code runs needs none.
+   */
+  bulkTurn?(): Promise<void>;
 }
 
 /** Resolves after `delayMs` of the clock's time. */
@@ -89,7 +94,7 @@ export function yieldToEventLoop(clock: Pick<Clock, "nextTurn">): Promise<void> 
 
 /** Returns a clock that differs from `clock` only in the source of its wall time. */
 export function withWallTime(clock: Clock, wallMs: () => number): Clock {
-  const { afterMicrotasks, sharedDelay, yieldIfBusy } = clock;
+  const { afterMicrotasks, sharedDelay, yieldIfBusy, bulkTurn } = clock;
   return {
     wallMs,
     monotonicMs: () => clock.monotonicMs(),
@@ -98,6 +103,7 @@ export function withWallTime(clock: Clock, wallMs: () => number): Clock {
     ...afterMicrotasks && { afterMicrotasks: afterMicrotasks.bind(clock) },
     ...sharedDelay && { sharedDelay: sharedDelay.bind(clock) },
     ...yieldIfBusy && { yieldIfBusy: yieldIfBusy.bind(clock) },
+    ...bulkTurn && { bulkTurn: bulkTurn.bind(clock) },
   };
 }
 

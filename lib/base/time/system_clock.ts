@@ -7,6 +7,7 @@ import { appended, NO_ITEMS } from "../collections/short_lists.ts";
 import process from "node:process";
 import { busyLoopYielder } from "../async/busy_loops.ts";
 import type { Clock, Timer } from "./clock.ts";
+import { bulkTurns } from "../load/bulk_turns.ts";
 
 /**
  * The runtime's timers are limited to 31 bits (about 24 days). A longer timer would fire at once.
@@ -55,6 +56,7 @@ export const systemClock: Clock = {
   },
 };
 systemClock.yieldIfBusy = busyLoopYielder(systemClock);
+systemClock.bulkTurn = bulkTurns(systemClock);
 
 /** Returns a system clock whose turns go on if an application's test later installs fake timers. */
 export function clockWithRealTurns(): Clock {

@@ -42,6 +42,7 @@ import { type RpcServer, RpcSession } from "./rpc.ts";
 import type { Listener, Socket, Sockets } from "./socket.ts";
 import { isReset, tcpSockets } from "./tcp.ts";
 import { isNotTls } from "../../base/tls_rejection.ts";
+import { BulkPacer } from "../../base/load/bulk_turns.ts";
 
 /** A server identity on the port. Peers name the identity that they want when they dial. */
 export interface PortIdentity {
@@ -468,6 +469,9 @@ export class Mux {
 
 /** Routes each frame of an admitted connection according to its channel. */
 class Router implements FrameSink, Client {
+  private bulk: BulkPacer | null = null;
+  /** The stream position up to which the responses were charged as bulk work. */
+  private chargedPosition = 0;
   readonly network: string;
   readonly closeFrame = closeFrame;
   lastActivityAt: number;
@@ -580,6 +584,17 @@ class Router implements FrameSink, Client {
     if (this.connection.queuedBytes > PAUSE_READING_BYTES) {
       return this.connection.drained(PAUSE_READING_BYTES);
     }
+    // A pause would delay the heartbeats of a peer.
+    if (this.identity.role !== "peer") return this.paceBulk(payload.length);
+  }
+
+  private paceBulk(requestBytes: number): Promise<void> | undefined {
+    const { sentPosition } = this.connection;
+    const bulk = this.bulk ??= new BulkPacer(this.mux.options.clock);
+    bulk.charge(requestBytes);
+    bulk.charge(sentPosition - this.chargedPosition);
+    this.chargedPosition = sentPosition;
+    return bulk.pause();
   }
 
   private largeRequest(frame: readonly Packable[], bytes: number): void {

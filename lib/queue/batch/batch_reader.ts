@@ -53,9 +53,10 @@ const NO_HEADERS: readonly RecordHeader[] = [];
  * Fully validates one produced batch that must fill `bytes` exactly, including its header,
  * checksum, record fields, count and offsets. Returns its header with the true maximum timestamp of
  * the records, because some clients write a different one. Throws `message_too_large` for a large
- * batch, which `large_validation.ts` validates.
+ * batch, which `large_validation.ts` validates. `keyless` receives the index of each record that
+ * has no key.
  */
-export function validateBatch(bytes: Uint8Array): BatchHeader {
+export function validateBatch(bytes: Uint8Array, keyless?: number[]): BatchHeader {
   const header = readBatchHeader(bytes);
   requireContiguous(header);
   requireIntact(bytes, header, STANDARD_LIMITS);
@@ -63,7 +64,7 @@ export function validateBatch(bytes: Uint8Array): BatchHeader {
   const reader = openRecords(bytes, header, STANDARD_LIMITS, true);
   let maxTimestampMs = -Infinity;
   for (let delta = 0; delta < header.count; delta += 1) {
-    const timestampMs = checkRecord(reader, header, delta, delta, STANDARD_LIMITS);
+    const timestampMs = checkRecord(reader, header, delta, delta, STANDARD_LIMITS, keyless);
     maxTimestampMs = Math.max(maxTimestampMs, timestampMs);
   }
   if (reader.at !== reader.end) throw invalidBatch("bytes follow its last record");
@@ -220,6 +221,7 @@ function checkRecord(
   minDelta: number,
   maxDelta: number,
   max: SizeLimits,
+  keyless?: number[],
 ): number {
   const length = reader.varint();
   const start = reader.at;
@@ -229,14 +231,16 @@ function checkRecord(
   if (!(Math.abs(timestampMs) <= limits.timestampMs)) throw new TimestampOutOfRange();
   const delta = reader.varint();
   if (delta < minDelta || delta > maxDelta) throw invalidBatch("its offsets are not dense");
-  const keyBytes = skipNullable(reader);
+  const keyLength = reader.varint();
+  if (keyLength === -1) keyless?.push(delta);
+  else reader.skip(keyLength);
   const valueBytes = skipNullable(reader);
   const headersAt = reader.at;
   const headers = reader.varint();
   if (headers !== 0) skipHeaders(reader, headers);
   if (reader.at - start !== length) throw invalidBatch("a record's length and parts disagree");
   const headerBytes = headers === 0 ? 0 : reader.at - headersAt;
-  const recordBytes = keyBytes + valueBytes + headerBytes;
+  const recordBytes = Math.max(0, keyLength) + valueBytes + headerBytes;
   if (valueBytes > max.valueBytes || recordBytes > max.recordBytes) {
     throw tooLarge("a message is larger than the limit");
   }

@@ -26,6 +26,7 @@ import { FrameReader, frameTooLarge } from "./wire/frame_reader.ts";
 import { type Reserve, type StartedRequest, streamLargeProduce } from "./produce/large_produce.ts";
 import { apis } from "./messages/mod.ts";
 import { ConnectionTickets, type RequestTickets } from "./transactions/tickets.ts";
+import { BulkPacer } from "../../base/load/bulk_turns.ts";
 
 /** A connection is closed after this long without a request. */
 const IDLE_MS = 10 * 60_000;
@@ -101,8 +102,10 @@ export class KafkaConnection {
    * because resetting the timer for each request would cost as much as serving a small request.
    */
   private lastRequestMs = 0;
+  private readonly bulk: BulkPacer;
 
   constructor(private readonly options: KafkaConnectionOptions) {
+    this.bulk = new BulkPacer(options.clock);
     this.reader = new FrameReader(options.socket, options.firstBytes, () => this.reportMemoryUse());
     // A fetch starts only when all earlier responses have been written.
     const sent = () =>
@@ -158,6 +161,9 @@ export class KafkaConnection {
         if (starting !== null) await starting;
       }
       this.reportMemoryUse();
+      this.bulk.charge(length);
+      const pause = this.bulk.pause();
+      if (pause !== undefined) await pause;
       while (this.isFull()) {
         await new Promise<void>((resolve) => this.resumeReading = resolve);
       }
@@ -273,6 +279,7 @@ export class KafkaConnection {
         const responses = this.takeResponses(first);
         const bytes = joinResponses(responses);
         if (bytes !== null) {
+          this.bulk.charge(bytes.length);
           this.setUnreadBytes(bytes.buffer.byteLength);
           let written = await socket.write(bytes);
           while (written < bytes.length) written += await socket.write(bytes.subarray(written));

@@ -130,12 +130,13 @@ export function checkBatch(partition: ServedPartition, batch: Uint8Array): Batch
         `${limits.batchBytes}`,
     );
   }
-  const header = validateBatch(batch);
+  const keyless = partition.compaction() === null ? undefined : [];
+  const header = validateBatch(batch, keyless);
   // Searches by timestamp rely on a correct maximum timestamp in the header.
   if (int64At(batch, field.maxTimestamp) !== header.maxTimestampMs) {
     correctMaxTimestamp(batch, header.maxTimestampMs);
   }
-  requireKeys(partition, batch);
+  if (keyless?.length) throw new MissingKeysError(partition.label, keyless);
   return header;
 }
 

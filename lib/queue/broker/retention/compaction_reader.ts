@@ -3,7 +3,7 @@
  * batches. It yields to the event loop between reads.
  */
 
-import { type Clock, yieldToEventLoop } from "../../../base/time/clock.ts";
+import type { Clock } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Entry } from "../../../consensus/raft/types.ts";
 import { compressLarge } from "../../batch/large_compression.ts";
@@ -13,9 +13,10 @@ import { largeHeaderIn } from "../../partition/pieces.ts";
 import { batchWithOffset, isAborted, notOnDiskError } from "../fetch/fetching.ts";
 import { roomForCopies } from "./round_boundaries.ts";
 import { proposeBatchCommand, type ServedPartition } from "../served_partition.ts";
+import { yieldFromBulkWork } from "../../../base/load/bulk_turns.ts";
 
 /** The number of log bytes to read in one event-loop turn. */
-const READ_BYTES = 1024 * 1024;
+const READ_BYTES = 256 * 1024;
 
 /** A reader is valid only during the Raft term in which it was created. */
 export class CompactionReader {
@@ -29,7 +30,7 @@ export class CompactionReader {
   async *sources(from: number, to: number): AsyncGenerator<SourceBatch, void, undefined> {
     const { partition } = this;
     for (let next = from; next < to;) {
-      await yieldToEventLoop(this.clock);
+      await yieldFromBulkWork(this.clock);
       this.requireTerm();
       const location = partition.machine.locate(next);
       if (location === null || location.baseOffset >= to) return;
@@ -48,7 +49,7 @@ export class CompactionReader {
         const batch = isLarge ? stored : stored.slice();
         const wasAborted = isAborted(partition.machine, batch);
         const newestMs = newestAppendTimeMs(partition, entry, baseOffset);
-        if (isLarge) await yieldToEventLoop(this.clock);
+        if (isLarge) await yieldFromBulkWork(this.clock);
         yield { batch, newestMs, wasAborted };
         // Decoding a large batch uses up a turn of the event loop.
         if (isLarge) break;
@@ -62,7 +63,7 @@ export class CompactionReader {
     ended: CommandOf<"place">["ended"],
   ): Promise<void> {
     const isLarge = largeCompression !== undefined;
-    const yieldNow = () => yieldToEventLoop(this.clock);
+    const yieldNow = () => yieldFromBulkWork(this.clock);
     if (isLarge) batch = await compressLarge(batch, largeCompression, yieldNow);
     const propose = () => {
       this.requireTerm();
