@@ -62,7 +62,7 @@ async function measure(
 
   await create("log");
   await kcat("-P", "-t", "log", "-c", `${REPLAYED_MESSAGES}`, "-l", input);
-  const storedBytes = [...walkSync(servers.cluster.data, { exts: [".seg"] })]
+  const storedBytes = [...walkSync(servers.cluster.data, { exts: [".segment"] })]
     .reduce((sum, { path }) => sum + Deno.statSync(path).size, 0);
   const beforeBytes = readBytes();
   await kcat("-C", "-t", "log", "-e", "-f", "");
