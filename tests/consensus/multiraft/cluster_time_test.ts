@@ -227,3 +227,13 @@ Deno.test("cluster time: a jump during a long pause is still outvoted", () => {
   server.errorHours = 0.1;
   assertEquals(server.time.wallMs(), server.trueMs);
 });
+
+Deno.test("cluster time: after a restart, a log follows the one of two clocks that fits its last entry", () => {
+  for (const [own, other, expected] of [[0, -2, 0], [-2, 0, 0], [2, -2, -2]]) {
+    const server = new Server(own);
+    server.time.recordStored(START_MS - 1_000);
+    for (const peer of ["a", "b"]) server.time.expect(peer);
+    server.hear("a", other);
+    assertEquals(server.time.logSourceMs(false), START_MS + expected * HOUR_MS);
+  }
+});

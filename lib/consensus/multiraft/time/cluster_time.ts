@@ -129,7 +129,7 @@ export class ClusterTime implements ClockExchange, Dates {
    * too early a timestamp would expire when the clock is corrected.
    */
   logSourceMs(storesDueTimes: boolean): LogMs {
-    const agreedMs: number = storesDueTimes ? this.nowMs() : this.settledMs();
+    const agreedMs: number = storesDueTimes ? this.nowMs() : this.settledLogSourceMs();
     const timeMs = this.peers.isEmpty
       ? Math.max(agreedMs, Math.floor(this.settledTime.nowMs()))
       : agreedMs;
@@ -240,6 +240,23 @@ export class ClusterTime implements ClockExchange, Dates {
     return this.inheritedMs ?? this.storedMs;
   }
 
+  /** A time that the cluster is known to have reached. */
+  private get passedMs(): number {
+    return this.agreed === null ? this.storedMs : this.advanced(this.agreed);
+  }
+
+  /**
+   * Of evenly split clocks, the later ones count if only they fit the time that has passed. A new leader
+   * would otherwise continue from its last entry, and new keys would expire early when it catches up.
+   */
+  private settledLogSourceMs(): number {
+    const { passedMs } = this;
+    const lowerMs = this.settledMs();
+    if (lowerMs >= passedMs - MAX_STEP_MS) return lowerMs;
+    const upperMs = this.peers.upperMedian("settledMs", this.ownSettledMs());
+    return Math.abs(upperMs - passedMs) <= MAX_STEP_MS ? upperMs : lowerMs;
+  }
+
   private ownSettledMs(): number {
     return Math.min(this.settledTime.nowMs(), this.clock.wallMs());
   }
@@ -260,7 +277,7 @@ export class ClusterTime implements ClockExchange, Dates {
    */
   private median(kind: "wallMs" | "nowMs", ownMs: number): number {
     const lowerMs = this.peers.lowerMedian(kind, ownMs);
-    const passedMs = this.agreed === null ? this.storedMs : this.advanced(this.agreed);
+    const { passedMs } = this;
     const isBehind = lowerMs < passedMs - MAX_STEP_MS;
     if (!isBehind) return lowerMs;
     const upperMs = this.peers.upperMedian(kind, ownMs);
