@@ -2,6 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
+import { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 async function idleQueue(maxLevel = undefined) {
@@ -53,4 +54,19 @@ Deno.test("only an add that depends on the metadata waits for its refresh, and n
   await waits(() => Promise.all([queue.add("first", { key: "k" }), queue.add("second")]));
   await cluster.run(1_000);
   assertEquals(handled.slice(-2), ["first", "second"]);
+});
+
+Deno.test("an idle client adds to a queue that was created again with fewer partitions", async () => {
+  const cluster = await VirtualCluster.start(1, { brokers: 3, managers: 1 });
+  const { client } = cluster.program;
+  const admin = new ClientProcess(cluster.deployment, "admin", cluster.random.fork()).client;
+  await cluster.settle(admin.queue("mail", { partitions: 8 }).add("x"));
+  const queue = client.queue("mail");
+  await cluster.settle(queue.add("x"));
+  await cluster.settle(admin.queue("mail").delete({ force: true }));
+  await cluster.settle(admin.queue("mail", { partitions: 1 }).add("x"));
+  await cluster.run(10_000);
+  const adds = [queue.add("first"), queue.add("second")];
+  const jobs = await cluster.settle(Promise.all(adds));
+  assertEquals(jobs.map(({ address }) => address), ["mail/0/1", "mail/0/2"]);
 });

@@ -1,6 +1,7 @@
 /** This module stores the jobs that an application adds one at a time, and batches concurrent ones. */
 
 import { shortUtf8 } from "../../../base/encoding/bytes.ts";
+import { toTrilogError } from "../../../base/errors.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import type { PartitionAccess } from "../connection/access.ts";
 import type { AppendWindows } from "../connection/append_window.ts";
@@ -53,7 +54,12 @@ export class JobSender {
         this.waitingJobs -= Number(mayWait);
       }
       if (id === undefined) {
-        const { partition, offset } = await this.producer.sendEncoded(topic, message, { deadline });
+        const send = () => this.producer.sendEncoded(topic, message, { deadline });
+        const { partition, offset } = await send().catch((thrown) => {
+          // The topic was created again with fewer partitions, which the client knows by now.
+          if (toTrilogError(thrown).code === "no_such_partition") return send();
+          throw thrown;
+        });
         return { address: formatJobAddress({ topic, partition, offset }), duplicate: false };
       }
       const selected = length === 1 ? 0 : partitionOfKey(message.key ?? shortUtf8(id), length);
