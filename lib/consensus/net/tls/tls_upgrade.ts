@@ -4,9 +4,14 @@
  */
 
 import { createSecureContext, TLSSocket } from "node:tls";
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
+import { isNotTls } from "../../../base/tls_rejection.ts";
 import { type Socket, wrappedSocket } from "../socket.ts";
 import { SocketStream } from "../socket_stream.ts";
 import { NodeStream } from "../tcp_node.ts";
+
+/** The fatal alert `decode_error`. */
+const ALERT = Uint8Array.of(0x15, 3, 3, 0, 2, 2, 50);
 
 /**
  * Returns the encrypted form of a socket, which owns that socket. `firstBytes` holds the bytes that
@@ -22,9 +27,15 @@ export function upgradeWith(
     const stream = new SocketStream(plain, firstBytes).on("error", () => {});
     const options = { isServer: true, secureContext, allowHalfOpen: true };
     const secured = new NodeStream(new TLSSocket(stream as never, options));
+    let isFirstRead = true;
     return wrappedSocket(secured, {
       remote: plain.remote,
       local: plain.local,
+      read(into) {
+        if (!isFirstRead) return secured.read(into);
+        isFirstRead = false;
+        return secured.read(into).catch((thrown) => failHandshake(plain, thrown));
+      },
       unref: () => plain.unref(),
       close() {
         secured.close();
@@ -32,4 +43,10 @@ export function upgradeWith(
       },
     });
   };
+}
+
+/** `node:tls` sends nothing to a client without TLS, which would take that for a crash and redial. */
+async function failHandshake(plain: Socket, thrown: unknown): Promise<never> {
+  if (isNotTls(thrown)) await plain.write(ALERT).catch(ignoreBecause("the client has gone"));
+  throw thrown;
 }
