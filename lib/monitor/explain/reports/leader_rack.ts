@@ -42,7 +42,8 @@ function reasonOf(
     return "Its brokers are dead or drained";
   }
   if (onProbation.length > 0) {
-    return `After a failure or restart, ${onProbation.join(", ")} must first run for a while`;
+    return `After a failure or restart, ${onProbation.join(", ")} must first run for a while. ` +
+      "Setting the rack again ends that wait";
   }
   if (partitions.some(({ replicas }) => replicas.length < limits.partitionReplicas)) {
     return `Leaders move only in partitions with at least ${limits.partitionReplicas} replicas`;
