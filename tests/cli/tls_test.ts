@@ -15,7 +15,7 @@ import { parseAddress } from "../../lib/consensus/net/addresses/address.ts";
 import { connectNode, NodeStream } from "../../lib/consensus/net/tcp_node.ts";
 import type { Socket } from "../../lib/consensus/net/socket.ts";
 import { sleep } from "../../lib/base/time/clock.ts";
-import { GuardedTlsListener } from "../../lib/consensus/net/tls/tls_handshakes.ts";
+import { listenGuarded } from "../../lib/consensus/net/tls/tls_handshakes.ts";
 import { newClient, TestNode, until } from "../consensus/net/helpers.ts";
 import { freePort } from "../e2e/ports.ts";
 import { findProgram } from "../support/programs.ts";
@@ -290,7 +290,7 @@ Deno.test("attack: connections without a TLS handshake fill the descriptors of a
 
 Deno.test("a handshake that outlives its listener ends, and the client can reconnect", async () => {
   const where = { hostname: "127.0.0.1", port: freePort() };
-  const listener = await GuardedTlsListener.listen(where, await issued());
+  const listener = await listenGuarded(where, await issued());
   const late = await Deno.connect(where);
   // Once a later connection has been accepted, the listener must have received the first one.
   const first = client.connect(`127.0.0.1:${where.port}`);
@@ -306,7 +306,7 @@ Deno.test("a handshake that outlives its listener ends, and the client can recon
 
 Deno.test("attack: connections that are not accepted yet take all descriptors", async () => {
   const where = { hostname: "127.0.0.1", port: freePort() };
-  const listener = await GuardedTlsListener.listen(where, await issued());
+  const listener = await listenGuarded(where, await issued());
   let ended = 0;
   const sockets: Socket[] = [];
   for (let round = 0; round < 27; round += 1) {
@@ -323,7 +323,7 @@ Deno.test("attack: connections that are not accepted yet take all descriptors", 
 
 Deno.test("a closed listener accepts no connection and reports an error", async () => {
   const where = { hostname: "127.0.0.1", port: freePort() };
-  const listener = await GuardedTlsListener.listen(where, await issued());
+  const listener = await listenGuarded(where, await issued());
   listener.close();
   const late = sleep(systemClock, 1_000).then(() => "still waiting");
   const accepted = listener.accept().then(() => "accepted", () => "refused");

@@ -5,6 +5,7 @@
 
 import { OS, type Os } from "./deno_os.ts";
 import { FilesInUse, type InUseRules } from "./files_in_use.ts";
+import { blockThread, LOCK_ATTEMPTS, LOCK_RETRY_MS, NO_SYNC_REASON } from "./runtime_files.ts";
 
 const ACCESS_DENIED = 5;
 const SHARING_VIOLATION = 32;
@@ -58,7 +59,7 @@ export class FileSystem implements InUseRules {
   }
 
   block(durationMs: number): void {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs);
+    blockThread(durationMs);
   }
 
   open(path: string, options: Deno.OpenOptions): Deno.FsFile {
@@ -92,13 +93,16 @@ export class FileSystem implements InUseRules {
 
   /** Makes the names in a directory durable, if its file system can. */
   syncDirectoryIfSupported(path: string): void {
+    let directory;
     try {
-      using directory = this.openDirectoryForSync(path);
+      directory = this.openDirectoryForSync(path);
       directory.syncSync();
     } catch (thrown) {
       // A user may be allowed to create files in a directory, but not to open it.
       const isDenied = thrown instanceof Deno.errors.PermissionDenied || this.isNotShared(thrown);
       if (!isDenied && !this.cannotSyncDirectory(thrown)) throw thrown;
+    } finally {
+      directory?.close();
     }
   }
 
@@ -114,12 +118,6 @@ export class FileSystem implements InUseRules {
     return file.tryLockSync(true);
   }
 }
-
-const LOCK_ATTEMPTS = 20;
-const LOCK_RETRY_MS = 50;
-
-export const NO_SYNC_REASON =
-  "its file system cannot sync files, so a power failure could lose what was written";
 
 export const fileSystem: FileSystem = new FileSystem(OS);
 

@@ -36,12 +36,14 @@ export function privateFiles(): PrivateFiles {
 /** Writes a private file that must not exist yet, and syncs it. A failure leaves no partial file. */
 export function writeSecretFile(path: string, text: string): void {
   const bytes = utf8(text);
-  using file = privateFiles().createFile(path);
+  const file = privateFiles().createFile(path);
   try {
     for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
     fileSystem.sync(file, "Keep secrets on a local disk");
   } catch (thrown) {
     Deno.removeSync(path);
     throw thrown;
+  } finally {
+    file.close();
   }
 }

@@ -50,11 +50,18 @@ export function bindOrThrow<T>(address: string, listen: () => T): T {
   try {
     return listen();
   } catch (thrown) {
-    const isInUse = thrown instanceof Deno.errors.AddrInUse;
-    const reason = isInUse ? "the address is in use" : String(thrown);
-    const code = isInUse ? "address_in_use" : "invalid_argument";
-    throw new TrilogError(code, `Cannot listen on ${address}: ${reason}`, { cause: thrown });
+    throw listenError(address, thrown);
   }
+}
+
+/** Converts either runtime's error to that of {@link Sockets.listen}. */
+export function listenError(address: string, thrown: unknown): TrilogError {
+  const { name, code } = Object(thrown);
+  const isInUse = name === "AddrInUse" || code === "EADDRINUSE";
+  const message = `Cannot listen on ${address}: ${isInUse ? "the address is in use" : thrown}`;
+  return new TrilogError(isInUse ? "address_in_use" : "invalid_argument", message, {
+    cause: thrown,
+  });
 }
 
 /**

@@ -11,7 +11,7 @@ import { parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
 import { connectNode } from "../../../lib/consensus/net/tcp_node.ts";
 import { TlsSockets } from "../../../lib/consensus/net/tls/tls.ts";
-import { GuardedTlsListener } from "../../../lib/consensus/net/tls/tls_handshakes.ts";
+import { listenGuarded } from "../../../lib/consensus/net/tls/tls_handshakes.ts";
 import { MixedSockets } from "../../../lib/consensus/net/tls/tls_mixed.ts";
 
 const [directory, mode] = Deno.args;
@@ -49,7 +49,7 @@ const listener = secure.listen("127.0.0.1:0");
 await connectTo(listener, secure);
 await secure.renew(certificate);
 await connectTo(listener, secure);
-const guarded = await GuardedTlsListener.listen({ hostname: "127.0.0.1", port: 0 }, certificate);
+const guarded = await listenGuarded({ hostname: "127.0.0.1", port: 0 }, certificate);
 await connectTo(guarded, secure, `127.0.0.1:${guarded.server.address().port}`);
 // The separate port for HTTP relies on the default of this server.
 const https = createServer(certificate).listen(0, "127.0.0.1");

@@ -6,11 +6,8 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { fromFileUrl, join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import {
-  DenoDisk,
-  lockHolder,
-  writeFully,
-} from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import { DenoDisk, lockHolder } from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import { writeFully } from "../../../lib/consensus/storage/disks/system_file_disk.ts";
 import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { allEntries, commands, directory, openLog, storeSnapshot, trim } from "./fixtures.ts";

@@ -10,7 +10,6 @@ import { systemClock } from "../../../base/time/system_clock.ts";
 import { type Address, formatAddress, parseAddress } from "../addresses/address.ts";
 import { type Listener, type Socket, wrappedSocket } from "../socket.ts";
 import { bindOrThrow, systemSocket, tcpSockets } from "../tcp.ts";
-import type { GuardedTlsListener } from "./tls_handshakes.ts";
 
 /** A server's certificate chain and private key, in PEM format. */
 export interface Certificate {
@@ -76,7 +75,7 @@ function bindNative(endpoint: Address, certificate: Certificate): Deno.TlsListen
 class NativeListener implements TlsListener {
   readonly address: string;
   private readonly endpoint: Address;
-  private listener: Deno.TlsListener | GuardedTlsListener;
+  private listener: Deno.TlsListener | Listener;
   private renewing: Promise<void> | null = null;
   private pendingHandshakes = 0;
   private closed = false;
@@ -160,9 +159,9 @@ class NativeListener implements TlsListener {
 async function guardedListener(
   endpoint: Address,
   certificate: Certificate,
-): Promise<GuardedTlsListener> {
-  const { GuardedTlsListener } = await import("./tls_handshakes.ts");
-  return await GuardedTlsListener.listen(endpoint, certificate);
+): Promise<Listener> {
+  const { listenGuarded } = await import("./tls_handshakes.ts");
+  return await listenGuarded(endpoint, certificate);
 }
 
 /** Calls `onFirstRead` when the first read finishes, unless this side has closed the socket before. */

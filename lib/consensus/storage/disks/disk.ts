@@ -1,5 +1,5 @@
 /**
- * This module defines the disk interface. `deno_disk.ts` implements it on the real file system, and
+ * This module defines the disk interface. `system_file_disk.ts` implements it on real files, and
  * `lib/verify/sim/disk/disk.ts` simulates lost writes, torn writes and corruption. Most calls are
  * synchronous because that is faster (a 4 KiB write takes 14 us, or 96 us asynchronously). Only
  * syncs can be asynchronous.
