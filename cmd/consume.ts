@@ -12,6 +12,10 @@ export const command = defineCommand({
     "message that is not UTF-8 is printed in base64 and marked with\n" +
     '"encoding":"base64". At a terminal, control characters are shown as escapes.\n' +
     "\n" +
+    "--until goes by the timestamps of producers, which may be out of order. It skips\n" +
+    "messages outside the period, and leaves a partition after 10,000 later ones in a\n" +
+    "row.\n" +
+    "\n" +
     "With --group, it joins a consumer group and shares the partitions with the other\n" +
     "members. It resumes from the group's committed offsets, and commits the messages\n" +
     "that it has printed. On Ctrl-C or SIGTERM, it commits and leaves the group.\n" +
@@ -32,6 +36,7 @@ export const command = defineCommand({
   examples: [
     "trilog consume logs",
     "trilog consume logs --last 20 --follow --with-metadata",
+    "trilog consume logs --from 2026-11-21T08:00Z --until 2026-11-21T09:00Z | grep error",
     "trilog consume logs --group billing --follow",
     "trilog consume logs --group billing --max 100 | jq -R .",
     "trilog consume logs --format '%p/%o %k %s %h\\n'",

@@ -13,7 +13,7 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { followFlag, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { workInGroup } from "../shared/group_loop.ts";
-import { requirePosition } from "../shared/log_position.ts";
+import { parsePosition, requirePosition } from "../shared/log_position.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { readingProgress } from "../shared/reading_progress.ts";
 import { consumeLast, consumePartitions } from "./consume_partitions.ts";
@@ -36,6 +36,11 @@ export const consumeFlags = {
     placeholder: "POSITION",
     help: `where to start: "earliest", "latest", an offset, -N for N messages before the ` +
       "end, or a time such as 2026-11-21T08:00Z",
+  },
+  until: {
+    type: "string",
+    placeholder: "TIME",
+    help: "print only messages with a timestamp before this time, such as 2026-11-21T09:00Z",
   },
   last: {
     type: "integer",
@@ -88,6 +93,7 @@ export function consumeTopic(
   refuseConflictingFlags(flags, rawFlags, json);
   const form = outputFormatOf(flags, json);
   const position = requirePosition("start at", flags.from);
+  const untilMs = endTimeOf(flags, position);
   return withClient(flags, async (client) => {
     const reading = { topics: [topic], follow, verb: "consumed" };
     const { progress, onLoss, onWaiting } = readingProgress(client, reading, output);
@@ -115,6 +121,7 @@ export function consumeTopic(
         topic,
         partitions,
         position,
+        untilMs,
         onBehind,
         follow,
         printer,
@@ -158,6 +165,23 @@ function refuseConflictingFlags(
   if (format !== undefined && (json || withMetadata)) {
     throw refuse("--format cannot be used with --json or --with-metadata");
   }
+}
+
+function endTimeOf(
+  { until, group, follow, last }: ConsumeFlags,
+  from: LogPosition,
+): number | undefined {
+  if (until === undefined) return undefined;
+  const refuse = (reason: string) => new TrilogError("usage", `Cannot consume: ${reason}`);
+  if (group !== undefined || follow || last !== undefined) {
+    throw refuse("--until cannot be used with --group, --follow or --last");
+  }
+  const end = parsePosition(until);
+  if (end?.kind !== "time") throw refuse("--until must be a time, such as 2026-11-21T09:00Z");
+  if (from.kind === "time" && end.timeMs <= from.timeMs) {
+    throw refuse("--until must be later than --from");
+  }
+  return end.timeMs;
 }
 
 function outputFormatOf({ format, withMetadata }: ConsumeFlags, json: boolean): MessageFormat {

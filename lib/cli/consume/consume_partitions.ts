@@ -14,6 +14,7 @@ import { type LogPosition, moveWithin } from "../../queue/client/consumer/group_
 import type { PartitionReader } from "../../queue/client/consumer/partition_reader.ts";
 import type { LostRange } from "../../queue/protocol/mod.ts";
 import type { MessagePrinter } from "./message_printer.ts";
+import { TimeWindow } from "./time_window.ts";
 
 /** The client methods that this module uses. Tests supply a fake. */
 export type ReadingClient = Pick<Client, "offset" | "reader" | "partitionRequest">;
@@ -22,6 +23,8 @@ export interface ConsumeOptions {
   readonly topic: string;
   readonly partitions: readonly number[];
   readonly position: LogPosition;
+  /** Only messages with an earlier timestamp are printed. */
+  readonly untilMs?: number | undefined;
   /** What to do if retention deletes messages before they are read. */
   readonly onBehind: "earliest" | "latest" | "fail";
   readonly follow: boolean;
@@ -137,14 +140,17 @@ async function consumePartition(
   position: LogPosition,
   options: ConsumeOptions,
 ): Promise<void> {
-  const { follow, printer } = options;
+  const { follow, printer, untilMs } = options;
   const end = follow ? Infinity : await offsetAt(client, partition, options, "latest");
   const from = await startOffset(client, partition, position, end, options);
   if (position.kind === "earliest" && from > 0) await reportLossesBefore(partition, from, options);
   const minOffset = position.kind === "offset" ? position.offset : 0;
+  const fromMs = position.kind === "time" ? position.timeMs : -Infinity;
+  const timeWindow = untilMs === undefined ? null : new TimeWindow(fromMs, untilMs);
   for await (const records of recordsBetween(client, partition, from, end, options)) {
-    await printer.print(partition, records.filter(({ offset }) => offset >= minOffset));
-    if (printer.isFull) return;
+    const reached = records.filter(({ offset }) => offset >= minOffset);
+    await printer.print(partition, timeWindow?.select(reached) ?? reached);
+    if (printer.isFull || timeWindow?.isOver) return;
   }
 }
 
