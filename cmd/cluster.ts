@@ -277,10 +277,13 @@ const backup = defineCommand({
     "--overwrite is given.\n" +
     "\n" +
     "With -, the backup goes to standard output after the same check, and the result\n" +
-    "to standard error. The temporary file is then in TMPDIR, or else in /var/tmp.",
+    "to standard error. The temporary file is then in TMPDIR, or else in /var/tmp.\n" +
+    "--direct needs no such file. If it fails, its output is a truncated backup that no\n" +
+    "restore accepts, so check the exit status before you keep it.",
   examples: [
     "trilog cluster backup topics.backup",
     "trilog cluster backup everything.backup --with-data",
+    "trilog cluster backup jobs.backup --with-data --without-messages logs",
     "trilog cluster backup - --with-data | gzip > everything.backup.gz",
   ],
   positionals: fileArgument("output"),
@@ -295,6 +298,11 @@ const backup = defineCommand({
       type: "boolean",
       help: "like --with-data, for the backups that `trilog cluster backups` keeps track of",
     },
+    withoutMessages: {
+      type: "names",
+      help: "save these topics as empty, with their settings; no work group may read them",
+    },
+    direct: { type: "boolean", help: "with -, write while reading, without a temporary file" },
     overwrite: { type: "boolean", help: "replace the file if it exists" },
     maxLevel: {
       type: "integer",
@@ -374,6 +382,10 @@ const restore = defineCommand({
       type: "boolean",
       help:
         "make a copy that refuses routine backups, and that no running client takes for its cluster",
+    },
+    keepAges: {
+      type: "boolean",
+      help: "let retention continue from the ages that messages had in the backup, except for jobs",
     },
     withoutKeys: {
       type: "boolean",

@@ -243,6 +243,11 @@ export const QUIESCENT_COORDINATORS_LEVEL = EIGHTH_LEVEL;
 /** A group that stays quiescent during writes also stays so during linearizable reads. */
 export const QUIESCENT_READS_LEVEL = EIGHTH_LEVEL;
 
+/** A backup can omit the messages of a topic. */
+export const OMITTED_MESSAGES_LEVEL = EIGHTH_LEVEL;
+/** A backup saves the ages of messages, from which retention can continue after a restore. */
+export const RESTORED_AGES_LEVEL = EIGHTH_LEVEL;
+
 /** An operator can name the rack whose brokers lead the partitions. */
 export const LEADER_RACK_LEVEL = EIGHTH_LEVEL;
 

@@ -47,7 +47,7 @@ export interface TopicShape {
 }
 
 export interface BackupSettings
-  extends Partial<Pick<BackupOptions, "withData" | "maxLevel" | "isRoutine">> {
+  extends Partial<Pick<BackupOptions, "withData" | "maxLevel" | "isRoutine" | "withoutMessages">> {
   readonly limits?: Partial<BackupLimits>;
   /** Called after each batch that is copied. */
   readonly onBatch?: (program: Program) => void;
@@ -212,7 +212,11 @@ export class World {
     program = this.newProgram(protocol.RESTORE_CLIENT_NAME),
   ): Promise<string[]> {
     const { client } = program;
-    const whole = { ...readSummary(file), isRehearsal: scope.isRehearsal };
+    const whole = {
+      ...readSummary(file),
+      isRehearsal: scope.isRehearsal,
+      keepsAges: scope.keepsAges,
+    };
     const summary = scope.only
       ? await this.settle(selectForCluster(client, whole, scope.only))
       : whole;

@@ -11,7 +11,9 @@ import {
   INSPECT_PERMISSION_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  levelTooLowError,
   OFFSET_RANGES_LEVEL,
+  OMITTED_MESSAGES_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   SCHEDULES_LEVEL,
   STORE_LEVEL,
@@ -48,6 +50,7 @@ import {
 } from "./backup_source.ts";
 import { writeStore } from "./backup_store.ts";
 import { STREAM_ARGUMENT, StreamWriter } from "./backup_stream.ts";
+import { DirectStream } from "./direct_stream.ts";
 import { clusterLevel, managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { type CheckedBackup, checkRestorable, pagesOf } from "./restore_plan.ts";
@@ -59,10 +62,14 @@ const VIEW_ATTEMPTS = 5;
 type BackupFlags = QueueFlags & {
   readonly overwrite: boolean;
   readonly routine: boolean;
+  readonly direct: boolean;
+  readonly withoutMessages: readonly string[] | undefined;
   readonly withData: boolean;
   readonly maxLevel: number | undefined;
   readonly maxDelay: number | undefined;
 };
+
+type Destination = BackupOutput | DirectStream;
 
 type Header = Pick<
   Extract<Part, { kind: "cluster" }>,
@@ -79,6 +86,8 @@ export interface BackupOptions extends Pick<BackupContext, "progress" | "warn"> 
    */
   readonly maxLevel?: number | undefined;
   readonly limits?: BackupLimits;
+  /** The topics that a backup with data saves as empty. */
+  readonly withoutMessages?: readonly string[] | undefined;
 }
 
 export interface BackupCounts {
@@ -92,17 +101,19 @@ export interface BackupCounts {
 export function backUpTo(
   { flags, args: { file }, signal, ...output }: Invocation<BackupFlags, RequiredArgs<"file">>,
 ): Promise<number> {
+  refuseConflictingFlags(flags, file);
   return withClient(flags, async (client) => {
-    const { routine: isRoutine, maxLevel } = flags;
+    const { routine: isRoutine, maxLevel, withoutMessages } = flags;
     const withData = flags.withData || isRoutine;
     const { terminal, json } = output;
     const isStream = file === STREAM_ARGUMENT;
-    const writer = isStream ? new StreamWriter(terminal) : new BackupWriter(file, flags.overwrite);
+    const Stream = flags.direct ? DirectStream : StreamWriter;
+    const writer = isStream ? new Stream(terminal) : new BackupWriter(file, flags.overwrite);
     const silent = json || !withData;
     const progress = new Progress({ terminal, clock: systemClock, verb: "backed up", silent });
     const warn = (text: string) => progress.printLine(warningLine(text, json));
     const limits = { ...BACKUP_LIMITS, maxDelayMs: flags.maxDelay ?? null };
-    const options = { withData, isRoutine, maxLevel, limits, progress, warn };
+    const options = { withData, isRoutine, maxLevel, withoutMessages, limits, progress, warn };
     const counts = await progress
       .during(() => unlessAborted(backUp(client, writer, options), signal))
       .finally(() => writer.abandon());
@@ -114,6 +125,20 @@ export function backUpTo(
     else await printResult(output, result, text);
     return exitStatus.done;
   });
+}
+
+function refuseConflictingFlags(flags: BackupFlags, file: string): void {
+  const refusal = (reason: string) => new TrilogError("usage", `Cannot back up: ${reason}`);
+  if (flags.direct && file !== STREAM_ARGUMENT) {
+    throw refusal("--direct writes only to standard output. Give - as the file");
+  }
+  if (flags.withoutMessages === undefined) return;
+  if (!flags.withData && !flags.routine) {
+    throw refusal("--without-messages needs --with-data or --routine");
+  }
+  if ((flags.maxLevel ?? Infinity) < OMITTED_MESSAGES_LEVEL) {
+    throw refusal(`--without-messages needs a --max-level of at least ${OMITTED_MESSAGES_LEVEL}`);
+  }
 }
 
 export function countsText({ topics, messages, keys }: BackupCounts): string {
@@ -137,7 +162,7 @@ export function warningLine(text: string, json: boolean): string {
  */
 export async function backUp(
   client: Client,
-  writer: BackupOutput,
+  writer: Destination,
   { withData, maxLevel = Infinity, limits = BACKUP_LIMITS, warn, ...options }: BackupOptions,
 ): Promise<BackupCounts> {
   let messages = 0;
@@ -145,9 +170,22 @@ export async function backUp(
     messages += count;
     options.progress.add(count, bytes);
   };
-  const context = { client, writer: upToLevel(writer, maxLevel), limits, warn, progress: { add } };
+  const isDirect = writer instanceof DirectStream;
+  const context = {
+    client,
+    writer: upToLevel(writer, maxLevel),
+    drain: isDirect ? () => writer.drain() : null,
+    withoutMessages: new Set(options.withoutMessages),
+    limits,
+    warn,
+    progress: { add },
+  };
   const level = await clusterLevel(client.managers);
   const formatLevel = Math.min(level, maxLevel);
+  if (context.withoutMessages.size > 0 && level < OMITTED_MESSAGES_LEVEL) {
+    throw levelTooLowError("take a backup with --without-messages", OMITTED_MESSAGES_LEVEL, level);
+  }
+  if (isDirect) writer.begin(level, formatLevel);
   if (options.isRoutine) await beginRoutineBackup(client, level);
   const routineEveryMs = withData ? await intervalToSave(context, level, formatLevel) : null;
   const { offsetRange } = formatLevel < OFFSET_RANGES_LEVEL
@@ -177,7 +215,9 @@ export async function backUp(
     await consistentBackup?.close();
   }
   writer.add({ kind: "end", topics, messages });
-  const { warnings, store } = checkRestorable(writer.completeTemporaryFile());
+  const { warnings, store } = isDirect
+    ? writer.check()
+    : checkRestorable(writer.completeTemporaryFile());
   for (const warning of warnings) warn(warning);
   // `checkRestorable` is synchronous, so a signal that arrived while it ran has not been handled
   // yet. Yielding lets that signal cancel the backup before the file is renamed.
@@ -187,7 +227,7 @@ export async function backUp(
 }
 
 /** Returns a writer that throws for a part that a cluster at `maxLevel` could not restore. */
-function upToLevel(writer: BackupOutput, maxLevel: number): BackupContext["writer"] {
+function upToLevel(writer: Destination, maxLevel: number): BackupContext["writer"] {
   const add = (part: Part) => {
     const needed = levelFor(part);
     if (needed <= maxLevel) return writer.add(part);
@@ -209,7 +249,7 @@ function upToLevel(writer: BackupOutput, maxLevel: number): BackupContext["write
  */
 async function cutAndWriteStore(
   context: BackupContext,
-  writer: BackupOutput,
+  writer: Destination,
   consistentBackup: ConsistentBackup,
   formatLevel: number,
   header: Header,
@@ -305,6 +345,7 @@ async function writeSource(
     const topicOptions = options.get(name) ?? null;
     writer.add({ kind: "topic", topic: name, partitions, ...settings, options: topicOptions });
     await source.copyTopic(topic, compactionOf(topicOptions ?? []) !== null);
+    if (context.withoutMessages.has(name)) writer.add({ kind: "omitted", topic: name });
     // Without a routine, the file stays readable for earlier releases.
     if (routineEveryMs === null) continue;
     const raftGroupIds = topic.partitions.map(({ raftGroupId }) => raftGroupId);

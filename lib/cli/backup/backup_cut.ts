@@ -17,7 +17,7 @@ import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { sleep, type Timer } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
-import { JOB_STEPS_LEVEL, RESTORED_IDS_LEVEL } from "../../base/levels.ts";
+import { JOB_STEPS_LEVEL, RESTORED_AGES_LEVEL, RESTORED_IDS_LEVEL } from "../../base/levels.ts";
 import { every } from "../../base/async/periodic.ts";
 import { clearTransactional, emptyBatch, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
@@ -43,6 +43,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { clipBatch } from "./backup_batches.ts";
 import { readWorkGroups } from "./backup_jobs.ts";
+import { checkOmissions, jobTopicsOf } from "./backup_omissions.ts";
 import {
   type BackupContext,
   type BackupSource,
@@ -126,22 +127,27 @@ export class ConsistentBackup {
       const reason = "the feature level has risen during the backup. Run the backup again";
       throw new TrilogError("unavailable", `Cannot back up group ${groupsWithSteps[0]}: ${reason}`);
     }
-    const cut = await this.takeCut(groupsWithSteps);
+    const cut = this.arranged(await this.takeCut(groupsWithSteps));
     const { metadata, committedOffsets, store, partitions } = cut;
     const steps = await cut.views?.read(metadata.topics, partitions);
     if (steps === null) return null;
     // A group that has gained steps since it was read is in a view too, which replaces it.
     const groups = new Map([...plainGroups, ...steps?.groups ?? []].map((one) => [one.group, one]));
-    const firstFetches = this.firstFetchesOf(cut);
-    return {
-      metadata,
-      committedOffsets,
-      store,
+    const jobs = {
       stepPages: steps?.pages,
       workGroupStates: [...groups.values()].map(({ sharePartitions, ...workGroup }) => ({
         ...workGroup,
         sharePartitions: sharePartitions.filter(({ partitionId }) => partitions.has(partitionId)),
       })),
+    };
+    const jobTopics = jobTopicsOf(jobs);
+    checkOmissions(this.context, metadata, jobTopics);
+    const firstFetches = this.firstFetchesOf(cut, jobTopics);
+    return {
+      metadata,
+      committedOffsets,
+      store,
+      ...jobs,
       copyTopic: (topic) => this.copyTopic(topic, partitions, firstFetches),
     };
   }
@@ -150,6 +156,27 @@ export class ConsistentBackup {
   async close(): Promise<void> {
     this.renewalTimer.cancel();
     await Promise.all([this.renewAll(0), this.releases.drain()]);
+  }
+
+  /** Empties the omitted topics, and puts the topics in the order in which they are copied. */
+  private arranged(cut: Cut): Cut {
+    const { withoutMessages, drain } = this.context;
+    const { topics } = cut.metadata;
+    const [partitions, ends] = [new Map(cut.partitions), new Map<string, number>()];
+    for (
+      const one of topics.filter(({ name }) => withoutMessages.has(name)).flatMap(topicPartitionsOf)
+    ) {
+      const whole = partitions.get(one.raftGroupId)!;
+      partitions.set(one.raftGroupId, { ...whole, startOffset: whole.endOffset, hasIds: false });
+      ends.set(partitionLabel(one), whole.endOffset);
+    }
+    const committedOffsets = cut.committedOffsets
+      .map((one) => ({ ...one, offset: ends.get(partitionLabel(one)) ?? one.offset }));
+    // A slow reader delays the cleanup of every pinned topic that it has not reached.
+    const rank = (topic: TopicMetadata) =>
+      topic.partitions.some(({ raftGroupId }) => this.pinned.has(raftGroupId)) ? 0 : 1;
+    const ordered = drain === null ? topics : topics.toSorted((a, b) => rank(a) - rank(b));
+    return { ...cut, metadata: { ...cut.metadata, topics: ordered }, partitions, committedOffsets };
   }
 
   private async takeCut(groupsWithSteps: readonly string[]): Promise<Cut> {
@@ -292,17 +319,25 @@ export class ConsistentBackup {
     return cuts;
   }
 
-  private firstFetchesOf({ metadata, partitions }: Cut): ReadAhead<Fetched> {
+  private firstFetchesOf(
+    { metadata, partitions }: Cut,
+    jobTopics: ReadonlyMap<string, string>,
+  ): ReadAhead<Fetched> {
+    const aging = new Set(
+      metadata.topics.filter(({ settings }) => settings.retentionMs > 0).map(({ name }) => name),
+    ).difference(jobTopics);
     const requests = metadata.topics.flatMap(topicPartitionsOf).flatMap((topicPartition) => {
       const { startOffset, endOffset } = partitions.get(topicPartition.raftGroupId)!;
-      const start = () => this.fetch(topicPartition, startOffset);
+      const savesAges = this.formatLevel >= RESTORED_AGES_LEVEL && aging.has(topicPartition.topic);
+      const start = () => this.fetch(topicPartition, startOffset, savesAges ? endOffset : 0);
       return startOffset < endOffset ? [[topicPartition.raftGroupId, start] as const] : [];
     });
     return new ReadAhead(requests, PARTITIONS_READ_AHEAD);
   }
 
-  private fetch(topicPartition: PartitionRef, offset: number): Promise<Fetched> {
-    const request = { backupId: this.backupId, offset, maxBytes: this.context.limits.fetchBytes };
+  private fetch(topicPartition: PartitionRef, offset: number, agesTo = 0): Promise<Fetched> {
+    const maxBytes = this.context.limits.fetchBytes;
+    const request = { backupId: this.backupId, offset, maxBytes, agesTo };
     return this.callPartition(topicPartition, backupFetchMethod, request, REQUEST_MS);
   }
 
@@ -331,16 +366,19 @@ export class ConsistentBackup {
     cut: PartitionCut,
     firstFetches: ReadAhead<Fetched>,
   ): Promise<void> {
-    const { writer, progress, warn } = this.context;
+    const { writer, drain, progress, warn } = this.context;
     const { topic, partition } = topicPartition;
     const { endOffset } = cut;
     let { startOffset } = cut;
+    let ages: Fetched["ages"] = null;
     // The ids are read first, because an id that is freed after the cut is missing from then on.
     const idPages = cut.hasIds ? await this.readIds(topicPartition, endOffset) : [];
     for (let [offset, isFirst] = [startOffset, true]; offset < endOffset; isFirst = false) {
+      if (drain !== null) await drain();
       const fetched = isFirst
         ? await firstFetches.take(topicPartition.raftGroupId)
         : await this.fetch(topicPartition, offset);
+      ages ??= fetched.ages;
       if (fetched.startOffset > offset) {
         startOffset = offset = Math.min(fetched.startOffset, endOffset);
       }
@@ -363,6 +401,7 @@ export class ConsistentBackup {
     }
     writer.add({ kind: "partition", topic, partition, startOffset, endOffset });
     for (const ids of idPages) writer.add({ kind: "ids", topic, partition, ids });
+    if (ages !== null) writer.add({ kind: "ages", topic, partition, ages });
   }
 
   /** The id of a job beyond the cut would keep that lost job from being added again. */

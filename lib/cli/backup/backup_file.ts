@@ -15,7 +15,8 @@
  * - One `store` part if the cluster has a key-value store, and its keys in `keys` parts (data).
  * - One `topic` part per topic. Each partition of the topic follows, as `batch` parts that hold the
  *   stored record batches, a `partition` part that holds the offset range, and `ids` parts that hold
- *   its job ids (data).
+ *   its job ids. An `ages` part may follow with the ages of its messages (data).
+ * - An `omitted` part after each topic that is saved without its messages (data).
  * - If the cluster has a backup routine, an `origin` part after each topic (data).
  * - One `position` part per committed offset of a consumer group (data).
  * - One `work_group` part per work group. The group's job states in each partition follow in a
@@ -50,8 +51,10 @@ import {
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
   OFFSET_RANGES_LEVEL,
+  OMITTED_MESSAGES_LEVEL,
   REPAIRABLE_CHILDREN_LEVEL,
   RESTORE_ORIGINS_LEVEL,
+  RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
   SCHEDULES_LEVEL,
   STORE_LEVEL,
@@ -77,6 +80,7 @@ import { attempt } from "../../terminal/system_errors.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import { privateFiles } from "../../base/platform/deno_private_files.ts";
 import { decodeIds, isHeld } from "../../queue/partition/id_table.ts";
+import { ageBounds } from "../../queue/protocol/backups/message_ages.ts";
 
 const MAGIC = utf8("trilogBK");
 const PREAMBLE_BYTES = 12;
@@ -121,6 +125,8 @@ const partCodecs = {
     endOffset: t.whole,
   }),
   ids: t.record({ topic: t.name, partition: t.whole, ids: t.binary }),
+  ages: t.record({ topic: t.name, partition: t.whole, ages: ageBounds }),
+  omitted: t.record({ topic: t.name }),
   origin: t.record({ topic: t.name, raftGroupIds: t.list(t.token) }),
   position: t.record({
     group: t.name,
@@ -150,6 +156,8 @@ export function levelFor(part: Part): number {
   }
   if (part.kind === "cluster" && part.offsetRange > 0) return OFFSET_RANGES_LEVEL;
   if (part.kind === "cluster") return part.routineEveryMs ? BACKUP_ROUTINE_LEVEL : FIRST_LEVEL;
+  if (part.kind === "ages") return RESTORED_AGES_LEVEL;
+  if (part.kind === "omitted") return OMITTED_MESSAGES_LEVEL;
   if (part.kind === "origin") return RESTORE_ORIGINS_LEVEL;
   if (part.kind === "schedule") return SCHEDULES_LEVEL;
   if (part.kind === "store") return STORE_LEVEL;

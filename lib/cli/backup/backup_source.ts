@@ -48,6 +48,10 @@ export interface BackupContext {
   readonly client: Client;
   readonly limits: BackupLimits;
   readonly writer: { add(part: Part): void };
+  /** Passes the added parts to a direct stream's reader, and waits for it. Other outputs have none. */
+  readonly drain: (() => Promise<void>) | null;
+  /** The topics that are saved as empty. */
+  readonly withoutMessages: ReadonlySet<string>;
   readonly progress: { add(messages: number, bytes: number): void };
   readonly warn: (text: string) => void;
 }

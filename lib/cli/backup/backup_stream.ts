@@ -66,18 +66,22 @@ class UnnamedFile {
   };
 }
 
+export function refuseTerminal(terminal: Terminal): void {
+  if (terminal.stdoutIsTerminal) {
+    const advice = "Send it to a program with |, or write ./- for a file of that name";
+    throw new TrilogError(
+      "usage",
+      `Cannot write a backup to a terminal: it is binary. ${advice}`,
+    );
+  }
+}
+
 /** Collects a backup, and writes nothing to standard output before {@link finish}. */
 export class StreamWriter extends PartWriter implements BackupOutput {
   private readonly copy: UnnamedFile;
 
   constructor(private readonly terminal: Terminal) {
-    if (terminal.stdoutIsTerminal) {
-      const advice = "Send it to a program with |, or write ./- for a file of that name";
-      throw new TrilogError(
-        "usage",
-        `Cannot write a backup to a terminal: it is binary. ${advice}`,
-      );
-    }
+    refuseTerminal(terminal);
     const copy = new UnnamedFile("standard output", terminal);
     super(copy.file, copy.withAdvice);
     this.copy = copy;

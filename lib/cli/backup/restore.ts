@@ -33,6 +33,7 @@ import {
   type RestoreScope,
 } from "./restore_summary.ts";
 import { pausedGroupsOf, selectForCluster } from "./restore_only.ts";
+import { retentionWarnings } from "./restore_retention.ts";
 import { selectTopics } from "./restore_selection.ts";
 import { RESTORE_CLIENT_NAME } from "../../queue/protocol/backups/closed_cluster.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
@@ -46,6 +47,7 @@ type RestoreFlags = QueueFlags & {
   readonly abandon: boolean;
   readonly withoutKeys: boolean;
   readonly rehearsal: boolean;
+  readonly keepAges: boolean;
   readonly only: readonly string[] | undefined;
 };
 
@@ -74,7 +76,7 @@ export async function restoreFrom(
     for (const warning of warnings) printError(terminal, warningLine(warning, json));
     return flags.withoutKeys ? { ...checked, store: store && { ...store, keys: 0 } } : checked;
   };
-  const whole = { ...readSummary(stream ?? file), isRehearsal };
+  const whole = { ...readSummary(stream ?? file), isRehearsal, keepsAges: flags.keepAges };
   if (flags.check) {
     await reportCheck(check(only ? selectTopics(whole, only, new Set()) : whole), output);
   } else if (only !== undefined) {
@@ -93,6 +95,7 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
   const progress = new Progress({ terminal, clock: systemClock, verb: "restored", silent: json });
   const level = await clusterLevel(client.managers);
   if (!backup.only) await reportDefaultReplicas(client, output);
+  for (const warning of retentionWarnings(backup)) printError(terminal, warningLine(warning, json));
   const resumable = level < RESUMABLE_RESTORES_LEVEL
     ? null
     : new ResumableRestore(client, backup, progress);

@@ -64,14 +64,15 @@ type Routed<Method> = Omit<RequestOf<Method>, keyof PartitionRequest>;
 
 /**
  * One step of a restore. Steps are grouped by kind, and the kinds run in the order listed here,
- * except that the ids of each partition follow its batches. A `positions` step restores committed
- * offsets, and the `open` step makes the restored topics available to clients.
+ * except that the ids and ages of each partition follow its batches. A `positions` step restores
+ * committed offsets, and the `open` step makes the restored topics available to clients.
  */
 export type Step =
   | { readonly kind: "topic"; readonly request: RequestOf<typeof protocol.createClosedTopicMethod> }
   | { readonly kind: "origin"; readonly request: RequestOf<typeof protocol.recordOriginMethod> }
   | BatchesStep
   | Extract<Part, { kind: "ids" }>
+  | Extract<Part, { kind: "ages" }>
   | { readonly kind: "jobs"; readonly request: Routed<typeof protocol.restoreJobsMethod> }
   | { readonly kind: "failures"; readonly request: Routed<typeof protocol.restoreFailuresMethod> }
   | { readonly kind: "results"; readonly request: Routed<typeof protocol.restoreResultsMethod> }
@@ -110,6 +111,10 @@ export function checkSummary(summary: BackupSummary, sizes = RESTORE_LIMITS): Ch
         "committed offsets either, only settings and users. To save the jobs, run " +
         "`trilog cluster backup FILE --with-data`",
     );
+  }
+  for (const { topic } of summary.topics) {
+    if (!summary.topicsWithoutMessages.has(topic)) continue;
+    warnings.add(`topic ${topic} is empty in this backup, because of --without-messages`);
   }
   const partitions = summary.topics.reduce((sum, topic) => sum + topic.partitions, 0);
   if (partitions > limits.defaultPartitions) {
@@ -154,7 +159,7 @@ export function* planRestore(
   const stepPages: Step[] = [];
   for (const part of withJumps(summary, restorableParts(summary, warn), offsetRange)) {
     yield* packer.addPart(part);
-    if (part.kind === "ids") yield part;
+    if (part.kind === "ids" || part.kind === "ages") yield part;
     if (part.kind === "position") committedOffsets.push(part);
     if (part.kind === "schedule") {
       schedules.push({ kind: "schedule", request: { ...part, isRestore: true } });
@@ -254,7 +259,7 @@ export function* restorableParts(
   for (const part of selectedParts(summary)) {
     if (
       !("partition" in part) || part.kind === "partition" || part.kind === "work_failures" ||
-      part.kind === "ids"
+      part.kind === "ids" || part.kind === "ages"
     ) {
       yield part;
       continue;
@@ -395,6 +400,8 @@ function whyRejected(step: Step): string | null {
     }
     case "ids":
       return whyOversized(protocol.restoreIdsMethod, { ...route, ...step });
+    case "ages":
+      return whyOversized(protocol.restoreAgesMethod, { ...route, ...step });
     case "jobs":
       return whyOversized(protocol.restoreJobsMethod, { ...route, ...step.request });
     case "failures":

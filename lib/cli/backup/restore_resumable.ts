@@ -152,7 +152,7 @@ export class ResumableRestore {
     try {
       const pipeline = new Pipeline(CONCURRENT_STEPS);
       for (const step of planRestore(summary, this.sizes, range)) {
-        if (step.kind !== kind && step.kind !== "ids") {
+        if (step.kind !== kind && step.kind !== "ids" && step.kind !== "ages") {
           await pipeline.drain();
           if (OVERWRITING_STEPS.includes(step.kind) && await this.hasEndedElsewhere()) break;
           await this.prepareFor(step);
@@ -294,6 +294,8 @@ export class ResumableRestore {
         return this.sendBatches(step);
       case "ids":
         return this.sendIds(step);
+      case "ages":
+        return this.sendAges(step);
       case "jobs": {
         const { request } = step;
         this.groupSettings.set(request.group, request.settings);
@@ -368,6 +370,18 @@ export class ResumableRestore {
       await send(hasJumped ? { ...request, after: end, batches: [] } : request);
     }
     this.progress.add(step.messages, step.bytes);
+  }
+
+  /** A run without `--keep-ages` takes back the ages that an interrupted run may have sent. */
+  private async sendAges(
+    { topic, partition, ages }: Extract<Step, { kind: "ages" }>,
+  ): Promise<void> {
+    const { client, summary: { keepsAges } } = this;
+    if (!keepsAges && !this.isResumed) return;
+    const [method, request] = [protocol.restoreAgesMethod, { ages: keepsAges ? ages : [] }];
+    await client.partitionRequest(topic, partition, method, request, {
+      deadlineMs: LONG_TIMEOUT_MS,
+    });
   }
 
   private async sendIds({ topic, partition, ids }: Extract<Step, { kind: "ids" }>): Promise<void> {
@@ -494,7 +508,9 @@ function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
 
 /** Returns a step's pipeline key. Steps with the same key must reach the cluster in order. */
 function keyOf(step: Step): string {
-  if (step.kind === "batches" || step.kind === "ids") return partitionLabel(step);
+  if (step.kind === "batches" || step.kind === "ids" || step.kind === "ages") {
+    return partitionLabel(step);
+  }
   if (step.kind === "origin") return step.request.origin.topic;
   if (step.kind === "schedule") return `${step.request.topic} ${step.request.name}`;
   if (step.kind === "steps") return step.request.page.group;

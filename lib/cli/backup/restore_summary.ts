@@ -24,6 +24,7 @@ import {
 } from "./backup_file.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { decodeIdPage } from "../../queue/partition/id_table.ts";
+import { areValidAges } from "../../queue/protocol/backups/message_ages.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;
 
@@ -35,6 +36,8 @@ export interface SavedGroup {
 /** The flags that make a restore differ from that of a whole lost cluster. */
 export interface RestoreScope {
   readonly isRehearsal?: boolean;
+  /** Whether retention continues from the ages in the backup. It is not part of the restore id. */
+  readonly keepsAges?: boolean;
   /** The names of the queues and topics to restore beside those that the cluster has. */
   readonly only?: readonly string[] | undefined;
 }
@@ -60,6 +63,9 @@ export interface BackupSummary extends RestoreScope {
    * group has in one partition.
    */
   readonly maxSpans: number;
+  readonly topicsWithoutMessages: ReadonlySet<string>;
+  /** The partitions whose ages the file has, as `TOPIC/PARTITION`. */
+  readonly partitionsWithAges: ReadonlySet<string>;
 }
 
 /**
@@ -92,22 +98,10 @@ export function restoreIdOfFile(file: BackupFile, scope: RestoreScope = {}): str
 export function readSummary(file: BackupFile): BackupSummary {
   const reader = new SummaryReader(file);
   for (const part of readBackup(file)) reader.addPart(part);
-  const { cluster, store, topics, users, offsets, origins, groups, maxSpans } = reader;
-  if (cluster === null) throwCorrupt(file, "it has no cluster header");
-  return {
-    file,
-    cluster,
-    store,
-    topics: [...topics.values()],
-    users,
-    offsets,
-    origins,
-    groups,
-    maxSpans,
-  };
+  return reader.summary();
 }
 
-class SummaryReader {
+export class SummaryReader {
   cluster: PartOf<"cluster"> | null = null;
   store: PartOf<"store"> | null = null;
   private keys = 0;
@@ -117,6 +111,8 @@ class SummaryReader {
   readonly offsets = new Map<string, { start: number; end: number }>();
   readonly origins: PartOf<"origin">[] = [];
   maxSpans = 0;
+  private readonly topicsWithoutMessages = new Set<string>();
+  private readonly partitionsWithAges = new Set<string>();
   private messages = 0;
   /** The offset after that of the last job id in each partition. */
   private readonly idEnds = new Map<string, number>();
@@ -129,6 +125,25 @@ class SummaryReader {
   private readonly stepPages = new Set<string>();
 
   constructor(private readonly file: BackupFile) {}
+
+  summary(): BackupSummary {
+    const { file, cluster, store, users, offsets, origins, groups, maxSpans } = this;
+    if (cluster === null) throwCorrupt(file, "it has no cluster header");
+    const { topicsWithoutMessages, partitionsWithAges } = this;
+    return {
+      file,
+      cluster,
+      store,
+      topics: [...this.topics.values()],
+      users,
+      offsets,
+      origins,
+      groups,
+      maxSpans,
+      topicsWithoutMessages,
+      partitionsWithAges,
+    };
+  }
 
   addPart(part: Part): void {
     const { file, topics } = this;
@@ -160,6 +175,10 @@ class SummaryReader {
       }
       case "ids":
         return this.addIds(part);
+      case "ages":
+        return this.addAges(part);
+      case "omitted":
+        return void this.topicsWithoutMessages.add(part.topic);
       case "origin":
         if (part.raftGroupIds.length !== topics.get(part.topic)?.partitions) {
           throwCorrupt(file, `its origin of topic ${part.topic} does not match the topic`);
@@ -222,6 +241,14 @@ class SummaryReader {
       if (!(thrown instanceof TrilogError)) throw thrown;
       throwCorrupt(this.file, `the job ids of ${label} are invalid: ${errorReason(thrown)}`);
     }
+  }
+
+  private addAges(part: PartOf<"ages">): void {
+    const label = partitionLabel(part);
+    if (!areValidAges(part.ages, this.offsets.get(label)?.end ?? 0)) {
+      throwCorrupt(this.file, `the ages of the messages in ${label} are invalid`);
+    }
+    this.partitionsWithAges.add(label);
   }
 
   private addJobs(part: PartOf<"work_lane" | "work_page">): void {

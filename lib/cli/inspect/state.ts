@@ -55,6 +55,8 @@ export function* partsOf(
     if (scheduleCount > 0) yield { name: "schedules with ticks", value: String(scheduleCount) };
     const { retriedDuplicateCount: duplicates } = machine;
     if (duplicates > 0) yield { name: "retried duplicates", value: String(duplicates) };
+    const { ages } = machine.backups;
+    if (ages !== null) yield { name: "restored ages", value: String(ages.bounds.length) };
     if (withOffsets) yield* offsetParts(described, "");
   }
 }

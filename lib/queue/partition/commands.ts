@@ -26,6 +26,7 @@ import {
   LATE_COPIES_LEVEL,
   LOST_OFFSETS_LEVEL,
   MEMORY_BOUNDS_LEVEL,
+  RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   SCHEDULES_LEVEL,
@@ -36,6 +37,7 @@ import {
 import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { storedDate, storedLogTime } from "../../base/time/time_kinds.ts";
 import { reworded } from "../protocol/compat/released_refusals.ts";
+import { ageBounds } from "../protocol/backups/message_ages.ts";
 
 /**
  * The fields with which a member of a consumer group "claims" a partition. A claim makes that
@@ -187,6 +189,10 @@ const definitions = {
   }, RESUMABLE_RESTORES_LEVEL),
   /** Adds a page of job ids from a backup, unless a client has written to the partition. */
   restore_ids: defineCommand(42, { ids: t.binary }, RESTORED_IDS_LEVEL),
+  /** Records the ages that the restored messages had in their backup. */
+  restore_ages: defineCommand(43, { ages: ageBounds }, RESTORED_AGES_LEVEL),
+  /** Lets the restored ages count on from the log append time. Only the first one has an effect. */
+  resume_ages: defineCommand(44, {}, RESTORED_AGES_LEVEL),
   /**
    * Pins the partition for `pinMs`, which protects its messages from compaction during a backup.
    * Releases the pin if `pinMs` is 0. See `backup_state.ts`.

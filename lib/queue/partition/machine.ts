@@ -695,6 +695,10 @@ export class PartitionMachine implements StateMachine {
         return this.restoreAt(command, context);
       case "restore_ids":
         return this.ids.load(decodeIdPage(command.ids, 0, this.restoredEnd(), levelOf(context)));
+      case "restore_ages":
+        return this.backups.restoreAges(command.ages, this.restoredEnd());
+      case "resume_ages":
+        return this.backups.resumeAges(context.timeMs);
       case "pin":
         return this.backups.pin(command, context.timeMs);
       case "lose":

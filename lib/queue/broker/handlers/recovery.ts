@@ -12,6 +12,7 @@ import {
   cutPartitionMethod,
   planSalvageMethod,
   renewPinMethod,
+  restoreAgesMethod,
   restoreBatchesMethod,
   restoreIdsMethod,
   restoreMethod,
@@ -29,7 +30,7 @@ import type { HandlerContext } from "./context.ts";
 
 export function serveBackups(context: HandlerContext): void {
   const { router, assignments, coordinatorLink } = context;
-  const backups = new PartitionBackups(coordinatorLink, assignments);
+  const backups = new PartitionBackups(coordinatorLink, assignments, context.clock);
   router.handle(
     cutPartitionMethod,
     "admin",
@@ -51,6 +52,7 @@ export function serveBackups(context: HandlerContext): void {
     (partition, request) => backups.restore(partition, request),
   );
   router.handle(backupIdsMethod, "admin", backups.readIds.bind(backups));
+  router.handle(restoreAgesMethod, "admin", backups.restoreAges.bind(backups));
   router.handle(restoreIdsMethod, "admin", backups.restoreIds.bind(backups));
   router.handle(restoreMethod, "admin", async (partition, request) => {
     partition.requireLeader("restore");

@@ -9,6 +9,7 @@ import { TrilogError } from "../../../base/errors.ts";
 import {
   CONSISTENT_BACKUPS_LEVEL,
   levelOf,
+  RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   WORKFLOWS_LEVEL,
@@ -26,6 +27,7 @@ import {
   type renewPinMethod,
   type RequestOf,
   type ResponseOf,
+  type restoreAgesMethod,
   type restoreBatchesMethod,
   type restoreIdsMethod,
 } from "../../protocol/mod.ts";
@@ -49,6 +51,9 @@ import {
   type RememberedId,
 } from "../../partition/id_table.ts";
 import type { Call } from "../../../consensus/net/rpc.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import { requireValidAges } from "../../partition/backup_state.ts";
+import { measureAges } from "./backup_ages.ts";
 
 /** Validates a batch from a backup. Returns null for a large batch, which is validated later. */
 function validateUnlessLarge(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {
@@ -78,6 +83,7 @@ export class PartitionBackups {
   constructor(
     private readonly coordinators: CoordinatorLink,
     private readonly assignments: LatestAssignments,
+    private readonly clock: Clock,
   ) {}
 
   async cut(
@@ -112,7 +118,7 @@ export class PartitionBackups {
 
   async fetch(
     partition: ServedPartition,
-    { backupId, offset, maxBytes }: RequestOf<typeof backupFetchMethod>,
+    { backupId, offset, maxBytes, agesTo }: RequestOf<typeof backupFetchMethod>,
   ): Promise<ResponseOf<typeof backupFetchMethod>> {
     const { machine, replica, label } = partition;
     partition.requireLeader("back up");
@@ -136,7 +142,11 @@ export class PartitionBackups {
         ? emptyBatch(readBatchHeader(batch).baseOffset, endOffsetOf(batch), 0)
         : batch
     );
-    return { batches, startOffset };
+    // The messages of an until-done topic are jobs, even if no group reads them yet.
+    const ages = agesTo > 0 && !partition.isUntilDone()
+      ? await measureAges(partition, agesTo, this.clock)
+      : null;
+    return { batches, startOffset, ages };
   }
 
   async restore(
@@ -211,6 +221,18 @@ export class PartitionBackups {
       await proposeBoundsCommand(partition, { kind: "restore_ids", ids: encodeIds(missing) });
     }
     return { omitted: machine.ids.missingAmong(missing, replica.logTimeMs()).length };
+  }
+
+  async restoreAges(
+    partition: ServedPartition,
+    { ages }: RequestOf<typeof restoreAgesMethod>,
+  ): Promise<ResponseOf<typeof restoreAgesMethod>> {
+    requireRestoring(partition);
+    await requireLevel(partition, RESTORED_AGES_LEVEL, this.coordinators, "use");
+    await partition.replica.readBarrier();
+    requireValidAges(ages, partition.machine.restoredEnd());
+    await proposeBoundsCommand(partition, { kind: "restore_ages", ages });
+    return {};
   }
 
   private async proposeAll(

@@ -42,6 +42,7 @@ import { Compaction, type CompactionOptions } from "./compaction.ts";
 import { DAY_MS, tombstoneLagMs } from "./compaction_schedule.ts";
 import { needsEarlyRoll } from "../space/group_space.ts";
 import { OverdueMessages } from "./overdue_messages.ts";
+import { expiredRestoredOffset } from "./restored_ages.ts";
 import { segmentsOf } from "./round_boundaries.ts";
 import { proposeBoundsCommand, type ServedPartition } from "../served_partition.ts";
 import { batchStartOf } from "../fetch/stored_batches.ts";
@@ -104,7 +105,10 @@ export class Retention {
     const limits = isConfirmed || partition.space.isFull()
       ? settings
       : { ...settings, retentionMs: 0 };
-    if (machine.compactedBatches.isEmpty) this.trim(partition, limits, nowMs);
+    const hasExpired = expiredRestoredOffset(partition, limits, nowMs, clock.wallMs()) > 0;
+    if (machine.backups.ages?.resumedAtMs === null && nowMs !== null) {
+      this.propose(partition, { kind: "resume_ages" });
+    } else if (machine.compactedBatches.isEmpty && !hasExpired) this.trim(partition, limits, nowMs);
     else this.trimCompacted(partition, limits, nowMs);
     // The roll comes second, because it may fail for as long as nothing is deleted.
     if (this.proposals.isBusy(partition)) return;
@@ -145,7 +149,7 @@ export class Retention {
     }
   }
 
-  /** Applies retention to a partition whose first messages are in compacted batches. */
+  /** Applies retention to a partition whose first messages are compacted, or restored with ages. */
   private trimCompacted(
     partition: ServedPartition,
     settings: TopicSettings,
@@ -163,18 +167,22 @@ export class Retention {
     }
   }
 
-  /** Returns the offset before which the compacted batches exceed the limits, or 0. */
+  /** Returns the offset before which compacted or restored batches exceed the limits, or 0. */
   private compactedOffset(
-    { machine, replica }: ServedPartition,
+    partition: ServedPartition,
     settings: TopicSettings,
     nowMs: number | null,
   ): number {
+    const { machine, replica } = partition;
     const laterBytes = machine.sizeBefore(Infinity);
     const wallMs = this.options.clock.wallMs();
     const batches = Array.from(machine.compactedBatches, ({ to, sizeBytes, newestMs }) => (
       { to, sizeBytes, newestMs: replica.time.settledSteps.corrected(newestMs) }
     ));
-    return compactedRetentionOffset(batches, laterBytes, settings, nowMs, wallMs);
+    return Math.max(
+      compactedRetentionOffset(batches, laterBytes, settings, nowMs, wallMs),
+      expiredRestoredOffset(partition, settings, nowMs, wallMs),
+    );
   }
 
   private propose(partition: ServedPartition, command: PartitionCommand): void {
@@ -191,7 +199,7 @@ export class Retention {
     const offset = this.compactedOffset(partition, settings, nowMs);
     const plan = retentionPlan(segmentsOf(partition), settings, nowMs, this.options.clock.wallMs());
     const keepsCompacted = offset < machine.compactedBatches.end;
-    const uncompactedIndex = machine.locate(machine.offsetFrom(0))?.index ??
+    const uncompactedIndex = machine.locate(Math.max(offset, machine.offsetFrom(0)))?.index ??
       replica.appliedIndex + 1;
     const index = [...machine.compactedBatches].filter(({ to }) => to > offset).reduce(
       (lowest, batch) => Math.min(lowest, batch.index),

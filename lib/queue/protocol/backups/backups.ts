@@ -15,6 +15,7 @@ import {
   CONSISTENT_BACKUPS_LEVEL,
   JOB_STEPS_LEVEL,
   OFFSET_RANGES_LEVEL,
+  RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
 } from "../../../base/levels.ts";
@@ -37,6 +38,7 @@ import {
   harmlessBecause,
   unprotected,
 } from "../../../base/requests/effects.ts";
+import { ageBounds } from "./message_ages.ts";
 
 const BACKUP = { since: CONSISTENT_BACKUPS_LEVEL, act: "take a consistent backup" } as const;
 const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore" } as const;
@@ -215,11 +217,19 @@ export const renewPinMethod = withConclusive(
  */
 export const backupFetchMethod = readMethod(
   "broker.backup_fetch",
-  { ...partitionFields, backupId: t.token, offset: t.whole, maxBytes: t.whole },
+  {
+    ...partitionFields,
+    backupId: t.token,
+    offset: t.whole,
+    maxBytes: t.whole,
+    /** The response also has the ages of the messages before this offset, unless it is 0. */
+    agesTo: t.since(RESTORED_AGES_LEVEL, t.whole, 0),
+  },
   {
     /** The batches, which begin at `startOffset` if retention has deleted the requested offset. */
     batches: t.list(t.binary),
     startOffset: t.whole,
+    ages: t.since(RESTORED_AGES_LEVEL, t.nullable(ageBounds), null),
   },
   BACKUP,
 );
@@ -272,6 +282,15 @@ export const restoreIdsMethod = method(
     omitted: t.whole,
   },
   { since: RESTORED_IDS_LEVEL, act: "restore job ids" },
+);
+
+/** Replaces the ages of the messages in a partition of a closed topic, after its batches. */
+export const restoreAgesMethod = method(
+  "broker.restore_ages",
+  fencedBy("the opening of its topic"),
+  { ...partitionFields, ages: ageBounds },
+  {},
+  { since: RESTORED_AGES_LEVEL, act: "restore the ages of messages" },
 );
 
 /** Creates a topic that is closed to clients, retention and compaction. It is idempotent. */

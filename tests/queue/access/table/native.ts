@@ -544,7 +544,7 @@ const backupRows: readonly Row[] = [
   row(CLUSTER, protocol.readStepsViewMethod, { cutId: "c", index: 0, limit: 1 }),
   row(ADMIN, protocol.cutPartitionMethod, { ...backup, pinMs: 1 }),
   row(ADMIN, protocol.renewPinMethod, { ...backup, pinMs: 1 }),
-  row(ADMIN, protocol.backupFetchMethod, { ...backup, offset: 0, maxBytes: 1 }),
+  row(ADMIN, protocol.backupFetchMethod, { ...backup, offset: 0, maxBytes: 1, agesTo: 0 }),
   row(CONSUME, protocol.saveJobsMethod, async (user) => {
     return { ...await workGroup(user), from: 0, limit: 1 };
   }, { note: OWN_TOPICS }),
@@ -564,6 +564,7 @@ const backupRows: readonly Row[] = [
   }, { note: "also for the other topics of the restore" }),
   row(ADMIN, protocol.restoreBatchesMethod, { after: 0, batches: [], endOffset: 0 }),
   row(ADMIN, protocol.backupIdsMethod, { from: 0, to: 1, limit: 1 }),
+  row(ADMIN, protocol.restoreAgesMethod, { ages: [] }),
   row(ADMIN, protocol.restoreIdsMethod, { ids: new Uint8Array() }),
   row(ADMIN, protocol.restoreJobsMethod, {
     group: "restored",

@@ -33,12 +33,15 @@ async function backUpAndRestore(world: World, stage: Stage): Promise<void> {
   await world.settle(report(stage, name, "done", { result: 1 }));
   await world.settle(report(stage, name, "wait", { name: "a", signals: ["go"] }));
   await world.settle(stage.send("PUT /kv/{key}", name, { value: "older" }));
+  await world.createTopic("aged", { retentionMs: 86_400_000 });
+  await world.produce("aged", "m");
   const file = await world.backUp();
+  await world.settle(stage.send(protocol.deleteTopicMethod, "aged"));
   for (const route of ["DELETE /groups/{group}", "DELETE /kv/{key}"]) {
     await world.settle(stage.send(route, name));
   }
   await world.settle(stage.send(protocol.deleteTopicMethod, name));
-  await world.restore(file);
+  await world.restore(file, { keepsAges: true });
   await world.settle(
     stage.send("POST /groups/{group}/jobs/cancel", name, { id: "b", free_id: true }),
   );

@@ -1,0 +1,110 @@
+/**
+ * This module writes a backup to standard output without a temporary file. Batches are checked as
+ * they pass. All other parts also stay in memory, as an *outline* that the restore planner checks
+ * before the `end` part is written. A stream that fails is therefore a truncated backup.
+ */
+
+import { assert } from "../../base/assert.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { CONSISTENT_BACKUPS_LEVEL, HIGHEST_LEVEL, levelTooLowError } from "../../base/levels.ts";
+import { OutputClosed, type Terminal } from "../../terminal/terminal.ts";
+import { encodePart, encodePreamble, levelFor, type OpenBackup, type Part } from "./backup_file.ts";
+import { refuseTerminal } from "./backup_stream.ts";
+import { type CheckedBackup, checkSummary } from "./restore_plan.ts";
+import { SummaryReader } from "./restore_summary.ts";
+
+export class DirectStream {
+  private level = 0;
+  /** The parts that can still be taken back. */
+  private readonly held: Part[] = [];
+  private readonly unwritten: Uint8Array[] = [];
+  private readonly outline: Uint8Array[] = [];
+  private readonly reader = new SummaryReader({
+    open: () => readerOfChunks(this.outline),
+    toString: () => "standard output",
+  });
+  private acceptedParts = 0;
+  private isAbandoned = false;
+
+  constructor(private readonly terminal: Terminal) {
+    refuseTerminal(terminal);
+  }
+
+  /** Declares the format version, which cannot wait for the parts that would decide it. */
+  begin(clusterLevel: number, formatLevel: number): void {
+    if (clusterLevel < CONSISTENT_BACKUPS_LEVEL) {
+      throw levelTooLowError("take a backup with --direct", CONSISTENT_BACKUPS_LEVEL, clusterLevel);
+    }
+    this.level = Math.min(formatLevel, HIGHEST_LEVEL);
+    this.unwritten.push(encodePreamble(this.level));
+    this.outline.push(encodePreamble(this.level));
+  }
+
+  add(part: Part): void {
+    if (levelFor(part) > this.level) {
+      const reason = "the feature level has risen during the backup. Run the backup again";
+      throw new TrilogError("unavailable", `Cannot back up the cluster: ${reason}`);
+    }
+    this.held.push(part);
+  }
+
+  get position(): number {
+    return this.acceptedParts + this.held.length;
+  }
+
+  truncate(position: number): void {
+    assert(position >= this.acceptedParts, "a written part is never taken back");
+    this.held.length = position - this.acceptedParts;
+  }
+
+  /** Checks and writes the parts so far, and waits until the reader has room for more. */
+  async drain(): Promise<void> {
+    this.acceptHeld();
+    for (const chunk of this.unwritten.splice(0)) {
+      if (this.isAbandoned) throw new OutputClosed();
+      const wait = this.terminal.write(chunk);
+      if (wait) await wait;
+    }
+  }
+
+  /** Throws if a restore would fail. Call it between adding the `end` part and {@link finish}. */
+  check(): Pick<CheckedBackup, "warnings" | "store"> {
+    this.acceptHeld();
+    return checkSummary(this.reader.summary());
+  }
+
+  async finish(): Promise<void> {
+    await this.drain();
+    await this.terminal.flush();
+  }
+
+  abandon(): void {
+    this.isAbandoned = true;
+  }
+
+  private acceptHeld(): void {
+    for (const part of this.held.splice(0)) {
+      this.reader.addPart(part);
+      const chunks = encodePart(part);
+      this.unwritten.push(...chunks);
+      if (part.kind !== "batch") this.outline.push(...chunks);
+      this.acceptedParts += 1;
+    }
+  }
+}
+
+function readerOfChunks(chunks: readonly Uint8Array[]): OpenBackup {
+  let [at, offset] = [0, 0];
+  const readSync = (into: Uint8Array) => {
+    let count = 0;
+    while (at < chunks.length && count < into.length) {
+      const piece = chunks[at].subarray(offset, offset + into.length - count);
+      into.set(piece, count);
+      count += piece.length;
+      offset += piece.length;
+      if (offset === chunks[at].length) [at, offset] = [at + 1, 0];
+    }
+    return count || null;
+  };
+  return { readSync, [Symbol.dispose]() {} };
+}
