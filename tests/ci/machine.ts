@@ -38,6 +38,7 @@ const VERSION_COMMANDS = [
   "nginx -v",
   "openssl version",
   "restic version",
+  "rsyslogd -v",
   "uname -srm",
   "cat /etc/os-release",
   "dpkg-query -W dash posh python3-kafka python3-confluent-kafka",

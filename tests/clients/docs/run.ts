@@ -55,6 +55,7 @@ const OPTIONAL_PROGRAMS = {
   promtool: ["--version"],
   // A version before 0.17 refuses this flag.
   restic: ["backup", "--stdin-from-command", "--help"],
+  rsyslogd: ["-v"],
 };
 const PYTHON_MODULES = ["confluent_kafka", "kafka", "boto3"];
 
