@@ -244,8 +244,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "age-retention-drops-too-much",
     file: "lib/queue/partition/retention_plan.ts",
-    find: "timestampMs < currentMs - retentionMs;",
-    put: "timestampMs < currentMs;",
+    find: "wallMs) > retentionMs",
+    put: "wallMs) > 0",
     breaks: "Retention by age drops messages that have not expired.",
     killers: [RETENTION],
   },

@@ -80,7 +80,7 @@ import { attempt } from "../../terminal/system_errors.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import { privateFiles } from "../../base/platform/deno_private_files.ts";
 import { decodeIds, isHeld } from "../../queue/partition/id_table.ts";
-import { ageBounds } from "../../queue/protocol/backups/message_ages.ts";
+import { ageBounds } from "../../base/time/message_ages.ts";
 
 const MAGIC = utf8("trilogBK");
 const PREAMBLE_BYTES = 12;

@@ -24,7 +24,7 @@ import {
 } from "./backup_file.ts";
 import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
 import { decodeIdPage } from "../../queue/partition/id_table.ts";
-import { areValidAges } from "../../queue/protocol/backups/message_ages.ts";
+import { areValidAges } from "../../base/time/message_ages.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;
 

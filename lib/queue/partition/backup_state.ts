@@ -15,7 +15,7 @@ import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { CommandOf } from "./commands.ts";
 import { RESTORED_AGES_LEVEL } from "../../base/levels.ts";
 import { storedLogTime } from "../../base/time/time_kinds.ts";
-import { type AgeBound, ageBounds, areValidAges } from "../protocol/backups/message_ages.ts";
+import { type AgeBound, ageBounds, areValidAges } from "../../base/time/message_ages.ts";
 
 /** The maximum number of backups that can pin one partition at a time. */
 const MAX_PINS = 64;

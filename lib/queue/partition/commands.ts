@@ -37,7 +37,7 @@ import {
 import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { storedDate, storedLogTime } from "../../base/time/time_kinds.ts";
 import { reworded } from "../protocol/compat/released_refusals.ts";
-import { ageBounds } from "../protocol/backups/message_ages.ts";
+import { ageBounds } from "../../base/time/message_ages.ts";
 
 /**
  * The fields with which a member of a consumer group "claims" a partition. A claim makes that

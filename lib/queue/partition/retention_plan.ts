@@ -112,9 +112,13 @@ function reasonToDrop(
   const bySize = retentionBytes > 0 && bytesLeft >= retentionBytes;
   if (bySize) return "size";
   if (retentionMs === 0 || nowMs === null) return null;
+  return ageOf(timestampMs, nowMs, wallMs) > retentionMs ? "age" : null;
+}
+
+/** Returns the age of an entry, which a forward jump of the log append time does not raise. */
+export function ageOf(timestampMs: number, nowMs: number, wallMs: number): number {
   const currentMs = timestampMs > wallMs ? nowMs : Math.min(nowMs, wallMs);
-  const byAge = timestampMs < currentMs - retentionMs;
-  return byAge ? "age" : null;
+  return currentMs - timestampMs;
 }
 
 /** The minimum total size at which segments without any message are deleted. */

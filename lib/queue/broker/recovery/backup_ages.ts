@@ -1,7 +1,8 @@
 /** This module measures the ages of a partition's messages for a backup. No age is ever too high. */
 
 import { type Clock, yieldToEventLoop } from "../../../base/time/clock.ts";
-import { type AgeBound, MAX_AGE_BOUNDS } from "../../protocol/backups/message_ages.ts";
+import { type AgeBound, MAX_AGE_BOUNDS } from "../../../base/time/message_ages.ts";
+import { ageOf } from "../../partition/retention_plan.ts";
 import { restoredTimes, type TimeBound } from "../retention/restored_ages.ts";
 import type { ServedPartition } from "../served_partition.ts";
 
@@ -15,7 +16,7 @@ export async function measureAges(
 ): Promise<AgeBound[] | null> {
   const { replica } = partition;
   if (replica.time.isStartInDoubt) return null;
-  const nowMs = Math.min(replica.logTimeMs(), clock.wallMs());
+  const [nowMs, wallMs] = [replica.logTimeMs(), clock.wallMs()];
   const times = [
     ...restoredTimes(partition),
     ...thinned(compactedTimes(partition)),
@@ -24,7 +25,7 @@ export async function measureAges(
   const candidates = times
     .map(({ to, newestMs }) => ({
       to: Math.min(to, end),
-      ageMs: Math.max(0, Math.floor(nowMs - newestMs)),
+      ageMs: Math.max(0, Math.floor(ageOf(newestMs, nowMs, wallMs))),
     }))
     .sort((left, right) => right.to - left.to || right.ageMs - left.ageMs);
   // A bound says nothing new if another one gives more messages at least the same age.

@@ -38,7 +38,7 @@ import {
   harmlessBecause,
   unprotected,
 } from "../../../base/requests/effects.ts";
-import { ageBounds } from "./message_ages.ts";
+import { ageBounds } from "../../../base/time/message_ages.ts";
 
 const BACKUP = { since: CONSISTENT_BACKUPS_LEVEL, act: "take a consistent backup" } as const;
 const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore" } as const;

@@ -1,6 +1,6 @@
 /** PURE. This module defines how a backup describes the ages of a partition's messages. */
 
-import * as t from "../../../base/encoding/codec.ts";
+import * as t from "../encoding/codec.ts";
 
 export const MAX_AGE_BOUNDS = 64;
 
