@@ -475,6 +475,24 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     ],
   },
 }, {
+  title: "The Raft library",
+  introduction: "These codes come from [`startNode`](../raft/rules.md).",
+  isLocal: true,
+  errors: {
+    apply_failed: [
+      "The machine's `apply` has thrown, or its result is not plain JSON. Nothing was rolled back.",
+      "Read the state before you repeat the command. Return refusals instead of throwing them.",
+    ],
+    machine_failed: [
+      "The machine breaks its interface, or a method other than `apply` has thrown.",
+      "Correct the method that the message names, and start the node again. The log is intact.",
+    ],
+    replay_differs: [
+      "After a restart, the machine gave other results for old commands than it had given before.",
+      "Start the previous release, and let changed rules depend on the version.",
+    ],
+  },
+}, {
   title: "The bank",
   introduction: "These codes come from [the bank](../bank.md), the example application of " +
     "`trilog atm`.",

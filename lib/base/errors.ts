@@ -77,6 +77,10 @@ export const errorCodes = {
   unknown_command: { retryable: false, outcome: "certain" },
   invalid_argument: { retryable: false, outcome: "certain" },
   internal: { retryable: false, outcome: "unknown" },
+  // the Raft library
+  apply_failed: { retryable: false, outcome: "unknown" },
+  machine_failed: { retryable: false, outcome: "certain" },
+  replay_differs: { retryable: false, outcome: "certain" },
   // bank
   insufficient_funds: { retryable: false, outcome: "certain" },
   no_such_account: { retryable: false, outcome: "certain" },

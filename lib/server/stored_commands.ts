@@ -8,10 +8,11 @@ import { readCommand } from "../queue/metadata/machine.ts";
 import { decodeCommand as decodeCoordinatorCommand } from "../queue/coordinator/commands.ts";
 import { batchIn, decodeCommand, isBatch } from "../queue/partition/commands.ts";
 import { kvApp } from "../apps/kv/application.ts";
-import { decodeMembership } from "../consensus/raft/membership.ts";
 import { EntryKind } from "../consensus/raft/types.ts";
 import { describeSessionCommand } from "../consensus/node/sessions.ts";
 import { decodeRestoreEntry, decodeStoreEntry } from "../apps/kv/partition_machine.ts";
+import { describeMembership } from "../consensus/node/membership_text.ts";
+import { APP_GROUP, describeCommand } from "../apps/library/commands.ts";
 
 /** The managers' Raft group id. */
 export const MANAGERS_GROUP = "metadata";
@@ -26,6 +27,7 @@ const MAX_CHARACTERS = 160;
 const commandFormatters: Readonly<Record<string, (command: Uint8Array) => string>> = {
   atm: bankApp.describeCommand,
   kv: kvApp.describeCommand,
+  [APP_GROUP]: describeCommand,
   [MANAGERS_GROUP]: describeMetadataCommand,
 };
 
@@ -50,15 +52,6 @@ export function describeEntry(
   } catch {
     return "not a command of this version";
   }
-}
-
-function describeMembership(data: Uint8Array): string {
-  const { voters, outgoing, learners, nodes } = decodeMembership(data);
-  const namesOf = (ids: readonly string[]) => ids.map((id) => nodes[id]?.name ?? id).join(", ");
-  const parts = [`voters ${namesOf(voters)}`];
-  if (outgoing.length > 0) parts.push(`leaving ${namesOf(outgoing)}`);
-  if (learners.length > 0) parts.push(`learners ${namesOf(learners)}`);
-  return parts.join("; ");
 }
 
 function describeMetadataCommand(bytes: Uint8Array): string {

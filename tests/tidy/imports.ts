@@ -176,6 +176,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "apps/history": ["base"],
   "apps/replicated_app": ["base", "terminal", "consensus"],
+  "apps/library": ["base", "consensus", "apps/replicated_app/request_memory.ts"],
   "apps/bank": ["base", "terminal", "consensus", "apps/replicated_app"],
   "apps/kv": [
     "base",
@@ -206,6 +207,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "verify/check/log_audit.ts",
     "verify/waits",
   ],
+  "verify/machines": ["base", "apps/library", "verify/sim"],
   "verify/chaos": [
     "base",
     "terminal",

@@ -109,6 +109,8 @@ export interface NodeOptions extends Omit<ProcessOptions, "addressesOf" | "onMem
   readonly onCaughtUp?: (caughtUp: CaughtUp) => void;
   /** Called with the reason why the node is not in a cluster yet. See `Bootstrap`. */
   readonly onWaiting?: (reason: string) => void;
+  /** See `Checkpoints.beforeStore`. */
+  readonly beforeCheckpoint?: () => Promise<void>;
   /** Enables logging of every Raft event, and formats the requests in those log lines. */
   readonly events?: RequestFormatter;
 }
@@ -412,6 +414,7 @@ export class Node {
       store.close();
       throw thrown;
     }
+    this.replica.checkpoints.beforeStore = options.beforeCheckpoint;
     if (voters.join() === this.process.directory.replicaId) this.replica.step({ kind: "campaign" });
   }
 

@@ -54,6 +54,7 @@ export const Magic = {
   starts: "trilogST",
   opened: "trilogOP",
   clockJump: "trilogCJ",
+  replayMark: "trilogRM",
   users: "trilogUS",
   journal: "trilogJO",
   creation: "trilogCR",

@@ -213,6 +213,18 @@ export class DivergenceDetector<HostedReplica extends ComparedReplica> {
     this.compare(index);
   }
 
+  /** Asks all members for their checksums at the last applied entry. Throws like {@link onApplied}. */
+  requestChecksums(): void {
+    const index = this.checksumLastApplied();
+    this.sendToAll(index, true);
+    this.compare(index);
+  }
+
+  /** Makes a leader hold its responses, as a new one does, until its state after `index` is confirmed. */
+  holdResponses(index: Index): void {
+    if (this.replica.raft.role === "leader") this.markUnconfirmed(index);
+  }
+
   /** Discards the local checksums after a snapshot has replaced the state. */
   onRestored(): void {
     this.local.clear();

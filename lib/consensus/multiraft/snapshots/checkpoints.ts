@@ -114,6 +114,8 @@ export class Checkpoints {
   keepsOnlyNewest: () => boolean = () => false;
   /** Returns whether checkpoints should be frequent, because only a trim can free disk space. */
   isShortOfSpace: () => boolean = () => false;
+  /** Is called when a state is frozen. Its checkpoint is stored once the promise, which never rejects, has resolved. */
+  beforeStore: (() => Promise<void>) | undefined;
   private lacksCheckpoint = false;
   /** The end and the length of the pause after a checkpoint that could not be written. */
   private pause = { endMs: -Infinity, lengthMs: 0 };
@@ -322,7 +324,8 @@ export class Checkpoints {
     return isDue;
   }
 
-  private get isBusy(): boolean {
+  /** Whether a checkpoint is being written or waits for that. */
+  get isBusy(): boolean {
     return this.task !== null || this.waiting.length > 0;
   }
 
@@ -383,7 +386,7 @@ export class Checkpoints {
     try {
       const task = new SnapshotTask(this.store.beginSnapshot(meta), clock);
       this.task = task;
-      this.write(task, stateOf()).catch((error) => {
+      this.write(task, stateOf(), this.beforeStore?.()).catch((error) => {
         task.cancel();
         if (this.task === task) this.task = null;
         if (this.skipIfHarmless(error, meta)) this.scheduleWaiting();
@@ -394,9 +397,14 @@ export class Checkpoints {
     }
   }
 
-  private async write(task: SnapshotTask, state: Iterable<Uint8Array>): Promise<void> {
+  private async write(
+    task: SnapshotTask,
+    state: Iterable<Uint8Array>,
+    permission: Promise<void> | undefined,
+  ): Promise<void> {
     const { writer } = task;
     if (!await task.writeAll(state, this.options.sliceBytes)) return;
+    if (permission !== undefined && await permission.then(() => this.task !== task)) return;
     const measure = (publish: () => void) => this.options.pacer.run(publish, 0);
     if (!await task.store(measure) || this.closed) return;
     this.task = null;

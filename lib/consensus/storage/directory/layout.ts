@@ -9,6 +9,7 @@
  *     opened                               the formats of the last start (known_versions.ts)
  *     clock-jump                           a jump that is not trusted yet (clock_jump.ts)
  *     time-steps                           the jumps that logs follow late (time_step_file.ts)
+ *     replay-mark                          a library node's confirmed history (replay_mark.ts)
  *     spare                                a broker's space for cleanup (spare_disk.ts)
  *     journal/1, journal/2                 copies of unsynced segment writes (journal_batch.ts)
  *     journal/reserve                      space reserved for write buffers (write_buffers.ts)
@@ -35,6 +36,7 @@ export const STARTS_FILE = "starts";
 export const OPENED_FILE = "opened";
 export const CLOCK_JUMP_FILE = "clock-jump";
 export const TIME_STEPS_FILE = "time-steps";
+export const REPLAY_MARK_FILE = "replay-mark";
 export const GROUPS_DIRECTORY = "groups";
 export const CREATIONS_DIRECTORY = "creations";
 export const JOURNAL_DIRECTORY = "journal";

@@ -1,0 +1,225 @@
+/** This module runs a node with a user's machine, from its start until it has released everything. */
+
+import { deferred } from "../../base/async/deferred.ts";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
+import { every } from "../../base/async/periodic.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { type Clock, sleep, type Timer } from "../../base/time/clock.ts";
+import { Host } from "../../consensus/multiraft/host.ts";
+import type { Replica } from "../../consensus/multiraft/replica.ts";
+import { Node, type NodeOptions } from "../../consensus/node/node.ts";
+import { serveRaftView } from "../../consensus/node/raft_view.ts";
+import { readReplayMark, writeReplayMark } from "../../consensus/storage/directory/replay_mark.ts";
+import { MachineAdapter } from "./adapter.ts";
+import { APP_GROUP, describeEntry } from "./commands.ts";
+import { Confirmation } from "./confirmation.ts";
+import type { Machine } from "./machine.ts";
+import type { LeaderChange } from "./types.ts";
+import { serveKnownVersion } from "./upgrade.ts";
+import { reasonOf } from "./user_machine.ts";
+
+export interface MemberOptions<M extends Machine> {
+  readonly node: Omit<NodeOptions, "group" | "machine" | "onFatal">;
+  readonly machine: () => M;
+  readonly onLeader?: ((change: LeaderChange) => void) | undefined;
+  /** Closes the disk and the sockets. It is called once, also after a failed start. */
+  readonly release: () => Promise<void>;
+}
+
+const CHECK_INTERVAL_MS = 100;
+/** The interval at which a call looks again at what it waits for. */
+const POLL_MS = 10;
+/** How long a stopping node waits for the confirmation that its last checkpoint needs. */
+const STOP_CONFIRMATION_MS = 500;
+/** A raise of the feature level would prevent a rollback, so only `upgrade` makes one. */
+const NEVER_MS = 2 ** 50;
+const MAX_KEPT_THROWS = 1_024;
+
+export class Member<M extends Machine> {
+  readonly clock: Clock;
+  readonly node: Node;
+  adapter!: MachineAdapter<M>;
+  /** What `apply` has recently thrown on this member, by position. */
+  readonly throws = new Map<number, unknown>();
+  private lastThrowPosition = 0;
+  private confirmation: Confirmation | null = null;
+  private readonly ended = deferred<void>();
+  /** The error for calls, once the node has begun to stop. */
+  private refusal: TrilogError | null = null;
+  private failure: TrilogError | null = null;
+  private stopping: Promise<void> | null = null;
+  private timer: Timer | null = null;
+  private reportedLeader: LeaderChange = { leader: null, term: 0 };
+
+  private constructor(private readonly options: MemberOptions<M>) {
+    this.clock = options.node.clock;
+    try {
+      this.node = Node.start({
+        ...options.node,
+        group: APP_GROUP,
+        reach: "peers",
+        levelAfterMs: NEVER_MS,
+        machine: () => this.newAdapter(),
+        newHost: (host) => new Host({ ...host, neverBlocksOnSyncs: true }),
+        beforeCheckpoint: () => this.confirmation!.reached(this.adapter.position),
+        onFatal: (error) => this.fail(error),
+      });
+    } catch (thrown) {
+      this.adapter?.dispose();
+      throw thrown;
+    }
+  }
+
+  static async start<M extends Machine>(options: MemberOptions<M>): Promise<Member<M>> {
+    let member: Member<M>;
+    try {
+      member = new Member(options);
+    } catch (thrown) {
+      await options.release();
+      throw thrown;
+    }
+    member.orFail(() => member.serve());
+    const { replica } = member.node;
+    const commitIndex = replica?.raft.commitIndex ?? 0;
+    // A corrupt entry is repaired from other members, for which a start must not wait.
+    for (let applied = -1; replica !== null && member.failure === null;) {
+      if (replica.appliedIndex >= commitIndex || replica.appliedIndex === applied) break;
+      applied = replica.appliedIndex;
+      await sleep(member.clock, POLL_MS);
+    }
+    if (member.failure !== null) await member.closed;
+    return member;
+  }
+
+  get closed(): Promise<void> {
+    return this.ended.promise;
+  }
+
+  /** A start that sets a corrupt log aside asks for a second state machine. */
+  private newAdapter(): MachineAdapter<M> {
+    this.adapter?.dispose();
+    this.adapter = new MachineAdapter(this.options.machine);
+    this.adapter.onThrow = (thrown, index) => this.recordThrow(thrown, index);
+    return this.adapter;
+  }
+
+  private serve(): void {
+    const { adapter, node: { process }, options: { node: { disk } } } = this;
+    const { replicaId } = process.directory;
+    adapter.expected = readReplayMark(disk, replicaId);
+    this.confirmation = new Confirmation(adapter, (mark) => writeReplayMark(disk, replicaId, mark));
+    serveKnownVersion(process.rpc, adapter.knownVersion);
+    serveRaftView(process, (_, kind, data) => describeEntry(kind, data), () => true);
+    this.timer = every(this.clock, CHECK_INTERVAL_MS, () => {
+      this.confirm();
+      this.reportLeader();
+    });
+  }
+
+  /** The cause may be local, such as a full disk under a database, so the state is in doubt. */
+  private recordThrow(thrown: unknown, index: number): void {
+    const { throws, adapter: { position, sequence } } = this;
+    this.lastThrowPosition = position;
+    throws.set(position, thrown);
+    if (throws.size > MAX_KEPT_THROWS) throws.delete(throws.keys().next().value!);
+    this.options.node.logger.error("apply has thrown", { sequence, reason: reasonOf(thrown) });
+    this.node.replica!.divergence.holdResponses(index);
+  }
+
+  private confirm(): void {
+    const { replica } = this.node;
+    if (replica !== null && this.failure === null) {
+      this.orFail(() => this.confirmation!.check(replica));
+    }
+  }
+
+  private reportLeader(): void {
+    const { onLeader } = this.options;
+    if (onLeader === undefined || this.refusal !== null) return;
+    const { leader, term } = this.node.status();
+    const last = this.reportedLeader;
+    if (leader === last.leader && (leader === null || term === last.term)) return;
+    this.reportedLeader = { leader, term };
+    queueMicrotask(() => onLeader({ leader, term }));
+  }
+
+  requireRunning(): void {
+    if (this.refusal !== null) throw this.refusal;
+  }
+
+  /** Resolves when what has just been read from the machine may be shown. */
+  async whenTrusted(endMs: number): Promise<void> {
+    const position = this.adapter.isReplaying ? this.adapter.position : this.lastThrowPosition;
+    while (!this.confirmation!.covers(position)) {
+      if (this.clock.monotonicMs() >= endMs) {
+        const reason =
+          "after a restart or a throw, no majority has confirmed this member's state yet";
+        throw new TrilogError("unavailable", `Cannot read: ${reason}. Start the other members`);
+      }
+      await sleep(this.clock, POLL_MS);
+      this.requireRunning();
+    }
+  }
+
+  private orFail(run: () => void): void {
+    try {
+      run();
+    } catch (thrown) {
+      this.fail(thrown);
+    }
+  }
+
+  private fail(thrown: unknown): void {
+    const failure = this.failure ??= toTrilogError(thrown);
+    this.refusal = new TrilogError(
+      "shutting_down",
+      `Cannot use the node: it has failed. ${failure.message}`,
+      { retryable: false, cause: failure },
+    );
+    this.stopping ??= this.shutDown();
+  }
+
+  /** Rejects only with an error that arises during the stop. */
+  async stop(): Promise<void> {
+    if (this.stopping !== null) return await this.stopping;
+    this.refusal = new TrilogError("shutting_down", "Cannot use the node: it has stopped", {
+      retryable: false,
+    });
+    this.closed.catch(ignoreBecause("the caller of stop receives the error"));
+    await (this.stopping = this.shutDown());
+    if (this.failure !== null) throw this.failure;
+  }
+
+  private async shutDown(): Promise<void> {
+    // The caller may be in the middle of a turn of Raft.
+    await sleep(this.clock, 0);
+    const steps = [
+      () => this.node.replica && this.takeLastCheckpoint(this.node.replica),
+      () => this.timer?.cancel(),
+      () => this.node.stop(),
+      () => this.adapter.dispose(),
+      this.options.release,
+    ];
+    for (const step of steps) {
+      try {
+        await step();
+      } catch (thrown) {
+        this.failure ??= toTrilogError(thrown);
+      }
+    }
+    if (this.failure === null) this.ended.resolve();
+    else this.ended.reject(this.failure);
+  }
+
+  /** With it, the next release of the machine replays next to nothing. */
+  private async takeLastCheckpoint(replica: Replica): Promise<void> {
+    const { clock, adapter: { position } } = this;
+    if (this.failure !== null || position === 0) return;
+    replica.checkpointNow();
+    const endMs = clock.monotonicMs() + STOP_CONFIRMATION_MS;
+    for (this.confirm(); this.failure === null && replica.checkpoints.isBusy; this.confirm()) {
+      if (!this.confirmation!.covers(position) && clock.monotonicMs() >= endMs) return;
+      await sleep(clock, POLL_MS);
+    }
+  }
+}

@@ -1,0 +1,65 @@
+/** This module starts a node of the library on the system's disk, sockets and clock. */
+
+import { createLogger, silentLogger } from "../../base/logging/logger.ts";
+import { randomIdentity, systemRandom } from "../../base/system_random.ts";
+import { systemClock as clock } from "../../base/time/system_clock.ts";
+import { bindSockets } from "../../consensus/net/tcp_bound.ts";
+import { openSystemDisk } from "../../consensus/storage/disks/system_disk.ts";
+import { callsOf } from "./calls.ts";
+import type { Machine } from "./machine.ts";
+import { Member } from "./member.ts";
+import { checkNodeOptions, pemText } from "./options.ts";
+import type { NodeOptions, RaftNode } from "./types.ts";
+import { sleep } from "../../base/time/clock.ts";
+
+/** A snapshot is due after this much log, which bounds the replay after a crash. */
+const SEGMENT_BYTES = 16 * 1024 * 1024;
+/** The host's own work delays heartbeats, so this is longer than for trilog's servers. */
+const ELECTION_TIMEOUT_MS = 1_000;
+const HEARTBEAT_MS = 50;
+
+export async function startOnSystem<M extends Machine>(
+  options: NodeOptions<M>,
+  segmentBytes: number = SEGMENT_BYTES,
+): Promise<RaftNode<M>> {
+  checkNodeOptions(options);
+  const { name, peers, tls, log, listen = peers[name] } = options;
+  const pems = tls &&
+    { ca: pemText("ca", tls.ca), cert: pemText("cert", tls.cert), key: pemText("key", tls.key) };
+  const port = await bindSockets(listen, pems ?? null);
+  const files = await openSystemDisk(options.directory).catch((thrown) => {
+    port.close();
+    throw thrown;
+  });
+  // An error of the user's function must not interrupt the code that logs.
+  const write = (line: string) => queueMicrotask(() => log!(line.trimEnd()));
+  const member = await Member.start({
+    node: {
+      name,
+      listen,
+      peers: Object.entries(peers).map(([name, address]) => ({ name, address })),
+      // A token that was read from a file ends with a line break, which trilog's commands ignore too.
+      token: options.token!.trim(),
+      disk: files.disk,
+      sockets: port.sockets,
+      clock,
+      random: systemRandom,
+      newIdentity: randomIdentity,
+      logger: log
+        ? createLogger({ level: "info", format: "text", clock, write }).with({ node: name })
+        : silentLogger,
+      heartbeatMs: HEARTBEAT_MS,
+      electionTimeoutMs: options.electionTimeoutMs ?? ELECTION_TIMEOUT_MS,
+      segmentBytes,
+    },
+    machine: options.machine,
+    onLeader: options.onLeader,
+    async release() {
+      port.close();
+      await files.close();
+      // Deno frees a port only when its pending accept has ended, in a later turn.
+      await sleep(clock, 1);
+    },
+  });
+  return callsOf(member);
+}

@@ -1,0 +1,130 @@
+/** This module defines the options of `startNode`, and the node that it returns. */
+
+import type { CommandOf, Machine, ResultOf } from "./machine.ts";
+
+/** The options of `startNode`. */
+export interface NodeOptions<M extends Machine> {
+  /** This member's name, which is one of `peers`. */
+  readonly name: string;
+  /** The `host:port` of every member by its name. A new cluster needs the same list on all. */
+  readonly peers: Readonly<Record<string, string>>;
+  /** The folder for this member's log and snapshots. It is created if it is missing. */
+  readonly directory: string;
+  /** The secret that all members share. A missing one is refused. */
+  readonly token: string | undefined;
+  /** Returns a new, empty machine at every call. */
+  readonly machine: () => M;
+  /** The `host:port` to bind. The default is this member's address in `peers`. */
+  readonly listen?: string | undefined;
+  /** Encrypts the connections. All members need it, or none. */
+  readonly tls?: TlsOptions | undefined;
+  /** How long the leader may be silent before an election. The default is 1,000. */
+  readonly electionTimeoutMs?: number | undefined;
+  /** Receives one line for each event, such as an election. By default nothing is logged. */
+  readonly log?: ((line: string) => void) | undefined;
+  /** Is called shortly after this node has learnt of another leader. It is a hint, and not a lock. */
+  readonly onLeader?: ((change: LeaderChange) => void) | undefined;
+}
+
+/** The contents of PEM files. */
+export interface TlsOptions {
+  /** The authority that has signed the certificates of all members. */
+  readonly ca: string | Uint8Array;
+  /** This member's certificate, which names its host in `peers`. */
+  readonly cert: string | Uint8Array;
+  /** The certificate's private key. */
+  readonly key: string | Uint8Array;
+}
+
+/** The argument of `onLeader`. */
+export interface LeaderChange {
+  /** The leader's name, or null while none is known. */
+  readonly leader: string | null;
+  /** Raft's current term. */
+  readonly term: number;
+}
+
+/** The options of every call that needs other members. */
+export interface CallOptions {
+  /** How long the call may take, including its retries. The default is 10,000. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The options of `propose`. */
+export interface ProposeOptions extends CallOptions {
+  /**
+   * Makes a repetition, on any member, return the first result without a second effect. The last 65,536
+   * ids are remembered.
+   */
+  readonly id?: string | undefined;
+}
+
+/** The options of `read`. */
+export interface ReadOptions extends CallOptions {
+  /** Reads this member's state without asking the leader, so that it may lack recent commands. */
+  readonly stale?: boolean | undefined;
+}
+
+/** A member, as one node sees it. */
+export interface MemberStatus {
+  /** Its name in `peers`. */
+  readonly name: string;
+  /** Its `host:port`. */
+  readonly address: string;
+  /** A learner receives the log, and becomes a voter when it has caught up. */
+  readonly role: "voter" | "learner";
+  /** The number of log entries that it lacks. Only the leader knows that. */
+  readonly lag: number | null;
+}
+
+/** What a node knows without asking the others. */
+export interface NodeStatus extends LeaderChange {
+  /** This member's name. */
+  readonly name: string;
+  /** It is `joining` until the node belongs to a cluster. */
+  readonly role: "joining" | "learner" | "follower" | "candidate" | "leader";
+  /** The number of commands that this member has applied. */
+  readonly sequence: number;
+  /** The cluster's version as of those commands. */
+  readonly version: number;
+  /** All members, sorted by name. */
+  readonly members: readonly MemberStatus[];
+}
+
+/** A running member. Its calls reject with a `TrilogError`. */
+export interface RaftNode<M extends Machine> {
+  /**
+   * Resolves after `stop`, and rejects when a fatal error has stopped the node. Like any rejection, that
+   * ends the process unless you handle it.
+   */
+  readonly closed: Promise<void>;
+  /**
+   * Replicates a command of up to 1 MiB, and resolves with its result once a majority has synced it. One
+   * call takes effect at most once. After `outcome_unknown`, repeat it with the same `id`.
+   */
+  propose(command: CommandOf<M>, options?: ProposeOptions): Promise<ResultOf<M>>;
+  /**
+   * Calls `look` when the machine has every command that was acknowledged before this call, and resolves
+   * with a copy of its value. `look` must be synchronous, and must change nothing.
+   */
+  read<Value>(look: (machine: M) => Value, options?: ReadOptions): Promise<Value>;
+  /**
+   * Raises the cluster to the machine's `version`, and resolves with that. Every member must be running
+   * code that knows it. Older releases, of the machine or of trilog, may not start afterwards.
+   */
+  upgrade(options?: CallOptions): Promise<number>;
+  /** Admits a node, and resolves with its progress. It is `invited` if it has not started yet. */
+  addMember(
+    name: string,
+    address: string,
+    options?: CallOptions,
+  ): Promise<"invited" | "learner" | "voter">;
+  /** Removes a member. If that is running, it stops with the error `superseded`. */
+  removeMember(name: string, options?: CallOptions): Promise<void>;
+  /** Returns this node's view of the cluster. */
+  status(): NodeStatus;
+  /** Returns this node's metrics in the text format of Prometheus. */
+  metrics(): string;
+  /** Takes a snapshot, hands over the leadership, and releases the port and the directory. */
+  stop(): Promise<void>;
+}

@@ -1,0 +1,59 @@
+/** This module raises a cluster's version, once every member runs code that knows it. */
+
+import { whole } from "../../base/encoding/codec.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { READ } from "../../base/requests/effects.ts";
+import type { Node } from "../../consensus/node/node.ts";
+import { encodeCommand } from "./commands.ts";
+
+const VERSION_METHOD = "app.version";
+
+export function serveKnownVersion(rpc: Node["process"]["rpc"], knownVersion: number): void {
+  rpc.effects.set(VERSION_METHOD, READ);
+  rpc.handle(VERSION_METHOD, () => knownVersion, "peers");
+}
+
+/** Also raises trilog's own feature level, if all members support a higher one. */
+export async function upgradeCluster(
+  node: Node,
+  version: number,
+  timeoutMs: number,
+): Promise<number> {
+  const { clock } = node.process.options;
+  const endMs = clock.monotonicMs() + timeoutMs;
+  const remainingMs = () => Math.max(1, Math.ceil(endMs - clock.monotonicMs()));
+  // After the read barrier, this node knows the current members.
+  await node.service.query(EMPTY_BYTES, false, remainingMs());
+  const replica = node.replica!;
+  const prefix = `Cannot upgrade to version ${version}`;
+  await Promise.all(
+    Object.entries(replica.raft.membership.nodes).map(async ([id, { name }]) => {
+      if (id === node.process.directory.replicaId) return;
+      const asking = node.process.caller.call(replica.addressOf(id)!, VERSION_METHOD, null, {
+        deadlineMs: remainingMs(),
+      });
+      const known = whole.decode(
+        await asking.catch((cause) => {
+          throw new TrilogError(
+            "unavailable",
+            `${prefix}: ${name} does not answer. Start it, or remove it`,
+            { cause },
+          );
+        }),
+        "version",
+      );
+      if (known >= version) return;
+      throw new TrilogError(
+        "unsupported_version",
+        `${prefix}: ${name} knows only version ${known}. Deploy the new release there first`,
+      );
+    }),
+  );
+  const reached = await node.service.command(encodeCommand(version, null, null), remainingMs());
+  const { next, missing } = await node.levels.answer({ raise: false, deadlineMs: remainingMs() });
+  if (next !== null && missing.length === 0) {
+    await node.levels.answer({ raise: true, deadlineMs: remainingMs() });
+  }
+  return Number(reached);
+}

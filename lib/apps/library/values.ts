@@ -1,0 +1,69 @@
+/**
+ * PURE. This module turns a user's values into JSON text, and refuses those that JSON would change.
+ * The text is made at once, so a later mutation of the value is harmless.
+ */
+
+const MAX_DEPTH = 200;
+
+/** The limit for the text of a command or a result. */
+const MAX_VALUE_BYTES = 1024 * 1024;
+
+/**
+ * Throws a `TypeError`, or a `RangeError` above the limit, whose message begins with `name`. `undefined`
+ * becomes the empty text.
+ */
+export function toText(value: unknown, name: string, maxBytes: number = MAX_VALUE_BYTES): string {
+  if (value === undefined) return "";
+  const problem = problemOf(value, 0);
+  if (problem !== null) {
+    throw new TypeError(
+      `${name}${problem}. Use plain objects, arrays, strings, numbers, booleans and null`,
+    );
+  }
+  const text = JSON.stringify(value);
+  // One unit of UTF-16 takes at most three bytes of UTF-8.
+  if (3 * text.length <= maxBytes) return text;
+  const { length } = new TextEncoder().encode(text);
+  if (length <= maxBytes) return text;
+  throw new RangeError(
+    `${name} has ${length} bytes as JSON, and the limit is ${maxBytes}. Split it`,
+  );
+}
+
+export function fromText(text: string): unknown {
+  return text === "" ? undefined : JSON.parse(text);
+}
+
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as PromiseLike<unknown> | null)?.then === "function";
+}
+
+const TOO_DEEP = ` contains itself, or has more than ${MAX_DEPTH} levels`;
+
+/** Returns the path to the first value that JSON would change, followed by what it is. */
+function problemOf(value: unknown, depth: number): string | null {
+  if (value === null || typeof value === "string" || typeof value === "boolean") return null;
+  if (typeof value === "number") return Number.isFinite(value) ? null : ` is ${value}`;
+  if (typeof value !== "object") {
+    return value === undefined ? " is undefined" : ` is a ${typeof value}`;
+  }
+  if (depth > MAX_DEPTH) return TOO_DEEP;
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length; at += 1) {
+      const problem = problemOf(value[at], depth + 1);
+      if (problem !== null) return problem === TOO_DEEP ? problem : `[${at}]${problem}`;
+    }
+    return null;
+  }
+  // The prototype is not compared with `Object.prototype`, which differs between realms.
+  const parent = Object.getPrototypeOf(value);
+  if (parent !== null && Object.getPrototypeOf(parent) !== null) {
+    return ` is an instance of ${value.constructor?.name}`;
+  }
+  for (const key in value) {
+    const field = (value as Record<string, unknown>)[key];
+    const problem = field === undefined ? null : problemOf(field, depth + 1);
+    if (problem !== null) return problem === TOO_DEEP ? problem : `.${key}${problem}`;
+  }
+  return null;
+}
