@@ -27,6 +27,7 @@ import { optionsOf } from "./seed_options.ts";
 import { NoProgress, type Simulation } from "./simulation.ts";
 import type { Operations } from "./groups/system.ts";
 import type { TlaWriter } from "./groups/tla_trace.ts";
+import { groupSystemOf } from "./groups/systems.ts";
 
 export interface SimResult {
   readonly seed: number;
@@ -89,7 +90,8 @@ export function planOf(seed: number, { options: requested = {}, faults }: SimOve
   if (isDeployment(system)) throw new Error("mixPlanOf returns the plans of the mix");
   const options = optionsOf(seed, { ...otherOptions, system, ...selection });
   const schedule = faults ?? scheduleOf(seed, options);
-  const start = () => new GroupSimulation(seed, options, schedule, new Scheduler());
+  const start = () =>
+    new GroupSimulation(seed, options, schedule, new Scheduler(), groupSystemOf(options));
   return { ...options, faults: schedule, start };
 }
 

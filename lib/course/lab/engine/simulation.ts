@@ -21,6 +21,7 @@ import type { HostedSystem } from "../../../verify/sim/groups/system.ts";
 import { BareLog } from "./bare_log.ts";
 import { MISTAKES } from "./mistakes.ts";
 import type { RunPlan } from "./run_plan.ts";
+import { groupSystemOf } from "../../../verify/sim/groups/systems.ts";
 
 /** The interface that both kinds of simulation offer to a session. */
 export interface LabSimulation {
@@ -85,7 +86,13 @@ function seededSimulation({ seed, system, faults }: RunPlan, scheduler: Schedule
   const name = system === "log" ? "atm" : system;
   const kinds = FAULT_KINDS.filter((kind) => faults?.includes(kind));
   const options = optionsOf(seed, faults === null ? { system: name } : { system: name, kinds });
-  return new GroupSimulation(seed, options, scheduleOf(seed, options), scheduler);
+  return new GroupSimulation(
+    seed,
+    options,
+    scheduleOf(seed, options),
+    scheduler,
+    groupSystemOf(options),
+  );
 }
 
 function newSystem({ system, mistake }: RunPlan, options: SimOptions): HostedSystem {

@@ -172,7 +172,7 @@ export class Cluster extends World<SimNode> implements ClusterContext, ClusterAc
     if (appliedIndex < oracle.highestApplied && machine.isExact?.() === false) return;
     const state = expected.get(appliedIndex) ?? this.stateOfLog(oracle, appliedIndex);
     expected.set(appliedIndex, state);
-    if (!equalBytes(state, machine.snapshot())) {
+    if (!equalBytes(state, this.stateOf(machine))) {
       throw new BrokenInvariant(
         `group ${oracle.group}: a replica's state at index ${appliedIndex} differs from ` +
           "the state that its log produces",
@@ -187,7 +187,11 @@ export class Cluster extends World<SimNode> implements ClusterContext, ClusterAc
       const entry = commands.get(index);
       if (entry !== undefined) machine.apply(entry.command, entry.context);
     }
-    return machine.snapshot();
+    return this.stateOf(machine);
+  }
+
+  private stateOf(machine: Replica["machine"]): Uint8Array {
+    return this.system.canonicalStateOf?.(machine) ?? machine.snapshot();
   }
 
   protected override recover(node: SimNode, error: unknown, restartDelayMs: number): boolean {

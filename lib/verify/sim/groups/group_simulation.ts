@@ -1,20 +1,16 @@
 /**
  * This module simulates nodes that run Raft groups. The groups replicate the example bank, the
- * key-value store, or the queue's partitions.
+ * key-value store, the queue's partitions, or a user's machine.
  */
 
 import { Prng } from "../../../base/prng.ts";
-import { bankWorkload } from "./bank.ts";
 import { Cluster } from "./cluster.ts";
 import type { Fault } from "../faults.ts";
 import { Injector } from "./injector.ts";
-import { kvWorkload } from "./kv.ts";
 import { Operator } from "./operator.ts";
 import type { SimOptions } from "../options.ts";
 import { SimProcess } from "../process.ts";
-import { QueueSystem } from "./queue_system.ts";
 import type { Scheduler } from "../scheduler.ts";
-import { SessionSystem } from "./session_system.ts";
 import { Simulation } from "../simulation.ts";
 import type { Operations, SimClient, System } from "./system.ts";
 import { TlaTrace, type TlaWriter } from "./tla_trace.ts";
@@ -23,13 +19,17 @@ export class GroupSimulation extends Simulation<SimOptions, Fault> {
   readonly cluster: Cluster;
   readonly operator: Operator;
   readonly injector: Injector;
-  private readonly system: System;
   private readonly clients: SimClient[];
 
-  constructor(seed: number, options: SimOptions, faults: readonly Fault[], scheduler: Scheduler) {
+  constructor(
+    seed: number,
+    options: SimOptions,
+    faults: readonly Fault[],
+    scheduler: Scheduler,
+    private readonly system: System,
+  ) {
     super(options, faults, scheduler);
     const random = new Prng(seed ^ 0x1a2b3c);
-    this.system = newSystem(options);
     this.cluster = new Cluster(this.scheduler, options, this.system, random.fork());
     this.operator = new Operator(this.cluster);
     this.injector = new Injector(this.cluster, this.operator);
@@ -101,16 +101,5 @@ export class GroupSimulation extends Simulation<SimOptions, Fault> {
           node.replica(group)?.appliedIndex === oracle.highestApplied
         );
     });
-  }
-}
-
-function newSystem(options: SimOptions): System {
-  switch (options.system) {
-    case "atm":
-      return new SessionSystem(options, bankWorkload);
-    case "kv":
-      return new SessionSystem(options, kvWorkload);
-    case "queue":
-      return new QueueSystem(options);
   }
 }

@@ -91,6 +91,8 @@ export interface HostedSystem {
   open(group: number): SystemReplica;
   /** Creates an empty state machine that belongs to no replica. */
   newEmptyMachine(): StateMachine;
+  /** Returns bytes that are equal for equal states, if snapshots need not be. */
+  canonicalStateOf?(machine: StateMachine): Uint8Array;
 }
 
 /** A system together with its clients and reference models. */
