@@ -166,6 +166,8 @@ class Planner implements PlanDraft {
   /** The partitions that may be moved to balance the load, by the brokers that hold them. */
   private movableOf: ReadonlyMap<string, readonly Partition[]> | null = null;
   private readonly partitions: readonly Partition[];
+  /** The order of repairs, in which no queue waits for the copy of a large stream. */
+  private readonly smallestFirst: readonly Partition[];
   private readonly replicationFactor: number;
   private readonly room: Room;
 
@@ -179,6 +181,8 @@ class Planner implements PlanDraft {
     this.loadOf = new Map(this.loads.map((load) => [load.replicaId, load]));
     this.partitions = state.sortedTopics().filter((topic) => kindOf(topic) === kind)
       .flatMap((topic) => topic.partitions);
+    const costOf = ({ raftGroupId }: Partition) => copyBytes(options.sizeOf?.(raftGroupId));
+    this.smallestFirst = this.partitions.toSorted((left, right) => costOf(left) - costOf(right));
     this.replicationFactor = replicationFactorOf(state);
     this.room = options.room ?? UNLIMITED_ROOM;
   }
@@ -198,7 +202,7 @@ class Planner implements PlanDraft {
   }
 
   replaceLostReplicas(): void {
-    for (const partition of this.partitions) {
+    for (const partition of this.smallestFirst) {
       if (!this.moved.has(partition.raftGroupId)) this.replaceLost(partition);
     }
   }
@@ -302,7 +306,7 @@ class Planner implements PlanDraft {
 
   /** Adds replicas to under-replicated partitions as soon as there are brokers for them. */
   addMissingReplicas(): void {
-    for (const partition of this.partitions) {
+    for (const partition of this.smallestFirst) {
       if (this.budget.copyBudgetBytes <= 0) return;
       const { raftGroupId } = partition;
       const isUnderReplicated = partition.replicas.length < this.replicationFactor &&

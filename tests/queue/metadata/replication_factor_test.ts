@@ -72,6 +72,21 @@ Deno.test("partitions gain replicas as brokers join, and leaders are balanced on
   assertEquals(applyPlan(cluster), ["r-b1", "r-b2", "r-b3"]);
 });
 
+Deno.test("a small partition gains its replica before a large one", () => {
+  const cluster = small(1);
+  const ids = ["logs", "mail"].map((topic) => {
+    cluster.createTopic(topic);
+    const { raftGroupId } = cluster.partition(topic);
+    const report = { raftGroupId, leader: "r-b1", term: 1, membershipIndex: 1, voters: ["r-b1"] };
+    cluster.report({ partitions: [leaderReport(report)] });
+    return raftGroupId;
+  });
+  cluster.register("b2");
+  const sizeOf = (id: string) => id === ids[0] ? 2 ** 30 : 0;
+  const moves = planMoves(cluster.machine.state, { ...planOptions, sizeOf, copyBudgetBytes: 1 });
+  assertEquals(moves.map(({ raftGroupId }) => raftGroupId), [ids[1]]);
+});
+
 Deno.test("either of two brokers can be drained", () => {
   const cluster = small(2).withTopic("t");
   reportVoters(cluster, ["r-b1"]);
