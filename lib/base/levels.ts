@@ -253,6 +253,8 @@ export const LEADER_RACK_LEVEL = EIGHTH_LEVEL;
 
 /** Brokers tell their clients which other brokers have gone silent. */
 export const SILENCE_REPORTS_LEVEL = EIGHTH_LEVEL;
+/** A filling disk stops streams before jobs, and brokers tell each other whom they refuse. */
+export const DISK_MARGIN_LEVEL = EIGHTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 8;

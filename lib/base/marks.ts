@@ -47,6 +47,7 @@ export const MARKS = {
   retention_suspended: "Retention by age was suspended because the clock was far ahead.",
   retention_on_full_disk: "A full disk made a broker delete messages without an entry.",
   log_salvaged: "A broker salvaged the intact part of a corrupt log.",
+  margin_reached: "A broker refused some writers to keep its disk's margin.",
   disk_full: "A broker found its disk full.",
   creation_recorded: "New replicas became durable through one creation record.",
   replica_set_aside: "The files of a replica that was no longer in use were set aside.",

@@ -67,7 +67,23 @@ const SERVER_METRICS = {
       "other programs use does not count as available.",
   ),
   trilog_disk_spare_bytes: gauge("Space that a broker has reserved for cleanup on a full disk."),
-  trilog_disk_full: gauge("1 while a broker has no space for new messages and keys, otherwise 0."),
+  trilog_disk_full: gauge(
+    "1 while a broker has no space for some or all new messages, otherwise 0.",
+  ),
+  trilog_disk_refuses: gauge(
+    "1 while a broker has no space for this writer, otherwise 0. They stop in the order `streams`, " +
+      "`jobs` (with keys), `steps` that send messages, and messages in `transit`.",
+    "writer",
+  ),
+  trilog_disk_margin_bytes: gauge("Free space that streams must leave for jobs and keys."),
+  trilog_disk_margin_missing_bytes: gauge(
+    "Space that must be freed before a broker begins to keep its margin, or 0.",
+  ),
+  trilog_disk_full_in_seconds: gauge(
+    "Time until a broker refuses messages, if its disk has been filling for 15 minutes. The topic " +
+      "is the one that grows most, or empty if other files do.",
+    "topic",
+  ),
   trilog_memory_budget_bytes: gauge(
     "Memory that a broker's process may use, from --memory, its cgroup or the machine.",
   ),
@@ -227,6 +243,12 @@ const PARTITION_METRICS = {
     ...PARTITION,
   ),
   trilog_partition_term: gauge("Raft term of the leader.", ...PARTITION),
+  trilog_partition_freeing_limit_bytes: gauge(
+    "A size limit that would delete at least one segment now, or 0 if none would. Compacted " +
+      "partitions and those below a mebibyte have no value.",
+    "topic",
+    "partition",
+  ),
   trilog_partition_compaction_missing_bytes: gauge(
     "Disk space that compaction lacks for its copies. It is reported only while there is a lack.",
     ...PARTITION,

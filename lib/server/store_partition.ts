@@ -92,7 +92,7 @@ export class StorePartition extends ServedReplica {
     const entry = encodeRestoreEntry(converted);
     // A backup may exceed the store's share, because stored data must always open.
     if (step.op === "load") this.memory.requireRoom("restore");
-    if (step.op === "load") this.requireSpace("restore", entry.length);
+    if (step.op === "load") this.requireSpace("restore", entry.length, "transit");
     const { response } = await this.replica.propose(entry);
     return restoreOutcome.decode(response as Packable, "outcome");
   }

@@ -147,6 +147,12 @@ export const brokerFlags = {
     help: "maximum size of the journal, which makes small writes to many partitions durable with " +
       "one sync; the journal never exceeds an eighth of the disk; 0 disables it",
   },
+  diskMargin: {
+    type: "size",
+    min: 0,
+    help: "free disk space that streams must leave for jobs and keys, if the cluster has any; 0 " +
+      "disables it (default: 5% of the disk, between 32MiB and 2GiB)",
+  },
   memory: {
     type: "size",
     min: MIN_BUDGET_BYTES,
@@ -215,6 +221,7 @@ export function brokerSettings(flags: FlagValues<typeof brokerFlags>, data: stri
   return {
     segmentBytes: flags.segmentBytes,
     journalBytes: flags.journalBytes,
+    diskMarginBytes: flags.diskMargin,
     limits: { ...DEFAULT_LIMITS, jobRecordsBytes: flags.maxJobRecords },
     logDirectory: resolve(data),
     autoCreatesTopics: flags.autoCreate === "on",

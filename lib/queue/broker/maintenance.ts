@@ -29,6 +29,7 @@ import { Retention } from "./retention/retention.ts";
 import { ServedPartition } from "./served_partition.ts";
 import type { DiskSpace } from "./space/disk_space.ts";
 import { HeldIds } from "./produce/held_ids.ts";
+import type { WorkTopics } from "./space/work_topics.ts";
 
 interface MaintainedParts {
   readonly options: BrokerOptions;
@@ -44,6 +45,7 @@ interface MaintainedParts {
   readonly committedOffsets: CommittedOffsets;
   readonly jobIds: JobIds;
   readonly space: DiskSpace;
+  readonly workTopics: WorkTopics;
   readonly memory: BrokerMemory;
 }
 
@@ -75,11 +77,12 @@ export class Maintenance {
    * space, are checked more often than the others.
    */
   start(): void {
-    const { options, space, memory, replicas, committedOffsets } = this.parts;
+    const { options, space, workTopics, memory, replicas, committedOffsets } = this.parts;
     const { retentionEveryMs: everyMs = 5_000, offsetCleaningEveryMs = 10_000 } = options;
     const stepMs = Math.min(everyMs, 500);
     this.timers.push(
       every(options.clock, stepMs, () => {
+        workTopics.refresh(space.isNearMargin);
         space.check();
         memory.check();
         this.applyRetention(everyMs - stepMs / 2);

@@ -38,6 +38,8 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
    * `limits.journalBytes`.
    */
   readonly journalBytes?: number;
+  /** The free space that streams leave for jobs and keys. By default it follows from the disk's size. */
+  readonly diskMarginBytes?: number | undefined;
   /** The default is the limits of real servers. */
   readonly limits?: ServerLimits | undefined;
   /** The default is an unlimited budget. */

@@ -40,6 +40,9 @@ export function isOnFullDisk(
 function showsFullDisk(families: readonly MetricFamily[]): boolean {
   const valueOf = (metric: string) =>
     families.find(({ name }) => name === metric)?.samples[0]?.value;
-  return valueOf("trilog_disk_full") === 1 ||
+  // Coordinators and dead letters still have space while a broker only keeps its margin.
+  const acceptsSome = families.find(({ name }) => name === "trilog_disk_refuses")?.samples
+    .some(({ value }) => value === 0);
+  return (valueOf("trilog_disk_full") === 1 && !acceptsSome) ||
     (valueOf("trilog_disk_free_bytes") ?? Infinity) < MIN_FREE_BYTES;
 }

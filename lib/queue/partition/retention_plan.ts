@@ -75,6 +75,23 @@ export function retentionPlan(
 }
 
 /**
+ * Returns the largest size limit with which {@link retentionPlan} deletes a quarter of the log, or
+ * else as much as it can. Returns 0 if no size limit deletes anything.
+ */
+export function freeingLimitBytes(segments: readonly RetainedSegment[]): number {
+  const totalBytes = segments.reduce((sum, { bytes }) => sum + bytes, 0);
+  let [freedBytes, limitBytes] = [0, 0];
+  for (const { bytes, previousAppendMs } of segments) {
+    if (previousAppendMs !== null && isWorthATrim(0, freedBytes) && freedBytes < totalBytes) {
+      limitBytes = totalBytes - freedBytes;
+      if (freedBytes >= totalBytes / 4) break;
+    }
+    freedBytes += bytes;
+  }
+  return limitBytes;
+}
+
+/**
  * Does the same as {@link retentionPlan} for compacted batches. `laterBytes` is the size of the
  * uncompacted batches that follow them. Returns the offset at which the partition may start, or 0.
  * The age of a batch is that of its newest message.

@@ -1,10 +1,16 @@
 /** This module defines what a served replica knows about the disk space of its Raft group. */
 
 import type { TrilogError } from "../../base/errors.ts";
+import type { Writer } from "../protocol/cluster/disk_writers.ts";
 
 export interface ReplicaSpace {
-  /** Returns whether new data is refused, because this broker or a majority lacks space. */
+  /** Returns whether all new data is refused, because this broker or a majority lacks space. */
   isFull(): boolean;
+  /** Returns whether at least streams are refused, which makes cleanup urgent. */
+  isShort(): boolean;
+  keepsMargin(): boolean;
+  /** Returns whether this follower should keep its margin instead of storing the entries up to `index`. */
+  mayLagAt(index: number): boolean;
   /** Returns the bytes that cleanup can write on this broker and on a majority of the voters. */
   cleanupRoomBytes(): number;
   /**
@@ -25,13 +31,16 @@ export interface ReplicaSpace {
   /**
    * Returns the `disk_full` error with which a leader must refuse `bytes` of new messages or keys, or
    * null. It is called before the proposal, because an entry that waits for space would block all
-   * later ones, including those that free space.
+   * later ones, including those that free space. By default the topic determines the writer.
    */
-  refusal(action: string, bytes: number): TrilogError | null;
+  refusal(action: string, bytes: number, writer?: Writer): TrilogError | null;
 }
 
 export const UNLIMITED_SPACE: ReplicaSpace = {
   isFull: () => false,
+  isShort: () => false,
+  keepsMargin: () => false,
+  mayLagAt: () => false,
   cleanupRoomBytes: () => Infinity,
   optionalRoomBytes: () => Infinity,
   othersRoomBytes: () => Infinity,

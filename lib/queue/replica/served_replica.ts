@@ -13,6 +13,7 @@ import { partitionLabel } from "../protocol/topics/partition_label.ts";
 import { type ReplicaSpace, UNLIMITED_SPACE } from "./replica_space.ts";
 import { type ReplicaMemory, UNLIMITED_MEMORY } from "./replica_memory.ts";
 import type { TableBytes } from "../../base/load/memory_budget.ts";
+import type { Writer } from "../protocol/cluster/disk_writers.ts";
 
 /** A topic partition, together with the id and the epoch of its Raft group. */
 export interface PartitionIdentity extends PartitionRef {
@@ -77,8 +78,8 @@ export abstract class ServedReplica implements PartitionIdentity {
   }
 
   /** Throws `disk_full` unless `bytes` of new messages or keys may be proposed. */
-  requireSpace(action: string, bytes: number): void {
-    const refusal = this.space.refusal(action, bytes);
+  requireSpace(action: string, bytes: number, writer?: Writer): void {
+    const refusal = this.space.refusal(action, bytes, writer);
     if (refusal !== null) throw refusal;
   }
 

@@ -13,12 +13,13 @@ import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { commands, openLog } from "../../consensus/storage/fixtures.ts";
 import { sentBy } from "../partition/support.ts";
+import { UNLIMITED_SPACE } from "../../../lib/queue/replica/replica_space.ts";
 
 Deno.test("the batches of a salvaged log cannot use the space for cleanup", () => {
   const purposes: string[] = [];
   const replica = { store: {}, checkpoints: {} };
   const disk = { writeFor: (purpose: string) => purposes.push(purpose) };
-  prioritizeCleanup({ replica }, { local: { disk } });
+  prioritizeCleanup({ replica, space: UNLIMITED_SPACE }, { local: { disk } });
   for (const data of [EMPTY_BYTES, sentBy(7, 0)]) {
     replica.store.aroundAppend([{ kind: EntryKind.noop, data }], () => {});
   }
@@ -29,7 +30,7 @@ Deno.test("only the elections of a coordinator may use the space for cleanup", (
   const store = openLog(new SimDisk(new SimProcess(new Scheduler(), "b1"), new Prng(1)));
   let isCleanup = false;
   const disk = { writeFor: (purpose, append) => (isCleanup = purpose === "cleanup", append()) };
-  shortenLogWhenFull({ store, checkpoints: {} }, { local: { disk, isFull: false } });
+  shortenLogWhenFull({ store, checkpoints: {} }, { local: { disk, isShort: false } });
   const usesCleanup = (hardState, entries) => {
     isCleanup = false;
     store.append(hardState, entries);

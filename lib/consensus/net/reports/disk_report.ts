@@ -10,6 +10,15 @@ export interface DiskReport {
   readonly roomBytes: number;
   /** It is absent for a manager, and for a broker of an earlier release, which also ignores it. */
   readonly memory?: MemoryReport | undefined;
+  /** It is absent if there is nothing to report, and for releases up to 0.8.0, which ignore it. */
+  readonly margin?: MarginReport | undefined;
+}
+
+export interface MarginReport {
+  /** How many classes of writers the broker refuses in order to keep its margin. */
+  readonly refused: number;
+  /** Whether its replicas hold work groups or keys, for which every broker keeps a margin. */
+  readonly hasWork: boolean;
 }
 
 export interface MemoryReport {
@@ -32,24 +41,28 @@ export const NO_DISK_REPORT: DiskReport = { isFull: false, roomBytes: Infinity }
  */
 export const SIGNIFICANT_ROOM_BYTES = 1024 * 1024;
 
-export function encodeDiskReport({ isFull, roomBytes, memory }: DiskReport): Packable {
+export function encodeDiskReport({ isFull, roomBytes, memory, margin }: DiskReport): Packable {
   const disk = [isFull, Number.isSafeInteger(roomBytes) ? roomBytes : null];
-  if (memory === undefined) return disk;
+  const last = margin === undefined ? [] : [margin.refused, margin.hasWork];
+  if (memory === undefined) {
+    return margin === undefined ? disk : [...disk, null, null, null, ...last];
+  }
   const tables = memory.tables.map((
     one,
   ) => [one.partition, one.epoch, one.appliedIndex].concat(one.sizes));
-  return [...disk, memory.budgetBytes, memory.usedUp, tables];
+  return [...disk, memory.budgetBytes, memory.usedUp, tables, ...last];
 }
 
 export function decodeDiskReport(packed: Packable | undefined): DiskReport {
   if (!Array.isArray(packed)) return NO_DISK_REPORT;
-  const [isFull, roomBytes, budgetBytes, names, tables] = packed;
+  const [isFull, roomBytes, budgetBytes, names, tables, refused, hasWork] = packed;
   const hasMemory = Number.isSafeInteger(budgetBytes) && budgetBytes > 0 && Array.isArray(names);
   return {
     isFull: isFull === true,
     roomBytes: typeof roomBytes === "number" ? roomBytes : Infinity,
     ...hasMemory &&
       { memory: { budgetBytes, usedUp: names.map(String), tables: decodeTables(tables) } },
+    ...Number.isSafeInteger(refused) && { margin: { refused, hasWork: hasWork === true } },
   };
 }
 

@@ -11,6 +11,7 @@
  *     time-steps                           the jumps that logs follow late (time_step_file.ts)
  *     replay-mark                          a library node's confirmed history (replay_mark.ts)
  *     spare                                a broker's space for cleanup (spare_disk.ts)
+ *     margin                               the size of a broker's disk margin (margin_size.ts)
  *     journal/1, journal/2                 copies of unsynced segment writes (journal_batch.ts)
  *     journal/reserve                      space reserved for write buffers (write_buffers.ts)
  *     creations/                           copies of unsynced new replicas (creation_records.ts)
@@ -43,6 +44,7 @@ export const JOURNAL_DIRECTORY = "journal";
 export const JOURNAL_RESERVE_FILE = `${JOURNAL_DIRECTORY}/reserve`;
 export const RESERVE_FILE = "reserve";
 export const SPARE_FILE = "spare";
+export const MARGIN_FILE = "margin";
 export const SYNC_MARK_FILE = "synced";
 export const HOSTING_FILE = "hosting";
 export const SET_ASIDE_DIRECTORY = "set-aside";

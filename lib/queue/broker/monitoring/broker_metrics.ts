@@ -11,10 +11,11 @@ import { field, readBatchHeader } from "../../batch/batch_header.ts";
 import { beyondEnd, lossesAhead, type ProduceResponse } from "../../protocol/mod.ts";
 import type { DequeueResponse } from "../../protocol/registrations/broker_methods.ts";
 import type { OffsetMetrics } from "./offset_metrics.ts";
-import { missingRoomBytes } from "../retention/round_boundaries.ts";
+import { missingRoomBytes, segmentsOf } from "../retention/round_boundaries.ts";
 import type { ServedPartition } from "../served_partition.ts";
 import { BatchReader } from "../fetch/fetching.ts";
 import { addRetentionGauges, addTransactionGauge, addUnclaimedGauges } from "./job_gauges.ts";
+import { freeingLimitBytes } from "../../partition/retention_plan.ts";
 
 /**
  * The maximum number of group lag series that one broker reports, because there may be very many
@@ -209,6 +210,10 @@ function addLogGauges(
   gauges.add("trilog_partition_start_offset", labels, machine.startOffset);
   gauges.add("trilog_partition_end_offset", labels, machine.endOffset);
   gauges.add("trilog_partition_bytes", labels, replica.store.bytes());
+  if (replica.store.bytes() >= MIN_LIMITED_BYTES && machine.compactedBatches.isEmpty) {
+    const limitBytes = freeingLimitBytes(segmentsOf(partition));
+    gauges.add("trilog_partition_freeing_limit_bytes", labels, limitBytes);
+  }
   const missingBytes = missingRoomBytes(partition);
   if (missingBytes > 0) {
     gauges.add("trilog_partition_compaction_missing_bytes", labels, missingBytes);
@@ -227,6 +232,8 @@ function addLogGauges(
  * very many groups.
  */
 const MAX_BATCH_READS = 32;
+/** A smaller partition is not worth a size limit, nor a series that suggests one. */
+const MIN_LIMITED_BYTES = 2 ** 20;
 /** The size of such a read, which suffices to skip dozens of empty batches. */
 const TIMESTAMP_READ_BYTES = 4_096;
 

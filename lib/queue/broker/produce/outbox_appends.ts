@@ -27,7 +27,7 @@ export async function appendOutbox(
   // The state shows only committed batches, so a repetition needs neither an entry nor disk space.
   const mark = machine.outboxMarks.covering(request);
   if (mark !== null) return { baseOffset: mark.baseOffset, duplicate: true };
-  partition.requireSpace(ACTION, batch.length);
+  partition.requireSpace(ACTION, batch.length, "transit");
   const command = { kind: "append_outbox", batch, coordinator, coordinatorEpoch, number } as const;
   const { response } = await replica.propose(encodeCommand(command));
   return produceResponse.decode(response);

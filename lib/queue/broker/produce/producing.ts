@@ -29,6 +29,7 @@ import {
   type ServedPartition,
 } from "../served_partition.ts";
 import { type RerunCopier, rerunCopierFor } from "./rerun_copies.ts";
+import { writerOf } from "../space/dead_letter_space.ts";
 
 type ProduceCall =
   & Pick<Call, "caller" | "from" | "signal">
@@ -180,7 +181,7 @@ export async function appendChecked(
   partition.producerOwners.admit(header, sender, verification && await verification);
   if (verification !== null) partition.batchTickets.admit(header, ticket);
   partition.memory.requireRoom("produce to");
-  partition.requireSpace("produce to", bytes.length);
+  partition.requireSpace("produce to", bytes.length, writerOf(partition, bytes, sender));
   const timeMs = partition.replica.logTimeMs();
   partition.machine.requireCapacity(header, timeMs);
   const { replica } = partition;
@@ -215,7 +216,7 @@ export const restore: PartitionHandler<typeof restoreMethod> = async (partition,
   partition.requireLeader("restore");
   partition.requireOpen("restore");
   validateStored(batch);
-  partition.requireSpace("restore", batch.length);
+  partition.requireSpace("restore", batch.length, "transit");
   return await proposeBoundsCommand(partition, { kind: "restore", batch });
 };
 

@@ -154,7 +154,11 @@ export class PartitionBackups {
     { after, batches, endOffset }: RequestOf<typeof restoreBatchesMethod>,
   ): Promise<ResponseOf<typeof restoreBatchesMethod>> {
     requireRestoring(partition);
-    partition.requireSpace("restore", batches.reduce((sum, { length }) => sum + length, 0));
+    partition.requireSpace(
+      "restore",
+      batches.reduce((sum, { length }) => sum + length, 0),
+      "transit",
+    );
     const commands: CommandOf<"restore_at">[] = [];
     let end = after;
     for (const batch of batches) {
@@ -217,7 +221,7 @@ export class PartitionBackups {
     const missing = machine.ids.missingAmong(page, nowMs);
     // A refusal would keep servers with less memory from restoring the jobs.
     if (missing.length > 0 && !memory.isUsedUp("job_ids")) {
-      partition.requireSpace("restore", ids.length);
+      partition.requireSpace("restore", ids.length, "transit");
       await proposeBoundsCommand(partition, { kind: "restore_ids", ids: encodeIds(missing) });
     }
     return { omitted: machine.ids.missingAmong(missing, replica.logTimeMs()).length };

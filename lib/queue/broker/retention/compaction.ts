@@ -259,7 +259,7 @@ class CompactionPass {
     isLive: (record: StoredRecord) => boolean,
   ): Promise<number | null> {
     const { partition, partition: { machine, space } } = this;
-    const fits = (bytes: number) => !space.isFull() && bytes <= roomForCopies(partition);
+    const fits = (bytes: number) => !space.isShort() && bytes <= roomForCopies(partition);
     if (fits(machine.compactedBatches.sizeBytes + machine.sizeBefore(Infinity))) return keysTo;
     let [from, copiedBytes] = [machine.startOffset, 0];
     const measureTo = async (offset: number) => {

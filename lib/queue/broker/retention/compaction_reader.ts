@@ -83,7 +83,7 @@ export class CompactionReader {
    */
   private requireRoom(bytes: number, isLarge: boolean): void {
     const { partition } = this;
-    if (isLarge) return partition.requireSpace("compact", bytes);
+    if (isLarge) return partition.requireSpace("compact", bytes, "transit");
     if (bytes <= roomForCopies(partition)) return;
     throw new TrilogError("disk_full", `Cannot compact ${partition.label}: the disk is full`);
   }

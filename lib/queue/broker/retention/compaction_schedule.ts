@@ -141,7 +141,7 @@ export class CompactionSchedule {
     const { machine } = this.partition;
     const { firstDirtyOffset, sizeBytes } = machine.compactedBatches;
     if (machine.offsetFrom(index) <= Math.max(firstDirtyOffset, machine.startOffset)) return false;
-    if (index !== Infinity && this.partition.space.isFull()) return true;
+    if (index !== Infinity && this.partition.space.isShort()) return true;
     const dirtyBytes = machine.sizeBefore(index);
     return dirtyBytes * 1_000 >= dirtyPermille * (dirtyBytes + sizeBytes);
   }

@@ -118,7 +118,7 @@ export class OpenJobCompaction {
     const { offset, deletedBytes } = boundaries.at(-1)!;
     const situation = `${offset} ${deletedBytes} ${
       finished.countBefore(offset)
-    } ${partition.space.isFull()}`;
+    } ${partition.space.isShort()}`;
     if (situation === last.rejected) return;
     const round = new Round(partition, response, this.source, this.clock);
     await this.turns.run("round", async () => {
@@ -175,7 +175,7 @@ function bestOf(
     if (gain >= bestGain) [best, bestGain] = [boundary, gain];
   }
   partition.compactionNeedsBytes = 0;
-  const isShort = partition.space.isFull() || (best?.copiedBytes ?? 0) > roomForCopies(partition);
+  const isShort = partition.space.isShort() || (best?.copiedBytes ?? 0) > roomForCopies(partition);
   return isShort ? fittingBoundary(partition, boundaries) : best;
 }
 

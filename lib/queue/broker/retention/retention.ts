@@ -161,7 +161,7 @@ export class Retention {
       partition.startOffset,
     );
     // An interrupted round leaves segments without messages, which any deletion removes.
-    const isUrgent = partition.space.isFull() && hasEmptySegments(partition);
+    const isUrgent = partition.space.isShort() && hasEmptySegments(partition);
     if (offset > machine.startOffset || isUrgent) {
       this.propose(partition, { kind: "delete_before", offset });
     }

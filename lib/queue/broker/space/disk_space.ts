@@ -1,12 +1,13 @@
 /**
  * This module sizes a broker's spare file (`spare_disk.ts`), and decides whether its disk counts as
  * full. That is the case while the file is spent, or while a recent write would not fit beside it.
+ * Before that, it refuses one class of writers after the other, to keep its margin.
  * See "Full disks" in DESIGN.md.
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
 import type { Logger } from "../../../base/logging/logger.ts";
-import { metric } from "../../../base/metric_catalog.ts";
+import { labelledMetric, metric } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import type { DiskReport } from "../../../consensus/net/reports/disk_report.ts";
@@ -14,9 +15,19 @@ import type { Disk } from "../../../consensus/storage/disks/disk.ts";
 import { SpareDisk } from "../../../consensus/storage/disks/spare_disk.ts";
 import { type DiskUsage, SPARE_SHARE, UNKNOWN_USAGE } from "../../protocol/cluster/disk_room.ts";
 import type { Marks } from "../../../base/marks.ts";
+import {
+  isAmongFirst,
+  KEPT_MARGIN,
+  type Writer,
+  WRITERS,
+} from "../../protocol/cluster/disk_writers.ts";
+import { DiskGrowth } from "./disk_growth.ts";
+import { MarginSize } from "./margin_size.ts";
+import { COORDINATOR_TOPIC } from "../../protocol/mod.ts";
+import type { ServedReplica } from "../../replica/served_replica.ts";
 
 const MIB = 1024 * 1024;
-/** A broker that stores less has too little to free, and needs no spare file. */
+/** A broker that stores less has too little to free, and needs a spare file only for jobs and keys. */
 const MIN_STORED_BYTES = MIB;
 /** The space for two segments is at least this much, because job outcomes need room as well. */
 const MIN_SEGMENTS_BYTES = 4 * MIB;
@@ -31,6 +42,19 @@ const MIN_ADMITTED_BYTES = 64 * 1024;
 const SHORTAGE_MS = 10_000;
 /** A reading of the free space is reused for about as long as a write takes to reach the disk. */
 const RECENT_READING_MS = 5;
+/** Refused streams resume when this share of the margin is free beyond it, so that they do not flap. */
+const RESUMING_SHARE = 1 / 16;
+/** The free space is compared with the margin whenever this share of it has been written. */
+const WRITTEN_BETWEEN_COMPARISONS = 1 / 32;
+/** Disks that fill together differ a little, so a follower lags only below this share of the margin. */
+const LAGGING_SHARE = 7 / 8;
+
+const REFUSAL_WARNINGS: Readonly<Record<Writer, string>> = {
+  streams: "the disk is nearly full; messages that no work group reads are refused",
+  jobs: "the disk is nearly full; new messages, jobs and keys are refused",
+  steps: "the disk is nearly full; new messages, keys and steps that send messages are refused",
+  transit: "the disk is full; new messages and keys are refused until space is freed",
+};
 
 export interface DiskSpaceOptions {
   readonly disk: Disk;
@@ -40,14 +64,21 @@ export interface DiskSpaceOptions {
   readonly replicas: () => Iterable<Replica>;
   /** Whether a replica still waits to be opened, so that `replicas` omits some of the stored data. */
   readonly hasUnopened: () => boolean;
-  /** Called when {@link DiskSpace.isFull} has changed. */
+  /** The configured margin. By default it follows from the size of the disk. */
+  readonly marginBytes: number | undefined;
+  /** Whether the cluster has work groups or keys, and a feature level with margins. */
+  readonly needsMargin: () => boolean;
+  /** Returns the size of each topic's logs on this broker. */
+  readonly topicSizes: () => ReadonlyMap<string, number>;
+  /** Called when {@link DiskSpace.refusedCount} has changed. */
   readonly onChange: () => void;
   readonly onFailed: (error: unknown) => void;
 }
 
 export class DiskSpace {
   readonly disk: SpareDisk;
-  isFull = false;
+  /** How many of the {@link WRITERS} are refused. */
+  refusedCount = 0;
   /** The number of writes so far. */
   writeCount = 0;
   /** The size of the logs and their newest checkpoints, as last measured. */
@@ -55,15 +86,25 @@ export class DiskSpace {
   private wantedSpareBytes = 0;
   private writtenBytes = 0;
   private hasChanged = true;
-  private admissibleBytes = 0;
+  private readonly margin: MarginSize;
+  private readonly growth = new DiskGrowth();
+  private protectsWork = false;
+  /** The free space as of the last comparison with the margin, and the bytes written since. */
+  private compared = { freeBytes: Infinity, writtenBytes: 0 };
+  /** What may be admitted without another reading, for writers that leave at most `keptBytes`. */
+  private admissible = { bytes: 0, keptBytes: 0 };
   /** The admitted bytes that have not reached the disk, so that its free space still includes them. */
   private unwrittenBytes = 0;
-  /** The last write that did not fit. */
-  private shortage: { readonly bytes: number; readonly untilMs: number } | null = null;
+  /** The last write of each class that did not fit. */
+  private readonly shortages = new Map<
+    Writer,
+    { readonly bytes: number; readonly untilMs: number }
+  >();
   private recentRoom = { bytes: 0, atMs: -Infinity };
   private state: "starting" | "idle" | "check_scheduled" | "stopped" = "starting";
 
   constructor(private readonly options: DiskSpaceOptions) {
+    this.margin = new MarginSize(options.disk, options.clock, options.marginBytes);
     this.disk = new SpareDisk(options.disk, {
       onWritten: (bytes) => {
         this.writeCount += 1;
@@ -71,6 +112,10 @@ export class DiskSpace {
         this.recentRoom.bytes -= bytes;
         this.unwrittenBytes = Math.max(0, this.unwrittenBytes - bytes);
         if (this.hasGrown) this.checkSoon();
+        // A follower admits nothing, and its leaders must hear of its margin before that is used up.
+        this.compared.writtenBytes += bytes;
+        const stepBytes = this.margin.bytes * WRITTEN_BETWEEN_COMPARISONS;
+        if (stepBytes > 0 && this.compared.writtenBytes > stepBytes) this.updateRefusals();
       },
       onRemoved: () => {
         this.hasChanged = true;
@@ -79,6 +124,28 @@ export class DiskSpace {
       },
       onFull: (bytes) => this.recordShortage(bytes),
     });
+  }
+
+  /** Whether every writer is refused. */
+  get isFull(): boolean {
+    return this.refusedCount === WRITERS.length;
+  }
+
+  /** Whether any writer is refused. */
+  get isShort(): boolean {
+    return this.refusedCount > 0;
+  }
+
+  get hasMargin(): boolean {
+    return this.margin.bytes > 0;
+  }
+
+  get isNearMargin(): boolean {
+    return this.hasMargin && (this.isShort || this.compared.freeBytes < 3 * this.margin.bytes);
+  }
+
+  get isDeepInMargin(): boolean {
+    return this.compared.freeBytes < this.margin.bytes * LAGGING_SHARE;
   }
 
   /** Call it once the replicas are open, because their size determines that of the spare file. */
@@ -94,38 +161,53 @@ export class DiskSpace {
   /** Adjusts the spare file, and notices space that has become free. Call it regularly. */
   check(): void {
     if (this.state === "stopped") return;
+    const { clock, needsMargin, topicSizes } = this.options;
+    const isNeeded = needsMargin();
+    const protectsWork = isNeeded || this.hasMargin;
+    this.hasChanged ||= protectsWork !== this.protectsWork;
+    this.protectsWork = protectsWork;
     if (this.hasChanged || this.hasGrown) this.measure();
     try {
-      if (this.disk.resize(this.wantedSpareBytes)) this.checkSoon();
+      if (this.disk.resize(this.allowedSpareBytes())) this.checkSoon();
+      const usedBytes = this.storedBytes + this.writtenBytes + this.disk.targetBytes;
+      this.margin.update(isNeeded, usedBytes, isNeeded ? this.freeBesideSpare() : 0);
     } catch (thrown) {
       return this.options.onFailed(thrown);
     }
-    const { shortage } = this;
-    const isOver = shortage !== null &&
-      (this.freeBytes() >= shortage.bytes || this.options.clock.monotonicMs() >= shortage.untilMs);
-    if (isOver) this.shortage = null;
-    this.admissibleBytes = 0;
+    const nowMs = clock.monotonicMs();
+    for (const [writer, { bytes, untilMs }] of this.shortages) {
+      if (this.roomFor(writer) >= bytes || nowMs >= untilMs) this.shortages.delete(writer);
+    }
+    const freeBytes = this.growth.isDue(nowMs) ? this.disk.freeBytes() : null;
+    if (freeBytes !== null) {
+      this.growth.record(nowMs, freeBytes + this.disk.sizeBytes, topicSizes());
+    }
+    this.admissible.bytes = 0;
     // A proposal that has failed is never written.
     this.unwrittenBytes = 0;
-    this.updateIsFull();
+    this.updateRefusals();
   }
 
   /**
-   * Reserves space for `bytes` of new data. If they do not fit without the spare file, it marks the
-   * disk as full and returns false. Each of the group's `voters` may be admitting data for this disk
-   * at the same time, so this broker gets only its share of the space.
+   * Reserves space for `bytes` of new data. If they do not fit beside the spare file and the writer's
+   * part of the margin, it refuses that class and returns false. Each of the group's `voters` may be
+   * admitting data for this disk at the same time, so this broker gets only its share of the space.
    */
-  tryReserve(bytes: number, voters: number): boolean {
-    if (this.isFull) return false;
-    this.admissibleBytes -= bytes;
-    if (this.admissibleBytes < 0) {
-      const leftBytes = this.freeBytes() / voters - this.unwrittenBytes - bytes;
+  tryReserve(bytes: number, voters: number, writer: Writer): boolean {
+    if (isAmongFirst(this.refusedCount, writer)) return false;
+    const keptBytes = this.keptBytes(writer);
+    this.admissible.bytes -= bytes;
+    if (this.admissible.bytes < 0 || keptBytes > this.admissible.keptBytes) {
+      const leftBytes = this.roomFor(writer) / voters - this.unwrittenBytes - bytes;
       if (leftBytes < 0) {
-        this.recordShortage(bytes * voters);
+        this.recordShortage(bytes * voters, this.hasMargin ? writer : "transit");
         return false;
       }
-      const stepBytes = this.disk.sizeBytes * ADMITTED_BETWEEN_READINGS;
-      this.admissibleBytes = Math.min(leftBytes, Math.max(MIN_ADMITTED_BYTES, stepBytes));
+      const stepBytes = Math.max(
+        MIN_ADMITTED_BYTES,
+        this.disk.sizeBytes * ADMITTED_BETWEEN_READINGS,
+      );
+      this.admissible = { bytes: Math.min(leftBytes, stepBytes), keptBytes };
     }
     this.unwrittenBytes += bytes;
     return true;
@@ -155,15 +237,53 @@ export class DiskSpace {
 
   metricFamilies(): MetricFamily[] {
     const usedBytes = sizesOf(this.options.replicas()).storedBytes + this.disk.sizeBytes;
+    const roomBytes = this.roomFor("streams");
+    const forecast = this.isShort || roomBytes === Infinity
+      ? null
+      : this.growth.forecast(roomBytes);
     return [
       metric("trilog_disk_used_ratio", usedBytes / Math.max(1, usedBytes + this.freeBytes())),
       metric("trilog_disk_spare_bytes", this.disk.sizeBytes),
-      metric("trilog_disk_full", Number(this.isFull)),
+      metric("trilog_disk_full", Number(this.isShort)),
+      labelledMetric(
+        "trilog_disk_refuses",
+        WRITERS.map((writer) => [[writer], Number(isAmongFirst(this.refusedCount, writer))]),
+      ),
+      metric("trilog_disk_margin_bytes", this.margin.bytes),
+      metric("trilog_disk_margin_missing_bytes", this.margin.missingBytes),
+      ...forecast === null ? [] : [
+        labelledMetric("trilog_disk_full_in_seconds", [[
+          [forecast.topic],
+          Math.round(forecast.fullInMs / 1_000),
+        ]]),
+      ],
     ];
   }
 
   private freeBytes(): number {
     return this.disk.freeBytes() ?? Infinity;
+  }
+
+  private keptBytes(writer: Writer): number {
+    return this.margin.bytes * KEPT_MARGIN[writer];
+  }
+
+  private roomFor(writer: Writer): number {
+    const keptBytes = this.keptBytes(writer);
+    return keptBytes === 0 ? this.freeBytes() : this.freeBesideSpare() - keptBytes;
+  }
+
+  /** The spare file grows in steps, so some of the free space may be meant for it. */
+  private freeBesideSpare(): number {
+    return Math.max(0, this.freeBytes() - Math.max(0, this.disk.targetBytes - this.disk.sizeBytes));
+  }
+
+  /** The file's target rises after the data has, and must not take the margin that the data has left. */
+  private allowedSpareBytes(): number {
+    const { wantedSpareBytes, disk: { targetBytes } } = this;
+    if (!this.hasMargin || wantedSpareBytes <= targetBytes) return wantedSpareBytes;
+    const roomBytes = Math.max(0, this.roomFor("streams") - this.unwrittenBytes);
+    return Math.min(wantedSpareBytes, targetBytes + roomBytes);
   }
 
   private get hasGrown(): boolean {
@@ -181,8 +301,10 @@ export class DiskSpace {
       Math.floor(storedBytes * SPARE_SHARE),
       isAffordable ? MIN_SEGMENTS_BYTES : 0,
     );
+    // Even a few jobs cannot finish without a write, and another program may fill the disk.
+    const leastBytes = this.protectsWork && isAffordable ? MIN_SEGMENTS_BYTES : 0;
     this.wantedSpareBytes = storedBytes < MIN_STORED_BYTES
-      ? 0
+      ? leastBytes
       : Math.min(neededBytes, allowedBytes);
     this.storedBytes = storedBytes;
     this.writtenBytes = 0;
@@ -203,20 +325,28 @@ export class DiskSpace {
     });
   }
 
-  /** Makes the disk count as full until `bytes` fit, or for a few seconds. */
-  recordShortage(bytes: number): void {
-    this.shortage = { bytes, untilMs: this.options.clock.monotonicMs() + SHORTAGE_MS };
-    if (this.state !== "starting") this.updateIsFull();
+  /** Refuses a writer and those before it until `bytes` fit, or for a few seconds. */
+  recordShortage(bytes: number, writer: Writer = "transit"): void {
+    this.shortages.set(writer, { bytes, untilMs: this.options.clock.monotonicMs() + SHORTAGE_MS });
+    this.updateRefusals();
   }
 
-  private updateIsFull(): void {
-    const isFull = this.disk.isSpent || this.shortage !== null;
-    if (isFull === this.isFull) return;
-    this.isFull = isFull;
-    const { logger, onChange } = this.options;
-    if (isFull) {
-      this.options.marks?.reach("disk_full");
-      logger.warn("the disk is full; new messages and keys are refused until space is freed");
+  private updateRefusals(): void {
+    if (this.state === "starting") return;
+    const freeBytes = this.hasMargin ? this.freeBesideSpare() : Infinity;
+    this.compared = { freeBytes, writtenBytes: 0 };
+    const resumingBytes = this.isShort ? this.margin.bytes * RESUMING_SHARE : 0;
+    const last = WRITERS.findLastIndex((writer) =>
+      this.disk.isSpent || this.shortages.has(writer) ||
+      freeBytes < this.keptBytes(writer) + (writer === "streams" ? resumingBytes : 0)
+    );
+    if (last + 1 === this.refusedCount) return;
+    this.refusedCount = last + 1;
+    const { logger, marks, onChange } = this.options;
+    if (this.isShort) {
+      if (this.isFull) marks?.reach("disk_full");
+      else marks?.reach("margin_reached");
+      logger.warn(REFUSAL_WARNINGS[WRITERS[last]]);
     } else logger.info("the disk has space for new messages and keys again");
     onChange();
   }
@@ -231,4 +361,12 @@ function sizesOf(replicas: Iterable<Replica>) {
     for (const { bytes } of store.segmentStarts()) segmentBytes = Math.max(segmentBytes, bytes);
   }
   return { storedBytes, segmentBytes, checkpointBytes };
+}
+
+export function topicSizesOf(replicas: Iterable<ServedReplica>): Map<string, number> {
+  const sizes = new Map<string, number>();
+  for (const { topic, replica: { store } } of replicas) {
+    if (topic !== COORDINATOR_TOPIC) sizes.set(topic, (sizes.get(topic) ?? 0) + store.bytes());
+  }
+  return sizes;
 }

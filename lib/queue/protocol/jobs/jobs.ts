@@ -44,6 +44,8 @@ export const MAX_CHANGED_JOBS: number = DEFAULT_LIMITS.selectedJobs;
 
 /** The header of a dead letter that holds the errors of the job's attempts, as a JSON array. */
 export const DEAD_ERRORS_HEADER = "trilog-dead-errors";
+/** The header of a dead letter that names the group in which its job has died. */
+export const DEAD_GROUP_HEADER = "trilog-dead-group";
 
 const positionFields = { topic: t.name, partition: t.whole, offset: t.whole } as const;
 const jobPosition = t.record(positionFields);

@@ -9,7 +9,11 @@ import { mixOf } from "../../../../base/encoding/mix.ts";
 import type { BatchRecord } from "../../../batch/batch_reader.ts";
 import type { RecordHeader } from "../../../batch/batch_writer.ts";
 import { LARGEST_LIMITS, sizeLimitsOf } from "../../../batch/size_limits.ts";
-import { DEAD_ERRORS_HEADER, type FailedAttempt } from "../../../protocol/jobs/jobs.ts";
+import {
+  DEAD_ERRORS_HEADER,
+  DEAD_GROUP_HEADER,
+  type FailedAttempt,
+} from "../../../protocol/jobs/jobs.ts";
 import { PARENT_HEADER } from "../../../protocol/jobs/parent_link.ts";
 import { SQS_GROUP_PREFIX } from "../../../protocol/sqs/sqs.ts";
 import {
@@ -56,7 +60,7 @@ export function deadLetterOf(
     "trilog-dead-topic": topic,
     "trilog-dead-partition": String(partition),
     "trilog-dead-offset": String(offset),
-    "trilog-dead-group": group,
+    [DEAD_GROUP_HEADER]: group,
     "trilog-dead-tries": String(attempts),
   };
   const kept = original.filter((header) => !DROPPED_HEADERS.includes(header.key));

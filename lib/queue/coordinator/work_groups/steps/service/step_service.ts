@@ -108,7 +108,8 @@ function store(
     MAX_RESULT_BYTES,
   );
   const bytes = (isRepeated ? 0 : FIELD_BYTES) + valueBytes + bytesOfAllSent(messages);
-  return withSpace(partition, bytes, () => coordinator.steps.store(request, origin)).catch(
+  const store = () => coordinator.steps.store(request, origin);
+  return withSpace(partition, bytes, store, bytesOfAllSent(messages) > 0).catch(
     (thrown) => {
       const error = toTrilogError(thrown);
       if (error.code !== "disk_full") throw thrown;

@@ -14,16 +14,23 @@ export const FIELD_BYTES = 400;
 const admittedBytes = new WeakMap<CoordinatorPartition, number>();
 const admittedResultBytes = new WeakMap<CoordinatorPartition, number>();
 
-/** Makes a write of `bytes`, or throws `disk_full`. */
+/**
+ * Makes a write of `bytes`, or throws `disk_full`. One that sends messages leaves a part of the margin,
+ * because the outbox frees its space only after it has stored them a second time.
+ */
 export async function withSpace<Result>(
   partition: CoordinatorPartition,
   bytes: number,
   write: () => Promise<Result>,
+  sendsMessages = false,
 ): Promise<Result> {
   if (bytes === 0) return await write();
+  if (sendsMessages && partition.space.keepsMargin()) {
+    partition.requireSpace("store the messages of jobs in", bytes, "steps");
+  }
   const totalBytes = (admittedBytes.get(partition) ?? 0) + bytes;
   if (totalBytes > partition.space.optionalRoomBytes()) {
-    partition.requireSpace("store the values of jobs in", totalBytes);
+    partition.requireSpace("store the values of jobs in", totalBytes, "transit");
   }
   admittedBytes.set(partition, totalBytes);
   try {
@@ -59,7 +66,12 @@ export function withSpaceForReports<Result>(
   serve: () => Promise<Result>,
 ): Promise<Result> {
   const bytes = bytesOfCompletions(partition, request);
-  if (bytes > 0) return withSpace(partition, bytes, serve);
+  if (bytes > 0) {
+    const sends = request.results.some(({ completion }) =>
+      bytesOfAllSent(completion?.messages) > 0
+    );
+    return withSpace(partition, bytes, serve, sends);
+  }
   const valueBytes = request.results
     .reduce((sum, { completion }) => sum + bytesOfValue(completion?.value), 0);
   const isStored = valueBytes > 0 && partition.machine.keepResultsMs(request.group) > 0;
