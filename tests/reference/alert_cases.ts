@@ -199,6 +199,12 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   TrilogLogLinesWereDropped: threshold("trilog_log_since_drop_seconds", 3_599, 3_600, SERVER),
   TrilogDiskIsLow: lasting("trilog_disk_free_bytes", 2 ** 29, 2 ** 30, SERVER),
   TrilogDiskIsNearlyFull: lasting("trilog_disk_used_ratio", 0.85, 0.84, SERVER),
+  TrilogDiskIsFilling: threshold(
+    "trilog_disk_full_in_seconds",
+    86_399,
+    86_400,
+    `${SERVER},topic="t"`,
+  ),
   TrilogDiskIsFull: lasting("trilog_disk_full", 1, 0, SERVER),
   TrilogMemoryIsNearlyFull: lasting(
     'trilog_memory_fill_ratio{share="store"}',

@@ -15,7 +15,7 @@ import { silentServer } from "./silent_server.ts";
 const SURGE = { seconds: 5, ordersPerSecond: 200, clicks: 20, percentOfCore: 10 };
 const STALL = { forMs: 4_000, everyMs: 10_000 };
 const FREE_MIB = 40;
-const RETENTION_DELAY_MS = 15_000;
+const MARGIN_MIB = 32;
 const PREORDERS = { count: 10, delayMs: 15_000 };
 
 export const EVENTS = {
@@ -83,7 +83,7 @@ async function fullDisk({ site, machines, operator, afterwards, isEvenSeed }) {
     site.run("trilog topic create clicks; echo | trilog produce clicks", AS_USER);
   if (isEvenSeed) await createTopic();
   for (const machine of machines) {
-    await machine.setFreeSpace(FREE_MIB);
+    await machine.setFreeSpace(FREE_MIB + MARGIN_MIB);
     afterwards.defer(() => machine.setFreeSpace());
   }
   if (!isEvenSeed) await createTopic();
@@ -98,9 +98,6 @@ async function fullDisk({ site, machines, operator, afterwards, isEvenSeed }) {
     return advice.commands[0]?.includes("topic alter") && advice;
   });
   await operator.run(advice.command("topic alter"));
-  if (!await Promise.race([flood, sleep(RETENTION_DELAY_MS)])) {
-    await operator.run(advice.command("--retention-time", { DURATION: "10s" }));
-  }
   const { success, printed } = await flood;
   assert(success, `the commands have not made room for the other clicks: ${printed}`);
   return `${isEvenSeed ? "an old" : "a new"} topic without a limit fills three disks`;

@@ -5,6 +5,7 @@ import type { AlertRule, FindingDefinitions } from "../../../consensus/diagnosis
 
 const LOW_DISK_GIB = 1;
 const NEARLY_FULL_DISK_RATIO = limits.nearlyFullDiskRatio;
+const FILLING_DISK_HOURS = 24;
 const FULL_DISK_MIB = 16;
 const NEARLY_FULL_STORE_RATIO = 0.9;
 const NEARLY_FULL_MEMORY_RATIO = 0.85;
@@ -33,6 +34,30 @@ const FULL_STORE_ALERT: AlertRule = {
 };
 
 export const RESOURCE_FINDINGS = {
+  disk_filling: {
+    level: "warning",
+    meaning:
+      `At its present growth, a broker's disk will be full within ${FILLING_DISK_HOURS} hours.`,
+    threshold: FILLING_DISK_HOURS * 3_600,
+    alert: {
+      name: "TrilogDiskIsFilling",
+      expression: [
+        `min by (job, server, topic) (trilog_disk_full_in_seconds) < ${FILLING_DISK_HOURS} * 3600`,
+      ],
+      // The metric already ignores bursts, and a change of its topic would restart a duration.
+      duration: null,
+      severity: "warning",
+      summary: "The disk of {{ $labels.server }} will be full in {{ $value | humanizeDuration }}" +
+        "{{ if $labels.topic }} because of {{ $labels.topic }}{{ end }}",
+      description:
+        `At its present growth, a disk will be full within ${FILLING_DISK_HOURS} hours. ` +
+        "Add space, or limit the topic that causes it.",
+    },
+  },
+  disk_margin_missing: {
+    level: "warning",
+    meaning: "A broker has had too little free space to begin keeping a margin for jobs and keys.",
+  },
   disk_nearly_full: {
     level: "warning",
     meaning: `A broker uses ${
@@ -63,14 +88,15 @@ export const RESOURCE_FINDINGS = {
   },
   disk_refuses_data: {
     level: "trouble",
-    meaning: "A broker has no space for new messages and keys, and keeps the rest for cleanup.",
+    meaning: "A broker has no space for new messages, and keeps the rest for jobs or for cleanup.",
     alert: {
       name: "TrilogDiskIsFull",
       expression: ["max by (job, server) (trilog_disk_full) == 1"],
       duration: "1m",
       severity: "critical",
       summary: "Server {{ $labels.server }} has no space for new messages",
-      description: "A broker refuses new messages and keys because its disk is full. Free some " +
+      description:
+        "A broker refuses some or all new messages because its disk is full. Free some " +
         "space, lower the retention limits of large topics, or delete a topic.",
     },
   },

@@ -3,7 +3,12 @@
  * includes all of them, and that of a server or a topic includes those about it.
  */
 
-import { explainBlockedCompactions, explainDisks } from "./disk_findings.ts";
+import {
+  explainBlockedCompactions,
+  explainDiskGrowth,
+  explainDisks,
+  explainMissingMargins,
+} from "./disk_findings.ts";
 import type { Evidence, Finding } from "../evidence.ts";
 import { explainLinks, explainSlowDisks } from "./fitness_findings.ts";
 import { explainOverloads } from "./overload_findings.ts";
@@ -19,6 +24,8 @@ import { explainMemory } from "./memory_findings.ts";
 /** Each returns findings whose subject is the name of a server. */
 const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
   explainDisks,
+  explainDiskGrowth,
+  explainMissingMargins,
   explainMemory,
   explainSlowDisks,
   explainOverloads,

@@ -1,17 +1,32 @@
 /** PURE. This module reports the servers that are running out of disk space, and its effect on compaction. */
 
-import { roundedSize } from "../../../base/text/units.ts";
+import { roundedDuration, roundedSize } from "../../../base/text/units.ts";
 import { codeAndLevel, type FindingCode, FINDINGS } from "../catalog/mod.ts";
-import { startBrokerCommand } from "../remedies/commands.ts";
+import { clientCommand, startBrokerCommand } from "../remedies/commands.ts";
 import { diskContentsOf } from "../remedies/disk_contents.ts";
 import type { Contact, Evidence, Finding } from "../evidence.ts";
 import { deadServersOf, listNames } from "../reports/growth.ts";
 import { oldFilesAdvice } from "../remedies/recovery_room.ts";
+import type { Writer } from "../../../queue/protocol/cluster/disk_writers.ts";
+import { argumentWord } from "../../../base/text/shell_words.ts";
 
 type Remedy = Pick<Finding, "advice" | "command">;
 
 const GROWTH_ADVICE =
   "More servers would share the partitions (see docs/operations/grow.md#add-a-server). ";
+
+const REFUSALS: Readonly<Record<Writer, string>> = {
+  streams: "is full apart from its margin, so the server refuses messages that no work group " +
+    "reads, but still accepts jobs and keys",
+  jobs: "is full apart from half of its margin, so the server refuses new messages, jobs and " +
+    "keys, but still lets workers finish their jobs",
+  steps: "is full, so the server refuses new messages and keys, and jobs that send messages wait",
+  transit: "is full, so the server refuses new messages and keys",
+};
+
+const PIPELINE_ADVICE =
+  "A pipeline that keeps more than it frees cannot drain by itself, so check " +
+  "that the topics to which jobs send have workers or limits. ";
 
 /** A manager that runs without a broker reports only its free space. */
 export function hasFullDisk(contact: Contact | undefined): boolean {
@@ -37,10 +52,52 @@ export function explainDisks(evidence: Evidence): Finding[] {
       text: problem.text,
       fact: `${id} reported this in its metrics${contents ? `, and ${contents.fact}` : ""}`,
       ageMs: contact.ageMs,
-      advice: oldFilesAdvice(evidence.status) + advice,
+      advice: oldFilesAdvice(evidence.status) + (stopsPipelines(contact) ? PIPELINE_ADVICE : "") +
+        advice,
       command,
     }];
   });
+}
+
+function stopsPipelines({ disk }: Contact): boolean {
+  return disk?.lastRefused === "steps" || (disk?.lastRefused === "transit" && disk.marginBytes > 0);
+}
+
+export function explainDiskGrowth({ contacts, status }: Evidence): Finding[] {
+  return [...contacts].flatMap(([id, { disk, ageMs }]): Finding[] => {
+    if (!disk?.forecast || disk.forecast.seconds >= FINDINGS.disk_filling.threshold) return [];
+    const { seconds, topic } = disk.forecast;
+    return [{
+      ...codeAndLevel("disk_filling"),
+      subject: id,
+      text:
+        `The disk of ${id} will be full in ${roundedDuration(1_000 * seconds)} at its present ` +
+        `growth, mostly because of ${topic === "" ? "files other than topics" : `topic ${topic}`}`,
+      fact: `${id} reported this in its metrics`,
+      ageMs,
+      advice: topic === ""
+        ? "Find out what else writes to the disk, or enlarge it"
+        : `Enlarge the disk, or check the producers, workers and limits of ${topic}. To see its limits`,
+      command: topic === "" ? null : clientCommand(status, `topic describe ${argumentWord(topic)}`),
+    }];
+  });
+}
+
+export function explainMissingMargins({ contacts }: Evidence): Finding[] {
+  return [...contacts].flatMap(([id, { disk, ageMs }]): Finding[] =>
+    !disk?.marginMissingBytes || disk.isFull ? [] : [{
+      ...codeAndLevel("disk_margin_missing"),
+      subject: id,
+      text:
+        `The margin of ${id} has not begun, so a stream that fills its disk can stop jobs and keys`,
+      fact: `${id} has not had twice its margin free`,
+      ageMs,
+      advice: `Free ${
+        roundedSize(disk.marginMissingBytes)
+      }, or start it with a lower --disk-margin`,
+      command: null,
+    }]
+  );
 }
 
 /**
@@ -66,7 +123,7 @@ function worstProblemOf(
   { freeBytes, disk }: Contact,
 ): { code: FindingCode; text: string } | null {
   if (disk?.isFull) {
-    const text = `The disk of ${id} is full, so the server refuses new messages and keys`;
+    const text = `The disk of ${id} ${REFUSALS[disk.lastRefused ?? "transit"]}`;
     return { code: "disk_refuses_data", text };
   }
   const consequence = "and the server refuses writes when the disk is full";

@@ -2,7 +2,7 @@
 
 import { limits } from "../../../base/limits.ts";
 import { listed } from "../../../base/text/listed.ts";
-import { counted, roundedSize } from "../../../base/text/units.ts";
+import { counted, formatSize, roundedSize } from "../../../base/text/units.ts";
 import { groupLabel } from "../../../queue/protocol/jobs/queue_terms.ts";
 import { COORDINATOR_PARTITIONS } from "../../../queue/protocol/mod.ts";
 import { isUserPartition } from "../cluster_state.ts";
@@ -21,6 +21,8 @@ const TWO_SEGMENTS_BYTES = 128 * MIB;
 interface StoredTopic {
   readonly name: string;
   readonly bytes: number;
+  /** The numbers of its partitions on this server, the largest first. */
+  readonly partitions: readonly number[];
   readonly largestPartitionBytes: number;
 }
 
@@ -41,7 +43,8 @@ export function diskContentsOf(
   const [stored, contact] = [topicsOn(server, evidence), evidence.contacts.get(server)!];
   if (stored.length === 0) return null;
   const storedBytes = stored.reduce((sum, { bytes }) => sum + bytes, 0);
-  if (storedBytes < Math.max(MIN_STORED_BYTES, contact.freeBytes ?? 0)) {
+  const roomBytes = (contact.freeBytes ?? 0) - (contact.disk?.marginBytes ?? 0);
+  if (storedBytes < Math.max(MIN_STORED_BYTES, roomBytes)) {
     const fact = `its topics hold only ${roundedSize(storedBytes)}`;
     return { fact, advice: "Free some disk space, or enlarge the disk", command: null };
   }
@@ -65,6 +68,8 @@ function topicsOn(server: string, { status }: Evidence): StoredTopic[] {
   return [...Map.groupBy(stored, ({ topic }) => topic)].map(([name, partitions]) => ({
     name,
     bytes: partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    partitions: partitions.toSorted((left, right) => right.sizeBytes - left.sizeBytes)
+      .map(({ partition }) => partition),
     largestPartitionBytes: Math.max(...partitions.map(({ sizeBytes }) => sizeBytes)),
   })).sort((left, right) => right.bytes - left.bytes);
 }
@@ -133,26 +138,48 @@ function livingJobs(
   return ready + delayed + blocked + running + suspended + unscanned;
 }
 
-function sizeLimit(
-  { name, largestPartitionBytes }: StoredTopic,
-  { status, jobs }: Evidence,
-): Remedy {
+/** Returns 0 if no size limit frees space, and null if no leader has reported one. */
+function freeingLimitOf({ name, partitions }: StoredTopic, { contacts }: Evidence): number | null {
+  const reported = new Map(
+    contacts.values().flatMap(({ disk }) => disk?.freeingLimits ?? [])
+      .filter(({ topic }) => topic === name).map(({ partition, bytes }) => [partition, bytes]),
+  );
+  const sizes = partitions.flatMap((partition) => reported.get(partition) ?? []);
+  return sizes.length === 0 ? null : sizes.find((bytes) => bytes > 0) ?? 0;
+}
+
+function sizeLimit(stored: StoredTopic, evidence: Evidence): Remedy {
+  const [{ name, largestPartitionBytes }, { status, jobs }] = [stored, evidence];
   const output = jobs?.outputs.find(({ topic }) => topic === name);
+  const holds = output && `the ${output.kind.replace("_", " ")} of ${output.group}`;
+  const freeingBytes = freeingLimitOf(stored, evidence);
+  if (freeingBytes === 0) {
+    return {
+      holds,
+      action:
+        `delete the messages of ${name} after ten seconds, even if they are unread, until you ` +
+        "choose its lasting limits. A size limit would free nothing now, " +
+        "because only whole segments are deleted",
+      commands: [`topic alter ${argumentWord(name)} --retention-time 10s`],
+    };
+  }
+  // Rounding up to a mebibyte would keep the segment.
+  const limit = freeingBytes !== null && freeingBytes < MIB
+    ? formatSize(freeingBytes)
+    : sizeFlag(Math.min(largestPartitionBytes / 2, freeingBytes ?? Infinity));
   const byTime = clientCommand(
     status,
     `topic alter ${argumentWord(name)} --retention-time DURATION`,
   );
-  const alternative = largestPartitionBytes < TWO_SEGMENTS_BYTES
+  const alternative = freeingBytes === null && largestPartitionBytes < TWO_SEGMENTS_BYTES
     ? ". Only whole segments are deleted, so if this frees nothing, run " +
       `\`${byTime}\` with a short time`
     : "";
   return {
-    holds: output && `the ${output.kind.replace("_", " ")} of ${output.group}`,
+    holds,
     action: `limit the size of ${name}, which deletes its oldest messages even if they are ` +
       `unread or unfinished, or the last values of compacted keys${alternative}`,
-    commands: [
-      `topic alter ${argumentWord(name)} --retention-bytes ${sizeFlag(largestPartitionBytes / 2)}`,
-    ],
+    commands: [`topic alter ${argumentWord(name)} --retention-bytes ${limit}`],
   };
 }
 

@@ -1,10 +1,24 @@
 /** PURE. This module reads the state of a broker's disk from its metrics. */
 
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
+import { type Writer, WRITERS } from "../../../queue/protocol/cluster/disk_writers.ts";
 
 export interface DiskUsage {
-  /** Whether the broker refuses new messages and keys. */
+  /** Whether the broker refuses any new messages. */
   readonly isFull: boolean;
+  /** The last of the writers that it refuses. Releases up to 0.8.0 refuse all or none. */
+  readonly lastRefused?: Writer | undefined;
+  readonly marginBytes: number;
+  /** The space that must be freed before the margin begins. */
+  readonly marginMissingBytes: number;
+  /** `topic` is empty if other files cause the growth. */
+  readonly forecast?: { readonly seconds: number; readonly topic: string } | undefined;
+  /** For the partitions that the broker leads, a size limit that frees space, or 0 if none does. */
+  readonly freeingLimits: readonly {
+    readonly topic: string;
+    readonly partition: number;
+    readonly bytes: number;
+  }[];
   readonly usedRatio: number;
   /** The partitions that the broker leads, and whose compaction lacks space for its copies. */
   readonly blockedCompactions: readonly BlockedCompaction[];
@@ -20,8 +34,20 @@ export interface BlockedCompaction {
 
 export function diskUsageIn(families: readonly MetricFamily[]): DiskUsage {
   const samplesOf = (metric: string) => families.find(({ name }) => name === metric)?.samples ?? [];
+  const refused = samplesOf("trilog_disk_refuses").filter(({ value }) => value === 1)
+    .map(({ labels }) => labelOf(labels, "writer"));
   return {
     isFull: samplesOf("trilog_disk_full")[0]?.value === 1,
+    lastRefused: WRITERS.findLast((writer) => refused.includes(writer)),
+    marginBytes: samplesOf("trilog_disk_margin_bytes")[0]?.value ?? 0,
+    marginMissingBytes: samplesOf("trilog_disk_margin_missing_bytes")[0]?.value ?? 0,
+    forecast: samplesOf("trilog_disk_full_in_seconds")
+      .map(({ labels, value }) => ({ seconds: value, topic: labelOf(labels, "topic") })).at(0),
+    freeingLimits: samplesOf("trilog_partition_freeing_limit_bytes").map(({ labels, value }) => ({
+      topic: labelOf(labels, "topic"),
+      partition: Number(labelOf(labels, "partition")),
+      bytes: value,
+    })),
     usedRatio: samplesOf("trilog_disk_used_ratio")[0]?.value ?? 0,
     keepingFinishedJobs: samplesOf("trilog_partition_keeps_finished_jobs")
       .map(({ labels }) => labelOf(labels, "topic")),
