@@ -50,6 +50,8 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly managerSegmentBytes: number;
   /** The space that each manager reserves for a full disk. By default it is used up already. */
   readonly managerSpareBytes?: number;
+  /** By default a simulated disk has no margin, because it has no fixed size. */
+  readonly diskMarginBytes?: number;
   readonly retentionEveryMs: number;
   /** The time after which a consumer group without members is deleted. By default it never is. */
   readonly groupRetentionMs?: number;

@@ -86,10 +86,11 @@ export class BrokerMachine extends Machine {
   }
 
   protected brokerSettings() {
-    const { segmentBytes, journalBytes, retentionEveryMs } = this.world.options;
+    const { segmentBytes, journalBytes, retentionEveryMs, diskMarginBytes } = this.world.options;
     return {
       segmentBytes,
       journalBytes,
+      diskMarginBytes,
       retentionEveryMs,
       limits: { ...DEFAULT_LIMITS, ...this.world.options.limits },
       memory: { budget: this.budget, runtime: this.runtimeMemory },

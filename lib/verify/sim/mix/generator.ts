@@ -21,6 +21,7 @@ import { weightedPick } from "./weights.ts";
 import type { AnyWorkload } from "./workload.ts";
 import { withBudgets } from "./budgets.ts";
 import { narrowed, type Selection } from "./selection.ts";
+import { MARGIN_BYTES } from "./faults/full_disks.ts";
 
 /** An action that a seed has enabled. */
 interface Choice extends CatalogEntry {
@@ -85,6 +86,7 @@ export function drawPlan(seed: number, given: Selection = {}): Plan {
     ...setting.cluster,
     ...damages && { hasOracles: true },
     ...staysFull && { managerSpareBytes: MANAGER_SPARE_BYTES },
+    ...events.some((event) => "marginShares" in event) && { diskMarginBytes: MARGIN_BYTES },
   };
   return { ...setting, cluster, events };
 }

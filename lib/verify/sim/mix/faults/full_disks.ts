@@ -1,9 +1,10 @@
 /**
  * This module declares the lasting fault in which another program fills the disks of all brokers. New
  * messages are then refused, but workers must finish their jobs, whatever the workloads try to store.
+ * In its other form the disks fill only into their margins, and a runaway stream must stop no job.
  */
 
-import { FOURTH_LEVEL } from "../../../../base/levels.ts";
+import { DISK_MARGIN_LEVEL, FOURTH_LEVEL } from "../../../../base/levels.ts";
 import { coordinatorPartitionOf } from "../../../../queue/client/connection/coordinators.ts";
 import { STORE_PARTITION } from "../../../../queue/protocol/store.ts";
 import { COORDINATOR_TOPIC } from "../../../../queue/protocol/jobs/work.ts";
@@ -13,9 +14,15 @@ import { createTopic } from "../operator/topics.ts";
 import { firstLevelOf, type Setting } from "../plan.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
+import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
 
 /** A broker has a spare file only if it stores a mebibyte, which no workload does. */
 const BACKLOG = { topic: "archive", jobs: 9, jobBytes: 136 * 1024 };
+
+export const MARGIN_BYTES = 8 * 2 ** 20;
+/** The free parts of a margin at which no writer, and then each further class, is refused. */
+const MARGIN_SHARES = [1.5, 0.95, 0.7, 0.4, 0.2];
+const RUNAWAY = { topic: "runaway", roomBytes: 768 * 1024, messageBytes: 64 * 1024 };
 
 export function mayStoreBacklog(setting: Setting): boolean {
   return firstLevelOf(setting.cluster) >= FOURTH_LEVEL && missingServers(setting) === 0;
@@ -48,18 +55,60 @@ async function finishBacklog(world: MixWorld): Promise<void> {
   session.process.kill();
 }
 
-export const fullDisks = sharedAction({
+async function addJobsBesideRunaway(world: MixWorld): Promise<void> {
+  const { operator, memberBrokers: machines } = world;
+  // A broker that has lost its disk or its power may have to begin its margin again.
+  for (const { disk } of machines) disk.setCapacity(null);
+  await createTopic(world, { name: RUNAWAY.topic, partitions: 1 });
+  const spaces = () => machines.flatMap(({ broker }) => broker?.space ?? []);
+  while (spaces().some((space) => !space.hasMargin || space.isShort)) await world.sleep(200);
+  for (const { disk } of machines) disk.fill(MARGIN_BYTES + RUNAWAY.roomBytes);
+  const session = world.newSession(world.users.administrator, "runaway");
+  const message = new Uint8Array(RUNAWAY.messageBytes);
+  const flood = async () => {
+    for (;;) await session.retried(() => session.client.enqueue(RUNAWAY.topic, message));
+  };
+  flood().catch(ignoreBecause("the probe fails unless the stream reaches a margin"));
+  while (!spaces().some((space) => space.isShort)) await world.sleep(200);
+  await world.sleep(1_000);
+  await operator.retried(() =>
+    operator.client.enqueue(BACKLOG.topic, new Uint8Array(BACKLOG.jobBytes))
+  );
+  await finishBacklog(world);
+  session.process.kill();
+}
+
+function fillMargins(world: MixWorld, shares: readonly number[]): string {
+  const disks = world.memberBrokers.map(({ disk }) => disk);
+  return world.beginLastingFault({
+    apply: () =>
+      disks.forEach((disk, at) => disk.fill(Math.floor(MARGIN_BYTES * shares[at % shares.length]))),
+    end: () => world.deployment.machines.forEach(({ disk }) => disk.setCapacity(null)),
+    codes: ["disk_full", "disk_refuses_data"],
+    servers: [],
+    probe: { promise: "A runaway stream stops no job", run: () => addJobsBesideRunaway(world) },
+  }, "disk_full");
+}
+
+export const fullDisks = sharedAction<{ readonly marginShares?: readonly number[] }>({
   role: "fault",
   summary: "the disks of all brokers stay full",
   appliesTo: mayStoreBacklog,
-  draw: () => ({}),
+  draw: (random, { cluster }) =>
+    firstLevelOf(cluster) >= DISK_MARGIN_LEVEL && random.chance(0.6)
+      ? { marginShares: Array.from({ length: 3 }, () => random.pick(MARGIN_SHARES)) }
+      : {},
   setUp(_, world) {
     // The backlog stands for old data, but a simulated disk writes nothing back by itself.
     for (const machine of world.deployment.machines) machine.ageSpareFile();
     return storeBacklog(world);
   },
-  describe: () => "the disks of all brokers that have a spare file become full, and stay full",
-  run(_, world) {
+  describe: ({ marginShares }) =>
+    marginShares
+      ? `the disks of the brokers keep only ${marginShares.join(", ")} of their margins free`
+      : "the disks of all brokers that have a spare file become full, and stay full",
+  run({ marginShares }, world) {
+    if (marginShares) return fillMargins(world, marginShares);
     const disks = world.memberBrokers.filter((one) => one.hasSpareFile).map(({ disk }) => disk);
     if (disks.length === 0) return false;
     return world.beginLastingFault({
