@@ -153,6 +153,12 @@ export const BENCHMARKS: Scripts = {
     description: "count the elections of 500 partitions under load beside busy loops; writes a " +
       "table of docs/figures/overload.md",
   },
+  "runaway": {
+    script: "tools/bench/runaway.ts",
+    needsBinary: true,
+    description: "add and finish jobs while a stream fills the disks of one server and of three; " +
+      "needs the right to mount",
+  },
   "store": {
     script: "tools/bench/full_store.ts",
     needsBinary: true,
