@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench runaway`) lets a stream fill the disks of one server and of three.
  * Meanwhile it adds a backlog of jobs, and then works it off. It fails if a job is refused. It takes
- * a minute, and needs the right to mount a tmpfs.
+ * under a minute, and needs the right to mount a tmpfs.
  */
 
 import { join } from "@std/path";
@@ -21,8 +21,8 @@ const MIB = 2 ** 20;
 /** A disk of this size has the smallest default margin, 32 MiB. */
 const DISK = "200m";
 const JOB = new Uint8Array(16 * 1024);
-/** With its records, checkpoints and journal, this backlog fits half the margin. */
-const JOBS = 15 * MIB / JOB.length;
+/** The backlog is half the margin. */
+const JOBS = 16 * MIB / JOB.length;
 const LINES = new Uint8Array(256 * 1024);
 const SENDERS = 8;
 const TIMEOUT_MS = 60_000;
@@ -79,13 +79,14 @@ async function measure(harness: Harness, count: number): Promise<string[]> {
   await client.jobs("mail").configure({ topics: ["mail"] });
   await client.createTopic("logs", { partitions: 3 });
   const runaway = new Runaway(client);
+  const producer = client.producer({ deliveryMs: 10_000, lingerMs: 0 });
   let [added, finished, longestMs] = [0, 0, 0];
   try {
     await eventually("the stream is refused", () => runaway.isRefused, TIMEOUT_MS);
     // Nothing frees space meanwhile, so the library's retries cannot hide a refusal.
     for (; added < JOBS; added += 1) {
       const beganMs = nowMs();
-      if (!await client.enqueue("mail", JOB).then(() => true, () => false)) break;
+      if (!await producer.send("mail", { value: JOB }).then(() => true, () => false)) break;
       longestMs = Math.max(longestMs, nowMs() - beganMs);
     }
     const worker = client.process(

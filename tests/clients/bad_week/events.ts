@@ -15,7 +15,8 @@ import { silentServer } from "./silent_server.ts";
 const SURGE = { seconds: 5, ordersPerSecond: 200, clicks: 20, percentOfCore: 10 };
 const STALL = { forMs: 4_000, everyMs: 10_000 };
 const FREE_MIB = 40;
-const MARGIN_MIB = 32;
+/** The space that streams leave with the smallest margin. */
+const MARGIN_MIB = 36;
 const PREORDERS = { count: 10, delayMs: 15_000 };
 
 export const EVENTS = {

@@ -52,7 +52,7 @@ for (const brokers of [1, 3]) {
     await assertRejects(() => send("logs", 2 * MIB), Error, "margin for jobs and keys");
     for (const machine of machines) cluster.deployment.crash(machine, "kill", 100);
     await cluster.run(8_000);
-    await send("mail", 0.45 * MARGIN);
+    await send("mail", MARGIN / 2);
     await cluster.settle(client.kv.set("key", "value"));
     await assertRejects(() => send("logs"), Error, "margin for jobs and keys");
     assertMatch((await finding("disk_refuses_data")).text, /still accepts jobs/);
@@ -80,7 +80,7 @@ Deno.test("a follower lags on a stream only while the others commit without it",
   await send("logs", 2 * MIB);
   await leave(0.95 * MARGIN, machines.filter((machine) => machine !== small));
   await send("mail");
-  assert(logOf(small).diskFull && small.disk.freeBytes() > 0.75 * MARGIN);
+  assert(logOf(small).diskFull && small.disk.freeBytes() > 0.9 * MARGIN);
   const leader = machines.find((machine) => logOf(machine).isLeader);
   cluster.deployment.crash(
     machines.find((one) => one !== small && one !== leader),

@@ -46,8 +46,6 @@ const RECENT_READING_MS = 5;
 const RESUMING_SHARE = 1 / 16;
 /** The free space is compared with the margin whenever this share of it has been written. */
 const WRITTEN_BETWEEN_COMPARISONS = 1 / 32;
-/** Disks that fill together differ a little, so a follower lags only below this share of the margin. */
-const LAGGING_SHARE = 7 / 8;
 
 const REFUSAL_WARNINGS: Readonly<Record<Writer, string>> = {
   streams: "the disk is nearly full; messages that no work group reads are refused",
@@ -144,8 +142,8 @@ export class DiskSpace {
     return this.hasMargin && (this.isShort || this.compared.freeBytes < 3 * this.margin.bytes);
   }
 
-  get isDeepInMargin(): boolean {
-    return this.compared.freeBytes < this.margin.bytes * LAGGING_SHARE;
+  get isInMargin(): boolean {
+    return this.compared.freeBytes < this.margin.bytes;
   }
 
   /** Call it once the replicas are open, because their size determines that of the spare file. */

@@ -65,7 +65,7 @@ export class GroupSpace implements ReplicaSpace {
    */
   mayLagAt(index: number): boolean {
     const { replica, broker: { local, peers } } = this;
-    if (!local.isDeepInMargin || replica.isLeader || this.ownWriter() !== "streams") return false;
+    if (!local.isInMargin || replica.isLeader || this.ownWriter() !== "streams") return false;
     const { membership, commitIndex } = replica.raft;
     const isMajority = (room: VoterRoom) =>
       quorumValue(membership, (id) => Number(room.peerHasRoom(id))) === 1;

@@ -13,7 +13,8 @@ export type Writer = typeof WRITERS[number];
 
 /** The share of the margin that each writer must leave free. */
 export const KEPT_MARGIN: Readonly<Record<Writer, number>> = {
-  streams: 1,
+  // The journal and the messages in flight take space after a refusal, and must leave the margin too.
+  streams: 9 / 8,
   jobs: 1 / 2,
   steps: 1 / 4,
   transit: 0,

@@ -15,13 +15,14 @@ import { firstLevelOf, type Setting } from "../plan.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
 import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
+import { KEPT_MARGIN } from "../../../../queue/protocol/cluster/disk_writers.ts";
 
 /** A broker has a spare file only if it stores a mebibyte, which no workload does. */
 const BACKLOG = { topic: "archive", jobs: 9, jobBytes: 136 * 1024 };
 
 export const MARGIN_BYTES = 8 * 2 ** 20;
 /** The free parts of a margin at which no writer, and then each further class, is refused. */
-const MARGIN_SHARES = [1.5, 0.95, 0.7, 0.4, 0.2];
+const MARGIN_SHARES = [1.5, 1.05, 0.7, 0.4, 0.2];
 const RUNAWAY = { topic: "runaway", roomBytes: 768 * 1024, messageBytes: 64 * 1024 };
 
 export function mayStoreBacklog(setting: Setting): boolean {
@@ -62,7 +63,9 @@ async function addJobsBesideRunaway(world: MixWorld): Promise<void> {
   await createTopic(world, { name: RUNAWAY.topic, partitions: 1 });
   const spaces = () => machines.flatMap(({ broker }) => broker?.space ?? []);
   while (spaces().some((space) => !space.hasMargin || space.isShort)) await world.sleep(200);
-  for (const { disk } of machines) disk.fill(MARGIN_BYTES + RUNAWAY.roomBytes);
+  for (const { disk } of machines) {
+    disk.fill(MARGIN_BYTES * KEPT_MARGIN.streams + RUNAWAY.roomBytes);
+  }
   const session = world.newSession(world.users.administrator, "runaway");
   const message = new Uint8Array(RUNAWAY.messageBytes);
   const flood = async () => {
