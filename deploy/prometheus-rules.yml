@@ -100,6 +100,17 @@ groups:
             Some partitions have too few replicas, or one that is quarantined or on a dead broker.
             Run `trilog explain`, and start the broker that it names, or add another one.
 
+      - alert: TrilogDiskIsFilling
+        expr: |
+          min by (job, server, topic) (trilog_disk_full_in_seconds) < 24 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.server }} will be full in {{ $value | humanizeDuration }}{{ if $labels.topic }} because of {{ $labels.topic }}{{ end }}"
+          description: >-
+            At its present growth, a disk will be full within 24 hours. Add space, or limit the
+            topic that causes it.
+
       - alert: TrilogDiskIsNearlyFull
         expr: |
           max by (job, server) (trilog_disk_used_ratio) >= 0.85
@@ -133,8 +144,8 @@ groups:
         annotations:
           summary: "Server {{ $labels.server }} has no space for new messages"
           description: >-
-            A broker refuses new messages and keys because its disk is full. Free some space, lower
-            the retention limits of large topics, or delete a topic.
+            A broker refuses some or all new messages because its disk is full. Free some space,
+            lower the retention limits of large topics, or delete a topic.
 
       - alert: TrilogDiskIsSlow
         expr: |
