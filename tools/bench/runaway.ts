@@ -86,7 +86,7 @@ async function measure(harness: Harness, count: number): Promise<string[]> {
     // Nothing frees space meanwhile, so the library's retries cannot hide a refusal.
     for (; added < JOBS; added += 1) {
       const beganMs = nowMs();
-      if (!await producer.send("mail", { value: JOB }).then(() => true, () => false)) break;
+      if (!await producer.send("mail", { value: JOB }).catch(console.error)) break;
       longestMs = Math.max(longestMs, nowMs() - beganMs);
     }
     const worker = client.process(
