@@ -106,7 +106,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk of {{ $labels.server }} will be full in {{ $value | humanizeDuration }}{{ if $labels.topic }} because of {{ $labels.topic }}{{ end }}"
+          summary: "The disk of {{ $labels.server }} will be full in {{ $value | humanizeDuration }} (topic: {{ $labels.topic }})"
           description: >-
             At its present growth, a disk will be full within 24 hours. Add space, or limit the
             topic that causes it.

@@ -48,7 +48,7 @@ export const RESOURCE_FINDINGS = {
       duration: null,
       severity: "warning",
       summary: "The disk of {{ $labels.server }} will be full in {{ $value | humanizeDuration }}" +
-        "{{ if $labels.topic }} because of {{ $labels.topic }}{{ end }}",
+        " (topic: {{ $labels.topic }})",
       description:
         `At its present growth, a disk will be full within ${FILLING_DISK_HOURS} hours. ` +
         "Add space, or limit the topic that causes it.",
