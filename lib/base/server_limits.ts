@@ -82,6 +82,11 @@ export interface ServerLimits {
   /** The size of the producers, and of the single-message requests, that a partition remembers. */
   readonly partitionProducersBytes: number;
   readonly partitionRequestsBytes: number;
+  /**
+   * The smallest number of blocks, time points or aborted ranges that move into a history file. A
+   * lower value also makes the blocks and the time points smaller.
+   */
+  readonly historyItems: number;
 
   /** The entries of one Kafka fetch session, and of all of a broker. Each takes about 400 bytes. */
   readonly entriesPerFetchSession: number;
@@ -149,6 +154,7 @@ export const DEFAULT_LIMITS: ServerLimits = {
   tickHistories: 10_000,
   partitionProducersBytes: limits.partitionProducersBytes,
   partitionRequestsBytes: limits.partitionRequestsBytes,
+  historyItems: 512,
 
   entriesPerFetchSession: 20_000,
   entriesOfAllFetchSessions: 100_000,

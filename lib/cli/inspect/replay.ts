@@ -18,6 +18,7 @@ import { PartitionMachine } from "../../queue/partition/machine.ts";
 import { COORDINATOR_TOPIC, isStorePartition } from "../../queue/protocol/mod.ts";
 import { MANAGERS_GROUP } from "../../server/stored_commands.ts";
 import { StorePartitionMachine } from "../../apps/kv/partition_machine.ts";
+import { HistoryFiles } from "../../consensus/storage/snapshots/history_files.ts";
 
 /**
  * A log index or a time. It selects the state after the last committed entry at or before that
@@ -90,6 +91,9 @@ export function replay(
   const Machine = WITH_SESSIONS.get(identity.group) ??
     (isCoordinatorPartition ? InternalMachine : PartitionMachine);
   const machine = new Machine();
+  if (machine instanceof PartitionMachine) {
+    machine.history.attach(new HistoryFiles({ disk, directory, identity }, "read"));
+  }
   const fullMachine = WITH_SESSIONS.has(identity.group) ? new SessionMachine(machine) : machine;
   if (startSnapshot !== undefined) {
     using reader = openSnapshotFile({ disk, directory, identity }, startSnapshot.last);

@@ -9,6 +9,8 @@ import type { HasFeatureLevel } from "../../base/levels.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { LogMs } from "../../base/time/time_kinds.ts";
 import type { Index, Term } from "../raft/types.ts";
+import type { HistoryFiles } from "../storage/snapshots/history_files.ts";
+import type { HistoryFile } from "../storage/snapshots/history_references.ts";
 
 /**
  * Describes the entry being applied. `level` is the group's feature level at that entry. Behaviour
@@ -38,7 +40,35 @@ export interface BackdatedEntries {
   readonly level: number;
 }
 
+/** The move of some old items of a state from memory into a file. */
+export interface HistoryMove {
+  readonly file: HistoryFile;
+  readonly content: Uint8Array;
+  /** Whether there were more items than one file holds. */
+  readonly isPartial: boolean;
+  /** Releases the memory. The file must be durable. */
+  finish(): void;
+}
+
+/** The moves that become possible when a certain checkpoint is stored. */
+export interface HistoryMoves {
+  isPending(): boolean;
+  /** Returns null if none is pending, or if the feature level has no history files. */
+  next(level: number): HistoryMove | null;
+}
+
+/** The part of a state that may be kept in files. No response or checksum may depend on whether it is. */
+export interface StateHistory {
+  attach(files: HistoryFiles): void;
+  /** The current state must be that of the checkpoint at `index`. */
+  movesAt(index: Index): HistoryMoves;
+  /** The lowest index of a file that the current state uses, or `Infinity`. */
+  readonly lowestFileIndex: Index;
+}
+
 export interface StateMachine {
+  /** If it is present, the result of `freeze` may refer to files (see `history_keeper.ts`). */
+  readonly history?: StateHistory | undefined;
   /**
    * Applies one committed command and returns its response. The response is serialized later, so it
    * must not be mutated. A business refusal, such as insufficient funds, and a malformed command
@@ -112,6 +142,7 @@ export interface StateMachine {
 export function withApply(machine: StateMachine, apply: StateMachine["apply"]): StateMachine {
   return {
     apply,
+    history: machine.history,
     query: machine.query.bind(machine),
     snapshot: machine.snapshot.bind(machine),
     restore: machine.restore.bind(machine),

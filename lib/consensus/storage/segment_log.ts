@@ -56,6 +56,8 @@ import type {
   SnapshotReader,
   SnapshotWriter,
 } from "./store.ts";
+import { HistoryFiles } from "./snapshots/history_files.ts";
+import { withHistory } from "./snapshots/history_transfer.ts";
 
 export interface SegmentLogOptions extends OpenOptions {
   readonly logger?: Logger;
@@ -100,6 +102,7 @@ interface Active {
 class SegmentLog implements LogStore {
   readonly identity: GroupIdentity;
   readonly recovered: RecoveredState;
+  readonly history: HistoryFiles;
   readonly segmentSize: SegmentSize;
   rollAfterMs = 0;
   rollPacing = UNPACED;
@@ -140,6 +143,7 @@ class SegmentLog implements LogStore {
     this.syncMark = new SyncMarkFile(logDir);
     this.files = new SegmentFiles(logDir);
     this.snapshotFiles = new SnapshotFiles(logDir, recovered.snapshots);
+    this.history = new HistoryFiles(logDir, "write", logger);
     const { index, hardState } = recovered;
     for (const run of index.runs) if (run.segment !== segmentFile.number) run.dropPoints();
     this.recovered = {
@@ -536,6 +540,11 @@ class SegmentLog implements LogStore {
   beginSnapshot(meta: SnapshotMeta): SnapshotWriter {
     this.commit.check();
     return this.snapshotFiles.begin(meta);
+  }
+
+  exportSnapshot(index: Index): SnapshotReader | null {
+    const state = this.openSnapshot(index);
+    return state && withHistory(state, this.history);
   }
 
   openSnapshot(index: Index): SnapshotReader | null {

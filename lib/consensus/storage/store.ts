@@ -15,6 +15,7 @@ import type {
   Term,
 } from "../raft/types.ts";
 import type { Disk } from "./disks/disk.ts";
+import type { HistoryFiles } from "./snapshots/history_files.ts";
 
 /**
  * A corrupt part of a segment, described by the entries that it held and that are still in the log.
@@ -189,12 +190,16 @@ export interface LogStore {
    */
   adoptSnapshot(meta: SnapshotMeta, hardState: HardState): void;
 
+  /** The files that several snapshots share. */
+  readonly history: HistoryFiles;
   /** Returns the stored snapshots in ascending order of index. */
   snapshots(): readonly SnapshotMeta[];
   /** Starts writing a snapshot. It is not visible until `publish`. */
   beginSnapshot(meta: SnapshotMeta): SnapshotWriter;
   /** Opens a stored snapshot for reading, or returns null if there is none at that index. */
   openSnapshot(index: Index): SnapshotReader | null;
+  /** Like {@link openSnapshot}, but includes the history files (see `history_transfer.ts`). */
+  exportSnapshot(index: Index): SnapshotReader | null;
   /** Removes a stored snapshot, which must not be the log's base. */
   removeSnapshot(index: Index): void;
   /**

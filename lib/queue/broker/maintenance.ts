@@ -30,6 +30,9 @@ import { ServedPartition } from "./served_partition.ts";
 import type { DiskSpace } from "./space/disk_space.ts";
 import { HeldIds } from "./produce/held_ids.ts";
 import type { WorkTopics } from "./space/work_topics.ts";
+import { HistoryError } from "../partition/history/history_error.ts";
+import { isCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
+import { isDiskFull } from "../../consensus/storage/disks/disk.ts";
 
 interface MaintainedParts {
   readonly options: BrokerOptions;
@@ -104,7 +107,7 @@ export class Maintenance {
    * starts. Otherwise only partitions that are new or out of disk space are checked.
    */
   private applyRetention(everyMs: number): void {
-    const { options, hosting, assignments, reconciler, managerLink, jobIds } = this.parts;
+    const { options, hosting, assignments, reconciler } = this.parts;
     const nowMs = options.clock.monotonicMs();
     const isDue = nowMs - this.rounds.lastMs > everyMs;
     const partitions = isDue
@@ -113,15 +116,26 @@ export class Maintenance {
     for (const partition of partitions) {
       if (!(partition instanceof ServedPartition)) continue;
       if (!isDue && !partition.replica.diskFull && this.retention.isConfigured(partition)) continue;
-      this.logStarts.maintain(partition);
-      const assigned = assignments.replica(partition.raftGroupId);
-      if (assigned === undefined || assigned.isRestoring) continue;
-      this.retention.maintain(partition, assigned.settings, managerLink.hasRecentAssignments);
-      if (assigned.untilDone) this.finishedMessages.maintain(partition);
-      jobIds.maintain(partition);
-      this.heldIds.maintain(partition);
-      this.senderEviction.maintain(partition);
-      void partition.participant.resolveStale();
+      try {
+        this.maintain(partition);
+      } catch (thrown) {
+        if (!(thrown instanceof HistoryError)) throw thrown;
+        if (isCorrupt(thrown)) hosting.quarantine(hosting.get(partition.raftGroupId)!, thrown);
+        else if (!isDiskFull(thrown)) throw thrown;
+      }
     }
+  }
+
+  private maintain(partition: ServedPartition): void {
+    const { assignments, managerLink, jobIds } = this.parts;
+    this.logStarts.maintain(partition);
+    const assigned = assignments.replica(partition.raftGroupId);
+    if (assigned === undefined || assigned.isRestoring) return;
+    this.retention.maintain(partition, assigned.settings, managerLink.hasRecentAssignments);
+    if (assigned.untilDone) this.finishedMessages.maintain(partition);
+    jobIds.maintain(partition);
+    this.heldIds.maintain(partition);
+    this.senderEviction.maintain(partition);
+    void partition.participant.resolveStale();
   }
 }

@@ -38,6 +38,7 @@ import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { storedDate, storedLogTime } from "../../base/time/time_kinds.ts";
 import { reworded } from "../protocol/compat/released_refusals.ts";
 import { ageBounds } from "../../base/time/message_ages.ts";
+import { HistoryError } from "./history/history_error.ts";
 
 /**
  * The fields with which a member of a consumer group "claims" a partition. A claim makes that
@@ -478,6 +479,7 @@ export function catchRefusal(action: () => Packable): Packable {
   try {
     return action();
   } catch (thrown) {
+    if (thrown instanceof HistoryError) throw thrown;
     if (thrown instanceof TrilogError) return [1, thrown.code, thrown.message];
     throw thrown;
   }

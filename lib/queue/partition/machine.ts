@@ -8,7 +8,9 @@
 import { TrilogError } from "../../base/errors.ts";
 import {
   BACKDATED_STATE_LEVEL,
+  FIRST_LEVEL,
   FIRST_SEQUENCE_LEVEL,
+  HISTORY_FILES_LEVEL,
   LATE_COPIES_LEVEL,
   levelOf,
   MERGED_REQUESTS_LEVEL,
@@ -75,7 +77,13 @@ import {
 import { StoredOffsets } from "./compat/stored_offsets.ts";
 import { withTick } from "./tick_history.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
-import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import {
+  encodeReferences,
+  referencesLength,
+} from "../../consensus/storage/snapshots/history_references.ts";
+import type { PagedList } from "./history/paged_list.ts";
+import { PartitionHistory } from "./history/partition_history.ts";
 
 /**
  * The highest offset to which a partition can be advanced. It is far beyond any real offset, and
@@ -116,8 +124,9 @@ function idExpiryOf(timeMs: number, dueAtMs: number, uniqueForMs: number, isHeld
 }
 
 export class PartitionMachine implements StateMachine {
-  private index = new OffsetIndex();
-  private timeIndex = new TimeIndex();
+  readonly history: PartitionHistory;
+  private index: OffsetIndex;
+  private timeIndex: TimeIndex;
   private senders: SenderTables;
   /** The retries that were answered with "duplicate", with the offset of the id's holder. */
   private duplicates: RequestTable;
@@ -142,6 +151,28 @@ export class PartitionMachine implements StateMachine {
     this.senders = { producers: new ProducerTable(limits), requests: new RequestTable(limits) };
     this.duplicates = new RequestTable(duplicateLimitsOf(limits));
     this.ids = new IdTable(limits);
+    this.index = new OffsetIndex(limits.historyItems);
+    this.timeIndex = new TimeIndex(limits.historyItems);
+    this.history = new PartitionHistory({
+      minItems: limits.historyItems,
+      lists: () => this.lists,
+      keysAfter: (index) => [index + 1, index + 1, this.offsetFrom(index + 1)],
+      listsIn: (snapshot) => this.copy(snapshot).lists,
+    });
+    this.history.connect();
+  }
+
+  /** The parts of the state that grow with the stored batches. */
+  private get lists(): readonly PagedList<unknown>[] {
+    return [this.index.blocks, this.timeIndex.points, this.transactionState.aborted.list];
+  }
+
+  /** Returns a separate state machine that reads the same history files. */
+  copy(state: Uint8Array = concatBytes(this.checkpoint())): PartitionMachine {
+    const copy = new PartitionMachine(this.limits);
+    copy.history.files = this.history.files;
+    copy.restore(state);
+    return copy;
   }
 
   /** The offset of the first retained message, or the end offset if there is none. */
@@ -373,6 +404,7 @@ export class PartitionMachine implements StateMachine {
   apply(command: Uint8Array, context: ApplyContext): Packable {
     this.recordAppendTime(context);
     this.senders = tablesForEntry(this.senders, context);
+    if (levelOf(context) >= HISTORY_FILES_LEVEL) this.transactionState.aborted.upgrade();
     return catchRefusal(() => this.applyEntry(command, context));
   }
 
@@ -412,8 +444,29 @@ export class PartitionMachine implements StateMachine {
     return null;
   }
 
-  /** Returns a snapshot. The encoding is canonical, so equal states produce equal bytes. */
+  /**
+   * Returns a snapshot that refers to no file. The encoding is canonical, so equal states produce
+   * equal bytes.
+   */
   snapshot(): Uint8Array {
+    return this.encode(true);
+  }
+
+  freeze(level = FIRST_LEVEL): Iterable<Uint8Array> {
+    if (level >= HISTORY_FILES_LEVEL) this.transactionState.aborted.upgrade();
+    return this.checkpoint();
+  }
+
+  /** Encodes what is in memory. Below `HISTORY_FILES_LEVEL`, that is always a plain snapshot. */
+  private checkpoint(): Uint8Array[] {
+    const { references } = this.history;
+    const hasListedAborts = this.transactionState.aborted.list.first !== undefined;
+    if (references.length === 0 && !hasListedAborts) return [this.snapshot()];
+    const lists = this.lists.map((list) => list.store());
+    return [encodeReferences(references), pack([this.encode(false), ...lists])];
+  }
+
+  private encode(includesLists: boolean): Uint8Array {
     const { transactionState, backups, ids, outboxMarks, duplicates } = this;
     const isUnused = [
       transactionState.isUnused,
@@ -422,12 +475,13 @@ export class PartitionMachine implements StateMachine {
       outboxMarks.isEmpty,
       duplicates.isEmpty,
     ];
-    const optional = [transactionState, backups, ids, outboxMarks, duplicates]
+    const transactions = { store: () => transactionState.store(includesLists) };
+    const optional = [transactions, backups, ids, outboxMarks, duplicates]
       .slice(0, isUnused.lastIndexOf(false) + 1);
     return pack([
       this.isOfFirstRelease ? FIRST_VERSION : SNAPSHOT_VERSION,
-      this.index.store(),
-      this.timeIndex.store(),
+      this.index.store(includesLists),
+      this.timeIndex.store(includesLists),
       this.senders.producers.store(),
       this.senders.requests.store(),
       this.storedOffsets.groups.store(),
@@ -456,17 +510,31 @@ export class PartitionMachine implements StateMachine {
    * and the version number take one byte each.
    */
   requireKnown(snapshot: Iterable<Uint8Array>): void {
-    for (const [head, version] of snapshot) return requireSupportedFormat(head & 0x0f, version);
+    const [start] = snapshot;
+    if (start === undefined || referencesLength(start) > 0) return;
+    requireSupportedFormat(start[0] & 0x0f, start[1]);
   }
 
   restore(snapshot: Uint8Array): void {
+    const headerBytes = referencesLength(snapshot);
+    if (headerBytes === 0) this.decode(snapshot);
+    else {
+      const [rest, ...lists] = unpack(snapshot.subarray(headerBytes)) as readonly Packable[];
+      this.decode(rest as Uint8Array);
+      this.lists.forEach((list, number) => list.restore(lists[number]));
+    }
+    this.history.connect();
+    if (!this.index.compactedBatches.isEmpty) this.trimmedTo = this.lowestIndex;
+  }
+
+  private decode(snapshot: Uint8Array): void {
     this.requireKnown([snapshot]);
     const packed = unpack(snapshot) as readonly Packable[];
     const [version, index, timeIndex, producers, requests, ...laterFields] = packed;
     const [groups, consumers, storedOffsets = null, ...optional] = laterFields;
     const [transactionState, backups, ids, marks, duplicates = EMPTY_BYTES] = optional;
-    this.index = OffsetIndex.restore(index);
-    this.timeIndex = TimeIndex.restore(timeIndex);
+    this.index = OffsetIndex.restore(index, this.limits.historyItems);
+    this.timeIndex = TimeIndex.restore(timeIndex, this.limits.historyItems);
     this.senders = version === FIRST_VERSION ? restoreFirstTables(producers, requests) : {
       producers: ProducerTable.restore(producers, this.limits),
       requests: RequestTable.restore(requests, this.limits),
@@ -479,7 +547,6 @@ export class PartitionMachine implements StateMachine {
     this.ids = ids === undefined ? new IdTable(this.limits) : IdTable.restore(ids, this.limits);
     this.outboxMarks = marks === undefined ? new OutboxMarks() : OutboxMarks.restore(marks);
     this.duplicates = RequestTable.restore(duplicates, duplicateLimitsOf(this.limits));
-    if (!this.index.compactedBatches.isEmpty) this.trimmedTo = this.lowestIndex;
   }
 
   /**

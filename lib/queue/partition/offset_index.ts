@@ -14,6 +14,7 @@ import { mixOf } from "../../base/encoding/mix.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { type CompactedBatch, CompactedBatches } from "./compacted_batches.ts";
 import {
+  BLOCKS,
   endIndexOf,
   endOffsetOf,
   firstWhere,
@@ -23,6 +24,7 @@ import {
   storedBlock,
   storedRun,
 } from "./runs.ts";
+import { PagedList } from "./history/paged_list.ts";
 
 /** The location of a batch in the log. */
 export interface Location {
@@ -40,9 +42,11 @@ export interface EntryRange {
   readonly last: number;
 }
 
+const MAX_KNOWN_OFFSETS = 32_768;
+
 /** The methods without a comment are documented in `machine.ts`, which delegates to them. */
 export class OffsetIndex {
-  private blocks: RunBlock[] = [];
+  readonly blocks = new PagedList(BLOCKS);
   /** The last run, which can still grow. */
   private openRun: Run | null = null;
   /**
@@ -54,9 +58,13 @@ export class OffsetIndex {
   /** The offset before which messages are deleted, even if their batch is still stored. */
   private deletedBefore = 0;
   /** The most recently used block, whose runs are kept decoded. */
-  private decodedBlock: RunBlock | null = null;
+  private decoded: { readonly block: RunBlock; readonly runs: Run[] } | null = null;
+  /** Results of `offsetFrom` that needed a file. Retention asks for each segment at every check. */
+  private readonly knownOffsets = new Map<number, number>();
   /** The batches that compaction has appended again. Their offsets precede those of all runs. */
   compactedBatches = new CompactedBatches();
+
+  constructor(private readonly runsPerBlock?: number) {}
 
   get startOffset(): number {
     return Math.max(
@@ -67,7 +75,7 @@ export class OffsetIndex {
 
   /** The first offset after the compacted batches, or the end offset if there are no runs. */
   get firstUncompactedOffset(): number {
-    return this.blocks[0]?.firstOffset ?? this.openRun?.baseOffset ?? this.endOffset;
+    return this.blocks.first?.firstOffset ?? this.openRun?.baseOffset ?? this.endOffset;
   }
 
   /**
@@ -147,7 +155,7 @@ export class OffsetIndex {
   }
 
   get lowestIndex(): number {
-    const lowestInRuns = this.blocks[0]?.firstIndex ?? this.openRun?.firstIndex ?? Infinity;
+    const lowestInRuns = this.blocks.first?.firstIndex ?? this.openRun?.firstIndex ?? Infinity;
     return Math.min(lowestInRuns, this.compactedBatches.lowestIndex());
   }
 
@@ -175,15 +183,18 @@ export class OffsetIndex {
   }
 
   keepOnly(intact: readonly EntryRange[], startOffset: number): OffsetGap[] {
-    const runs = [...this.blocks.flatMap((block) => this.runsOf(block)), this.openRun];
+    const runs = allRuns(this.blocks.slice(), this.openRun);
     const accounted = [...this.gaps];
-    [this.blocks, this.openRun] = [[], null];
+    this.trimRuns(Infinity);
     for (const run of runs) {
       for (const { first, last } of intact) {
-        const rest = run && runFrom(run, first);
+        const rest = runFrom(run, first);
         if (rest === null || rest.firstIndex > last) continue;
         this.openRun = { ...rest, entries: Math.min(rest.entries, last + 1 - rest.firstIndex) };
-        accounted.push({ from: rest.baseOffset, to: endOffsetOf(this.openRun) });
+        const from = accounted.at(-1)?.to === rest.baseOffset
+          ? accounted.pop()!.from
+          : rest.baseOffset;
+        accounted.push({ from, to: endOffsetOf(this.openRun) });
         this.seal();
       }
     }
@@ -202,14 +213,14 @@ export class OffsetIndex {
   }
 
   private trimRuns(index: number): void {
-    const remainingBlocks = this.blocks.filter((block) => block.endIndex > index);
-    if (remainingBlocks.length > 0 && remainingBlocks[0].firstIndex < index) {
-      const runs = remainingBlocks[0].list().map((run) => runFrom(run, index)).filter((run) =>
-        run !== null
-      );
-      remainingBlocks[0] = RunBlock.of(runs);
+    const { blocks, knownOffsets } = this;
+    blocks.dropBefore(blocks.search(({ key }) => key > index));
+    const { first } = blocks;
+    if (first !== undefined && first.firstIndex < index) {
+      blocks.replaceFirst(RunBlock.of(first.list().flatMap((run) => runFrom(run, index) ?? [])));
     }
-    this.blocks = remainingBlocks;
+    this.decoded = null;
+    for (const known of knownOffsets.keys()) if (known < index) knownOffsets.delete(known);
     if (this.openRun !== null) this.openRun = runFrom(this.openRun, index);
   }
 
@@ -244,11 +255,17 @@ export class OffsetIndex {
   offsetFrom(index: number): number {
     // Every request asks for the start of the log. Decoding the first block for that would evict
     // the last block, which consumers read.
-    const first = this.blocks.at(0);
+    const first = this.blocks.first;
     if (first !== undefined && index <= first.firstIndex) return first.firstOffset;
+    const { knownOffsets } = this;
+    const known = knownOffsets.get(index);
+    if (known !== undefined) return known;
     const run = this.runAtIndex(index);
     if (run === null) return this.endOffset;
-    return run.baseOffset + Math.max(0, index - run.firstIndex) * run.messagesPerEntry;
+    const offset = run.baseOffset + Math.max(0, index - run.firstIndex) * run.messagesPerEntry;
+    if (knownOffsets.size === MAX_KNOWN_OFFSETS) knownOffsets.clear();
+    if (index < (this.blocks.spans.at(-1)?.bounds.key ?? 0)) knownOffsets.set(index, offset);
+    return offset;
   }
 
   messagesFrom(from: number): number {
@@ -263,7 +280,7 @@ export class OffsetIndex {
   /** Returns a checksum of the retained offset range and of the last runs. */
   checksum(): number {
     const { endOffset, startOffset, openRun, blocks, compactedBatches } = this;
-    const sealed = blocks.at(-1)?.checksum() ?? 0;
+    const sealed = blocks.last?.checksum() ?? 0;
     const sum = mixOf(
       endOffset,
       startOffset,
@@ -274,10 +291,10 @@ export class OffsetIndex {
     return compactedBatches.isUnused ? sum : mixOf(sum, compactedBatches.checksum());
   }
 
-  store(): Packable {
+  store(includesList = true): Packable {
     return storedIndex.encode({
       next: this.endOffset,
-      blocks: this.blocks.map((block) => block.store()),
+      blocks: includesList ? this.blocks.slice().map((block) => block.store()) : [],
       openRun: this.openRun,
       gaps: this.gaps,
       deletedBefore: this.deletedBefore,
@@ -286,11 +303,11 @@ export class OffsetIndex {
   }
 
   /** Decodes the result of `store`. Throws `malformed`. */
-  static restore(packed: Packable): OffsetIndex {
+  static restore(packed: Packable, runsPerBlock?: number): OffsetIndex {
     const stored = storedIndex.decode(packed, "offset index");
-    const index = new OffsetIndex();
+    const index = new OffsetIndex(runsPerBlock);
     index.endOffset = stored.next;
-    index.blocks = stored.blocks.map((block) => RunBlock.restore(block));
+    for (const block of stored.blocks) index.blocks.push(RunBlock.restore(block));
     index.openRun = stored.openRun;
     index.gaps = [...stored.gaps];
     index.deletedBefore = stored.deletedBefore;
@@ -303,25 +320,29 @@ export class OffsetIndex {
   /** Moves the open run, if there is one, into the blocks. */
   private seal(): void {
     if (this.openRun === null) return;
-    if (this.blocks.at(-1)?.add(this.openRun) !== true) {
+    const { last } = this.blocks;
+    if (last?.add(this.openRun, this.runsPerBlock) !== true) {
       this.blocks.push(RunBlock.of([this.openRun]));
-    }
+    } else if (this.decoded?.block === last) this.decoded.runs.push(this.openRun);
     this.openRun = null;
   }
 
   /** Returns the first run that ends after `offset`. */
   private runAtOffset(offset: number): Run | null {
-    const last = this.blocks.at(-1);
+    const last = this.blocks.last;
     if (last === undefined || last.endOffset <= offset) {
       return this.openRun !== null && endOffsetOf(this.openRun) > offset ? this.openRun : null;
     }
-    const block = firstWhere(this.blocks, (one) => one.endOffset > offset) ?? last;
+    const recent = this.decoded?.block ?? last;
+    const block = recent.firstOffset <= offset && offset < recent.endOffset
+      ? recent
+      : this.blocks.at(this.blocks.search(({ high }) => high > offset))!;
     return firstWhere(this.runsOf(block), (run) => endOffsetOf(run) > offset) ?? null;
   }
 
   /** Returns the first run that ends after entry `index`. */
   private runAtIndex(index: number): Run | null {
-    const block = firstWhere(this.blocks, (one) => one.endIndex > index);
+    const block = this.blocks.at(this.blocks.search(({ key }) => key > index));
     if (block === undefined) {
       return this.openRun !== null && endIndexOf(this.openRun) > index ? this.openRun : null;
     }
@@ -329,12 +350,14 @@ export class OffsetIndex {
   }
 
   private runsOf(block: RunBlock): readonly Run[] {
-    if (this.decodedBlock !== block) {
-      this.decodedBlock?.forgetDecoded();
-      this.decodedBlock = block;
-    }
-    return block.list();
+    if (this.decoded?.block !== block) this.decoded = { block, runs: block.list() };
+    return this.decoded.runs;
   }
+}
+
+function* allRuns(blocks: readonly RunBlock[], openRun: Run | null): Generator<Run, void, void> {
+  for (const block of blocks) yield* block.list();
+  if (openRun !== null) yield openRun;
 }
 
 const offsetGap = t.record({

@@ -1,7 +1,7 @@
 /**
  * This module stores runs compactly. A run is a sequence of consecutive log entries that all
  * contain the same number of messages. If a partition's log alternates between batches and commits,
- * every batch is a separate run, and millions of runs may be in memory. They are therefore packed
+ * every batch is a separate run, and a partition may have millions. They are therefore packed
  * into blocks that need only a few bytes per run.
  *
  * A block stores its first index and offset explicitly. Each run in it is encoded as the varlongs
@@ -14,6 +14,7 @@ import { assert } from "../../base/assert.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
+import type { ItemKind } from "./history/pages.ts";
 
 export const storedRun = t.record({
   firstIndex: t.whole,
@@ -71,7 +72,6 @@ export class RunBlock {
   endIndex: number;
   /** The offset after the last message. */
   endOffset: number;
-  private decoded: Run[] | null = null;
 
   constructor(readonly firstIndex: number, readonly firstOffset: number) {
     this.endIndex = firstIndex;
@@ -91,10 +91,14 @@ export class RunBlock {
     block.bytes = bytes.slice();
     block.usedBytes = bytes.length;
     block.runs = runs;
-    const last = block.list().at(-1);
-    assert(last !== undefined, "a stored block must contain at least one run");
-    block.endIndex = endIndexOf(last);
-    block.endOffset = endOffsetOf(last);
+    assert(runs > 0, "a stored block must contain at least one run");
+    const reader = new VarintReader(bytes, 0, bytes.length);
+    for (let count = 0; count < runs; count += 1) {
+      const skipped = reader.varlong();
+      const entries = reader.varlong();
+      block.endIndex += skipped + entries;
+      block.endOffset += entries * reader.varlong();
+    }
     return block;
   }
 
@@ -110,8 +114,10 @@ export class RunBlock {
   /**
    * Appends the next run. Returns false if the block is full or if there is a gap in the offsets.
    */
-  add(run: Run): boolean {
-    if (this.runs === RUNS_PER_BLOCK || run.baseOffset !== this.endOffset) return false;
+  add(run: Run, maxRuns = RUNS_PER_BLOCK): boolean {
+    if (this.runs >= Math.min(maxRuns, RUNS_PER_BLOCK) || run.baseOffset !== this.endOffset) {
+      return false;
+    }
     if (this.usedBytes + RUN_BYTES > this.bytes.length) this.grow();
     let at = writeVarlong(this.bytes, this.usedBytes, run.firstIndex - this.endIndex);
     at = writeVarlong(this.bytes, at, run.entries);
@@ -119,22 +125,11 @@ export class RunBlock {
     this.runs += 1;
     this.endIndex = endIndexOf(run);
     this.endOffset = endOffsetOf(run);
-    this.decoded?.push(run);
     return true;
   }
 
-  /** Returns all runs in order. */
-  list(): readonly Run[] {
-    this.decoded ??= this.decode();
-    return this.decoded;
-  }
-
-  /** Frees the decoded runs. It is called when another block is accessed. */
-  forgetDecoded(): void {
-    this.decoded = null;
-  }
-
-  private decode(): Run[] {
+  /** Decodes all runs in order. */
+  list(): Run[] {
     const reader = new VarintReader(this.bytes, 0, this.usedBytes);
     const runs: Run[] = [];
     let index = this.firstIndex;
@@ -156,6 +151,14 @@ export class RunBlock {
     this.bytes = grown;
   }
 }
+
+const storedBlocks = t.list(storedBlock);
+
+export const BLOCKS: ItemKind<RunBlock> = {
+  boundsOf: ({ endIndex, endOffset }) => ({ key: endIndex, low: 0, high: endOffset, sum: 0 }),
+  encode: (blocks) => storedBlocks.encode(blocks.map((block) => block.store())),
+  decode: (packed) => storedBlocks.decode(packed, "offset index").map(RunBlock.restore),
+};
 
 /**
  * Returns the first item that satisfies `test`, using binary search. All later items must satisfy

@@ -5,12 +5,20 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
+import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
+import { PagedList } from "./history/paged_list.ts";
+import type { ItemKind } from "./history/pages.ts";
 
 /** The number of batch bytes after which a new point is added. */
 const POINT_BYTES = 1024 * 1024;
 
 export class TimeIndex {
-  private points: TimePoint[] = [];
+  readonly points = new PagedList(POINTS);
+  private readonly pointBytes: number;
+
+  constructor(historyItems = DEFAULT_LIMITS.historyItems) {
+    this.pointBytes = POINT_BYTES * historyItems / DEFAULT_LIMITS.historyItems;
+  }
 
   /**
    * The total size of the retained batches. After a trim it may be too large by the size of one
@@ -22,18 +30,19 @@ export class TimeIndex {
 
   /** Returns the approximate total size of the batches before entry `index`. */
   sizeBefore(index: number): number {
-    return this.points.reduce((sum, point) => point.index < index ? sum + point.sizeBytes : sum, 0);
+    const { points } = this;
+    return points.boundsOf(points.start, points.search(({ key }) => key >= index)).sum;
   }
 
   /** The latest producer timestamp among the retained batches, or 0 if there are none. */
   get latestTimestampMs(): number {
-    return this.points.reduce((latest, point) => Math.max(latest, point.maxTimestampMs), 0);
+    return this.points.boundsOf().high;
   }
 
   /** Records the batch in entry `index`. */
   append(index: number, sizeBytes: number, maxTimestampMs: number): void {
-    const last = this.points.at(-1);
-    if (last === undefined || last.sizeBytes >= POINT_BYTES) {
+    const { last } = this.points;
+    if (last === undefined || last.sizeBytes >= this.pointBytes) {
       this.points.push({ index, sizeBytes, maxTimestampMs: Math.max(0, maxTimestampMs) });
       return;
     }
@@ -46,10 +55,12 @@ export class TimeIndex {
    * remains, and all points are removed.
    */
   trim(index: number, isEmpty: boolean): void {
-    const points = this.points;
-    let first = 0;
-    while (first + 1 < points.length && points[first + 1].index <= index) first += 1;
-    this.points = isEmpty ? [] : points.slice(first);
+    this.points.dropBefore(isEmpty ? this.points.end : this.positionOf(index));
+  }
+
+  /** Returns the position of the last point that begins at or before entry `index`. */
+  private positionOf(index: number): number {
+    return this.points.search(({ key }) => key > index) - 1;
   }
 
   /**
@@ -60,9 +71,7 @@ export class TimeIndex {
    */
   searchFrom(timestampMs: number, from: number = 0): number | null {
     const { points } = this;
-    const point = points.find(({ maxTimestampMs }, at) =>
-      maxTimestampMs >= timestampMs && (points[at + 1]?.index ?? Infinity) > from
-    );
+    const point = points.at(points.find(({ high }) => high >= timestampMs, this.positionOf(from)));
     return point === undefined ? null : Math.max(point.index, from);
   }
 
@@ -71,18 +80,18 @@ export class TimeIndex {
    * is none. It assumes that timestamps ascend, but tolerates single ones that are too high.
    */
   searchEnd(timestampMs: number): number | null {
-    const last = this.points.findLastIndex(({ maxTimestampMs }) => maxTimestampMs <= timestampMs);
-    return this.points[last + 2]?.index ?? null;
+    const last = this.points.findLast(({ low }) => low <= timestampMs);
+    return this.points.at(last + 2)?.index ?? null;
   }
 
-  store(): Packable {
-    return storedPoints.encode(this.points);
+  store(includesList = true): Packable {
+    return storedPoints.encode(includesList ? this.points.slice() : []);
   }
 
   /** Decodes the result of `store`. Throws `malformed`. */
-  static restore(packed: Packable): TimeIndex {
-    const index = new TimeIndex();
-    index.points = storedPoints.decode(packed, "time index").map((point) => ({ ...point }));
+  static restore(packed: Packable, historyItems?: number): TimeIndex {
+    const index = new TimeIndex(historyItems);
+    for (const point of POINTS.decode(packed)) index.points.push(point);
     return index;
   }
 }
@@ -101,3 +110,14 @@ const timePoint = t.record({
 type TimePoint = { -readonly [Field in keyof t.Decoded<typeof timePoint>]: number };
 
 const storedPoints = t.list(timePoint);
+
+const POINTS: ItemKind<TimePoint> = {
+  boundsOf: ({ index, sizeBytes, maxTimestampMs }) => ({
+    key: index,
+    low: maxTimestampMs,
+    high: maxTimestampMs,
+    sum: sizeBytes,
+  }),
+  encode: (points) => storedPoints.encode(points),
+  decode: (packed) => storedPoints.decode(packed, "time index").map((point) => ({ ...point })),
+};

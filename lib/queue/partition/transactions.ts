@@ -12,10 +12,9 @@
  * no messages from that producer, and ignores any decision that is not newer.
  */
 
-import { binarySearch } from "../../base/collections/binary_search.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
+import { HISTORY_FILES_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
@@ -23,6 +22,7 @@ import { storedLogTime } from "../../base/time/time_kinds.ts";
 import type { BatchHeader } from "../batch/batch_header.ts";
 import type { EndedTransaction } from "./commands.ts";
 import { MAX_PRODUCERS } from "./producers.ts";
+import { AbortedRanges, storedRanges } from "./history/aborted_ranges.ts";
 
 const open = t.record({
   producerId: t.whole,
@@ -50,14 +50,10 @@ const decided = t.record({
 });
 type Decision = t.Decoded<typeof decided>;
 
-/** A range [from, to) of offsets in which the producer's transactional batches were aborted. */
-const aborted = t.record({ producerId: t.whole, from: t.whole, to: t.whole });
-type AbortedRange = t.Decoded<typeof aborted>;
-
 const storedTransactions = t.record({
   open: t.list(open),
   decided: t.list(decided),
-  aborted: t.list(aborted),
+  aborted: storedRanges,
   sum: t.whole,
 });
 
@@ -66,8 +62,7 @@ export class Transactions {
   private readonly openTransactions = new Map<number, OpenTransaction>();
   /** The last decision for each producer id, in the order in which the decisions were applied. */
   private readonly decisions = new Map<number, Decision>();
-  /** The aborted ranges of each producer id, in offset order. */
-  private readonly ranges = new Map<number, AbortedRange[]>();
+  readonly aborted = new AbortedRanges();
   /** A checksum of all transaction events so far, or 0 if there were none. */
   private sum = 0;
 
@@ -89,7 +84,7 @@ export class Transactions {
 
   /** Whether any retained messages belong to aborted transactions. */
   get hasAborted(): boolean {
-    return this.ranges.size > 0;
+    return !this.aborted.isEmpty;
   }
 
   of(producerId: number): OpenTransaction | undefined {
@@ -160,7 +155,11 @@ export class Transactions {
       ? endOffset
       : previousDecision?.committedTo ?? endOffset;
     if (endsOpenTransaction && !commit) {
-      this.abort(producerId, current.firstOffset, endOffset, committedTo);
+      this.aborted.addOrExtend(
+        { producerId, from: current.firstOffset, to: endOffset },
+        committedTo,
+      );
+      if (level >= HISTORY_FILES_LEVEL) this.aborted.upgrade();
     }
     const earlierAbort =
       previousDecision !== undefined && previousDecision.producerEpoch >= producerEpoch
@@ -186,7 +185,7 @@ export class Transactions {
     const aborted = [...this.openTransactions.values()];
     this.openTransactions.clear();
     for (const { producerId, firstOffset } of aborted) {
-      this.add({ producerId, from: firstOffset, to: endOffset });
+      this.aborted.add({ producerId, from: firstOffset, to: endOffset });
     }
     return aborted.map(({ producerId }) => producerId);
   }
@@ -196,30 +195,23 @@ export class Transactions {
    */
   isAborted({ producerId, isTransactional, baseOffset }: BatchHeader): boolean {
     if (!isTransactional) return false;
-    const ranges = this.ranges.get(producerId) ?? [];
-    const at = binarySearch(0, ranges.length, (index) => ranges[index].to > baseOffset);
-    return at < ranges.length && ranges[at].from <= baseOffset;
+    return this.aborted.covers(producerId, baseOffset);
   }
 
   /** Removes the aborted ranges before `offset`, whose batches have been deleted or compacted. */
   forgetBefore(offset: number): void {
-    for (const [producerId, ranges] of this.ranges) {
-      if (ranges[0].to > offset) continue;
-      const remaining = ranges.filter(({ to }) => to > offset);
-      if (remaining.length === 0) this.ranges.delete(producerId);
-      else this.ranges.set(producerId, remaining);
-    }
+    this.aborted.forgetBefore(offset);
   }
 
   checksum(): number {
     return this.sum;
   }
 
-  store(): Packable {
+  store(includesList = true): Packable {
     return storedTransactions.encode({
       open: [...this.openTransactions.values()],
       decided: [...this.decisions.values()],
-      aborted: [...this.ranges.values()].flat(),
+      aborted: this.aborted.all(includesList),
       sum: this.sum,
     });
   }
@@ -230,26 +222,9 @@ export class Transactions {
     const transactions = new Transactions();
     for (const item of stored.open) transactions.openTransactions.set(item.producerId, item);
     for (const item of stored.decided) transactions.decisions.set(item.producerId, item);
-    for (const item of stored.aborted) transactions.add(item);
+    for (const item of stored.aborted) transactions.aborted.add(item);
     transactions.sum = stored.sum;
     return transactions;
-  }
-
-  /**
-   * Records an aborted range. Consecutive aborts of a producer with no commit between them share
-   * one range.
-   */
-  private abort(producerId: number, from: number, to: number, committedTo: number): void {
-    const ranges = this.ranges.get(producerId) ?? [];
-    const last = ranges.at(-1);
-    if (last === undefined || committedTo > last.from) return this.add({ producerId, from, to });
-    ranges[ranges.length - 1] = { ...last, to };
-  }
-
-  private add(range: AbortedRange): void {
-    const ranges = this.ranges.get(range.producerId);
-    if (ranges === undefined) this.ranges.set(range.producerId, [range]);
-    else ranges.push(range);
   }
 
   /** Adds `stepMs` to the log append times of the decisions from `fromMs` on. */

@@ -39,6 +39,7 @@ import {
   causeOfRefusal,
   FileInUseError,
   isDiskFull,
+  tryWrite,
   unlessFull,
   unlessInUse,
 } from "../../storage/disks/disk.ts";
@@ -46,8 +47,9 @@ import { sameId } from "../../storage/snapshots/snapshot_format.ts";
 import type { LogStore } from "../../storage/store.ts";
 import type { MaintenancePacer } from "./maintenance_pacer.ts";
 import { SnapshotTask } from "./snapshot_task.ts";
-import type { StateMachine } from "../state_machine.ts";
+import type { HistoryMoves, StateHistory, StateMachine } from "../state_machine.ts";
 import { frozenState, restoreState } from "./state_stream.ts";
+import { HistoryKeeper } from "./history_keeper.ts";
 
 /**
  * The policy for trimming the log. With `previous`, storing a checkpoint deletes the log before the
@@ -70,6 +72,11 @@ export interface CheckpointOptions {
    * {@link Checkpoints.onConfirmed} once the confirmed index has reached `requiredIndex`.
    */
   readonly confirmedUpTo: (requiredIndex: Index) => Index;
+  readonly history: StateHistory | undefined;
+  /** Returns the feature level as of the last applied entry. */
+  readonly level: () => number;
+  /** Called when a checkpoint may have become due although no entry was applied. */
+  readonly onDue: () => void;
   /** Called when the log has a new base. */
   readonly onTrimmed: (base: SnapshotMeta) => void;
   /** Called when the disk has failed. */
@@ -151,6 +158,11 @@ export class Checkpoints {
   private outgoingTransferCount = 0;
   /** The state of a received snapshot that the log is about to adopt. */
   private preloaded: PreloadedState | null = null;
+  readonly historyKeeper: HistoryKeeper | undefined;
+  /** What each unfinished checkpoint allows to be moved, and the lowest file that it refers to. */
+  private readonly histories = new WeakMap<SnapshotMeta, { moves: HistoryMoves; lowest: Index }>();
+  /** Whether the newest checkpoint is much larger than the next one would be. */
+  private isOversized = false;
   private closed = false;
 
   constructor(private readonly options: CheckpointOptions) {
@@ -159,6 +171,18 @@ export class Checkpoints {
     this.newestStart = this.store.segmentStarts().at(-1)?.first ?? 0;
     this.durableBase = this.store.recovered.snapshot?.last ?? null;
     this.recordedBase = this.durableBase;
+    const onShrunk = () => this.replaceOversized();
+    this.historyKeeper = options.history &&
+      new HistoryKeeper(options.history, { ...options, onShrunk });
+  }
+
+  /** Starts a segment, so that the next restart need not read the history that has been moved. */
+  private replaceOversized(): void {
+    this.isOversized = true;
+    if (!tryWrite(() => this.store.roll())) return;
+    this.detectNewSegments();
+    this.dueSegmentStarts.push(this.store.lastIndex() + 1);
+    this.options.onDue();
   }
 
   /**
@@ -264,6 +288,7 @@ export class Checkpoints {
 
   private onRestored(index: Index, bytes: number): void {
     this.last = { index, bytes };
+    this.historyKeeper?.allow(this.historyKeeper.history.movesAt(index));
     this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > index + 1);
     this.lacksCheckpoint = this.logBytesUpTo(this.newestStart - 1) > bytes;
   }
@@ -318,6 +343,7 @@ export class Checkpoints {
     const freesSpace = this.lacksCheckpoint = logBytes > this.last.bytes;
     if (!atStart || !this.mayBegin || logBytes === 0) return false;
     const isDue = logBytes >= MIN_LOG_TO_STATE_RATIO[this.options.compaction] * this.last.bytes ||
+      this.isOversized ||
       (freesSpace && this.isShortOfSpace()) ||
       (this.maxIntervalMs > 0 && nowMs - (this.list().at(-1)?.timeMs ?? 0) >= this.maxIntervalMs);
     if (isDue) this.lacksCheckpoint = false;
@@ -357,12 +383,23 @@ export class Checkpoints {
    */
   begin(machine: StateMachine, meta: SnapshotMeta): void {
     const { pacer, compaction } = this.options;
-    const freeze = () => frozenState(machine, levelOf(meta.membership));
+    const freeze = () => this.freeze(machine, meta);
     // Only `manual` compaction is used by many groups of one process.
     if (compaction === "previous") return this.start(freeze, meta);
     if (!this.isBusy && pacer.tryRun(() => this.start(freeze, meta))) return;
     this.waiting.push({ state: freeze(), meta });
     this.scheduleWaiting();
+  }
+
+  private freeze(machine: StateMachine, meta: SnapshotMeta): Iterable<Uint8Array> {
+    const state = frozenState(machine, levelOf(meta.membership));
+    const { history } = this.options;
+    if (history !== undefined) {
+      const moves = history.movesAt(meta.last.index);
+      this.histories.set(meta, { moves, lowest: history.lowestFileIndex });
+    }
+    this.isOversized = false;
+    return state;
   }
 
   private scheduleWaiting(): void {
@@ -409,6 +446,8 @@ export class Checkpoints {
     if (!await task.store(measure) || this.closed) return;
     this.task = null;
     this.last = { index: writer.meta.last.index, bytes: writer.size };
+    this.historyKeeper?.allow(this.histories.get(writer.meta)!.moves);
+    this.histories.delete(writer.meta);
     this.pause = { endMs: -Infinity, lengthMs: 0 };
     this.scheduleWaiting();
     this.trimToPrevious();
@@ -436,10 +475,12 @@ export class Checkpoints {
   close(): void {
     this.closed = true;
     this.trimRetry?.cancel();
+    this.historyKeeper?.close();
     this.cancel();
   }
 
   private cancel(): void {
+    this.historyKeeper?.cancel();
     this.task?.cancel();
     this.task = null;
     this.options.pacer.cancel(this.startWaiting);
@@ -552,6 +593,7 @@ export class Checkpoints {
     const hasLeftovers = this.store.firstIndex() <= index ||
       this.store.snapshots().some(({ last }) => last.index < index);
     if (hasLeftovers) this.runTrim(() => this.deleteFilesBefore(index));
+    else if (index > 0) this.deleteUnusedHistory();
   }
 
   private resumeTrimLater(): void {
@@ -599,6 +641,17 @@ export class Checkpoints {
         if (this.closed) return;
       }
     }
+    this.deleteUnusedHistory();
+  }
+
+  private deleteUnusedHistory(): void {
+    const inUseFrom = () => {
+      const oldest = (this.task?.writer ?? this.waiting.at(0))?.meta;
+      return (oldest && this.histories.get(oldest)?.lowest) ?? Infinity;
+    };
+    this.historyKeeper?.deleteUnused(inUseFrom).catch((error) => {
+      if (!this.closed && !isDiskFull(error)) this.options.onFailed(error);
+    });
   }
 
   /** Blocks trimming while a snapshot is sent. Returns a function that lifts the block. */
@@ -624,6 +677,7 @@ export class Checkpoints {
     } else this.restoreAt(meta, machine);
     // A newer snapshot may already be stored. It is kept because it will be adopted next.
     this.removeForeign(meta.last.index);
+    this.deleteUnusedHistory();
   }
 
   /**

@@ -40,6 +40,7 @@ import {
 import type { Replica } from "../replica.ts";
 import type { ReplicaContext } from "../replica_context.ts";
 import { SnapshotTask } from "./snapshot_task.ts";
+import { HistoryImport } from "../../storage/snapshots/history_transfer.ts";
 
 /** A snapshot that is being received. */
 interface Incoming {
@@ -130,7 +131,9 @@ export class SnapshotTransfers {
   private openBase(replica: Replica, to: ReplicaId): SnapshotReader | null {
     const meta = replica.checkpoints.base();
     if (meta === null) return null;
-    const open = () => replica.store.openSnapshot(meta.last.index);
+    const { store, machine } = replica;
+    const { index } = meta.last;
+    const open = () => machine.history ? store.exportSnapshot(index) : store.openSnapshot(index);
     return unlessFull(() => this.unlessCorrupt(replica, to, meta, open), () => null);
   }
 
@@ -208,7 +211,10 @@ export class SnapshotTransfers {
       if (incoming === undefined || !isSameTransfer(incoming, from, offer)) {
         this.dropIncoming(replica);
         this.context.recordLevel(levelOf(meta.membership));
-        const task = new SnapshotTask(replica.store.beginSnapshot(meta), this.context.clock);
+        const { store, machine } = replica;
+        const state = store.beginSnapshot(meta);
+        const writer = machine.history ? new HistoryImport(state, store.history) : state;
+        const task = new SnapshotTask(writer, this.context.clock);
         // Another leader may send the entries instead, which makes the snapshot unnecessary.
         const unwatch = replica.onApplied((applied) => {
           if (applied >= index) this.dropIncoming(replica);

@@ -19,6 +19,7 @@
  *       00000002-0000000000000042.segment  segment number and first index
  *       00000002.index                     the index of a closed segment; can be rebuilt
  *       0000000000000041-0000000000000003.snapshot   last index and its term
+ *       0000000000000041-3735928559.history          shared by later snapshots (history_files.ts)
  *       hosting                            a broker's replica metadata (replica_manifest.ts)
  *       synced                             the synced length of the newest segment (sync_mark.ts)
  *       reserve, spare                     space reserved for a full disk (reserve.ts)
@@ -97,6 +98,15 @@ export function parseIndexName(name: string): number | null {
 export function parseSnapshotName(name: string): LogId | null {
   const match = /^(\d{16})-(\d{16})\.snapshot$/.exec(name);
   return match === null ? null : { index: Number(match[1]), term: Number(match[2]) };
+}
+
+export function historyName(index: Index, checksum: number): string {
+  return `${digits(index, INDEX_DIGITS)}-${checksum}.history`;
+}
+
+export function parseHistoryName(name: string): { index: Index; checksum: number } | null {
+  const match = /^(\d{16})-(\d+)\.history$/.exec(name);
+  return match === null ? null : { index: Number(match[1]), checksum: Number(match[2]) };
 }
 
 /** Returns the numbers of the group directories in ascending order. */

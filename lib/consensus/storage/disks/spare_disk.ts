@@ -149,7 +149,7 @@ export class SpareDisk extends DiskLayer {
         return result;
       } catch (thrown) {
         if (!lacksSpace(thrown)) throw thrown;
-        const purpose = path.includes(".snapshot") ? "cleanup" : this.purpose;
+        const purpose = /\.(snapshot|history)/.test(path) ? "cleanup" : this.purpose;
         // A few logs would otherwise turn the space that all can use into reserves of their own.
         const isReserve = path.endsWith(`/${RESERVE_FILE}`);
         const isReleased = !isReserve && attempt < RELEASE_ATTEMPTS && this.release(bytes, purpose);

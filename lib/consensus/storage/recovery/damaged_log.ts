@@ -24,7 +24,13 @@ import { corrupt, readOrCorrupt, unlessCorrupt } from "./corrupt_file.ts";
 import { type ReadableFile, withFile } from "../disks/disk.ts";
 import { PREAMBLE_BYTES } from "../file_format.ts";
 import { PAGE_BYTES } from "../journal/journal_batch.ts";
-import { joinPath, parseSnapshotName, type SegmentId, segmentPath } from "../directory/layout.ts";
+import {
+  joinPath,
+  parseHistoryName,
+  parseSnapshotName,
+  type SegmentId,
+  segmentPath,
+} from "../directory/layout.ts";
 import { checksumSeed, countOf, RecordKind, RecordReader, type StoredRecord } from "../record.ts";
 import { hardStateIn, readHead } from "../segment.ts";
 import { listSegments } from "./segment_chain.ts";
@@ -214,10 +220,18 @@ export class DamagedLog {
     this.current = null;
   }
 
-  private *findCheckpoint(): Generator<void, void, void> {
+  /** Replaces the checkpoint, which has proved unusable, with the intact one before it. */
+  async rejectCheckpoint(yieldNow: () => Promise<void>): Promise<void> {
+    const { index } = this.checkpoint!.last;
+    this.checkpoint = null;
+    for (const _ of this.findCheckpoint(index)) await yieldNow();
+  }
+
+  private *findCheckpoint(before = Infinity): Generator<void, void, void> {
     const { logDir } = this;
     const ids = logDir.disk.list(logDir.directory).flatMap((name) => parseSnapshotName(name) ?? []);
     for (const last of ids.sort((left, right) => right.index - left.index)) {
+      if (last.index >= before) continue;
       const extent = this.extents.at(this.positionOf(last.index));
       // A snapshot that was received but never adopted may belong to a different log.
       if (extent !== undefined && extent.first <= last.index && extent.term !== last.term) continue;
@@ -254,9 +268,12 @@ function endsBefore(
  */
 export function sizeOfLog({ disk, directory }: LogDirectory): number {
   const snapshots = disk.list(directory).filter((name) => parseSnapshotName(name) !== null).sort();
+  const history = disk.list(directory).filter((name) =>
+    parseHistoryName(name) !== null && name < snapshots[0]
+  );
   return [
     ...listSegments(disk, directory).map((segment) => segmentPath(directory, segment)),
-    ...snapshots.slice(0, 1).map((name) => joinPath(directory, name)),
+    ...[...snapshots.slice(0, 1), ...history].map((name) => joinPath(directory, name)),
   ].reduce((sum, path) => sum + withFile(disk, path, "read", (file) => file.size()), 0);
 }
 

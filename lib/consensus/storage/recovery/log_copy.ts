@@ -10,13 +10,14 @@ import { decodeMembership, encodeMembership, withLevel } from "../../raft/member
 import { type Entry, EntryKind, type Membership, type Term } from "../../raft/types.ts";
 import { membershipOf } from "../segment_index.ts";
 import type { LogStore, RecoveredState, SnapshotReader } from "../store.ts";
+import { HistoryImport } from "../snapshots/history_transfer.ts";
 
 export type SnapshotSource = Pick<SnapshotReader, "meta" | "parts"> & Disposable;
 
 /** A log that can be copied, which is either an open log or the salvaged part of a corrupt one. */
 export interface LogSource extends Pick<LogStore, "firstIndex" | "read" | "close"> {
   readonly recovered: Omit<RecoveredState, "termRuns" | "memberships">;
-  openSnapshot(index: number): SnapshotSource | null;
+  exportSnapshot(index: number): SnapshotSource | null;
 }
 
 export interface CopyLogOptions {
@@ -97,8 +98,8 @@ async function copySnapshot(
   membership: Membership,
   yieldNow: () => Promise<void>,
 ): Promise<void> {
-  using reader = from.openSnapshot(index)!;
-  const writer = to.beginSnapshot({ ...reader.meta, membership });
+  using reader = from.exportSnapshot(index)!;
+  const writer = new HistoryImport(to.beginSnapshot({ ...reader.meta, membership }), to.history);
   try {
     for (const part of reader.parts(PART_BYTES)) {
       writer.write(part);

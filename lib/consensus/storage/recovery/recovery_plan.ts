@@ -59,6 +59,7 @@ import { encodeIndexFile, headerAfter, LogIndex, readIndexFile } from "../segmen
 import { openSnapshotFile } from "../snapshots/snapshot_format.ts";
 import type { LogDirectory } from "../store.ts";
 import { readSyncMark, type SyncMark } from "./sync_mark.ts";
+import { historyFaults } from "./history_faults.ts";
 
 /** The content of a log, and the steps that are needed before it can be written. */
 export interface RecoveryPlan {
@@ -353,6 +354,9 @@ export class RecoveryPlanner {
       if (isNeeded) this.check(operation, file);
       else collectFault(this.faults, directory, operation, true);
     }
+    if (this.depth === "opening") return;
+    const intact = this.snapshots.map(({ meta }) => meta.last);
+    this.faults.push(...historyFaults(this.logDir, intact, base?.index ?? 0));
   }
 
   /** Checks that the entries reach back to the base, and that the base's snapshot exists. */

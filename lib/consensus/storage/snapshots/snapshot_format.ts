@@ -45,9 +45,14 @@ export function sameId(left: LogId, right: LogId): boolean {
 /** Opens a stored snapshot. Throws `corrupt` if its header or trailer is invalid. */
 export function openSnapshotFile(logDir: LogDirectory, last: LogId): SnapshotReader {
   const path = joinPath(logDir.directory, snapshotName(last));
-  const file = logDir.disk.open(path, "read");
+  return openStateFile(logDir.disk, path, snapshotSeed(logDir.identity, last), last);
+}
+
+/** Opens any file of this format. */
+export function openStateFile(disk: Disk, path: string, seed: number, last: LogId): SnapshotReader {
+  const file = disk.open(path, "read");
   try {
-    return new SnapshotFileReader(file, path, snapshotSeed(logDir.identity, last), last);
+    return new SnapshotFileReader(file, path, seed, last);
   } catch (thrown) {
     file.close();
     throw thrown;

@@ -28,6 +28,7 @@ import { PartitionMachine } from "../../partition/machine.ts";
 import { entriesBefore } from "../../partition/pieces.ts";
 import type { SalvageResponse } from "../../protocol/mod.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
+import { HistoryFiles } from "../../../consensus/storage/snapshots/history_files.ts";
 
 export interface Salvage {
   readonly outcome: SalvageResponse;
@@ -49,6 +50,7 @@ export async function planSalvage(
   limits: ServerLimits,
 ): Promise<Salvage> {
   const log = await DamagedLog.scan(logDir, yieldNow);
+  const machine = holdsMessages ? await restoreUsable(log, limits, yieldNow) : null;
   const start = log.checkpoint ?? EMPTY_STATE;
   const ranges = log.intactRanges();
   const next = start.last.index + 1;
@@ -63,15 +65,10 @@ export async function planSalvage(
     isCut: cut < log.lastIndex || log.hasInvalidEnd || log.lastIndex === 0,
     droppedEntries: later.reduce((sum, { first, last }) => sum + last - first + 1, 0),
   };
-  if (!holdsMessages) {
+  if (machine === null) {
     const openBase = () => openSnapshotFile(logDir, start.last);
     const read = (from: number) => log.read(from).filter(({ index }) => index <= cut);
     return { outcome, source: sourceOf(log, { base: log.checkpoint, end, openBase, read }) };
-  }
-  const machine = new PartitionMachine(limits);
-  if (log.checkpoint !== null) {
-    using reader = openSnapshotFile(logDir, start.last);
-    restoreState(machine, reader.parts());
   }
   const state = new AppliedState(machine, start);
   for await (const entry of entriesOf(log, [{ first: next, last: cut }], yieldNow)) {
@@ -90,6 +87,25 @@ export async function planSalvage(
     outcome: { ...outcome, endOffset: machine.endOffset, lostOffsets },
     source: messagesSource(log, machine, { ...state.meta, membership }),
   };
+}
+
+/** Restores the newest checkpoint whose history can be read, and makes it the log's checkpoint. */
+async function restoreUsable(
+  log: DamagedLog,
+  limits: ServerLimits,
+  yieldNow: () => Promise<void>,
+): Promise<PartitionMachine> {
+  const files = new HistoryFiles(log.logDir, "read");
+  const firstIndex = log.intactRanges().at(0)?.first ?? Infinity;
+  while (log.checkpoint !== null) {
+    const machine = new PartitionMachine(limits);
+    machine.history.attach(files);
+    using reader = openSnapshotFile(log.logDir, log.checkpoint.last);
+    restoreState(machine, reader.parts());
+    if (await machine.history.salvage(firstIndex, yieldNow)) return machine;
+    await log.rejectCheckpoint(yieldNow);
+  }
+  return new PartitionMachine(limits);
 }
 
 async function* entriesOf(
@@ -200,7 +216,7 @@ function sourceOf(log: DamagedLog, { base, end, openBase, read }: SourceParts): 
       baseMembership: (base ?? EMPTY_STATE).membership,
     },
     firstIndex: () => (base?.last.index ?? 0) + 1,
-    openSnapshot: openBase,
+    exportSnapshot: openBase,
     read,
     close() {},
   };

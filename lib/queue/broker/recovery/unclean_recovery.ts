@@ -112,9 +112,11 @@ function requireMessagesOfBase(from: LogStore): void {
   const { snapshot, last } = from.recovered;
   if (snapshot === null) return;
   const machine = new PartitionMachine();
+  machine.history.attach(from.history);
   using reader = from.openSnapshot(snapshot.last.index)!;
   restoreState(machine, reader.parts());
-  if (machine.keepOnly([{ first: 0, last: last.index }], machine.startOffset).length === 0) return;
+  const lacksCopies = [...machine.compactedBatches].some(({ index }) => index > last.index);
+  if (!lacksCopies && machine.offsetFrom(last.index + 1) === machine.endOffset) return;
   const message = `Cannot copy the log of ${from.identity.group}: it lacks some of its messages`;
   throw new TrilogError("corrupt", message);
 }
@@ -148,8 +150,7 @@ export function survey(served: ServedReplica): SurveyResponse {
 /** Surveys a message partition by applying the rest of its log to a copy of its state machine. */
 export function surveyPartition({ machine, replica, compaction }: ServedPartition): SurveyResponse {
   const { term } = replica.status();
-  const copy = new PartitionMachine(machine.limits);
-  copy.restore(machine.snapshot());
+  const copy = machine.copy();
   const state = new AppliedState(copy, replica.applied.meta);
   forEachUnapplied(replica, (entry) => state.apply(entry, term));
   return {

@@ -39,6 +39,7 @@ import type { StoreHosting } from "./store_hosting.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { BrokerMemory } from "../memory/broker_memory.ts";
 import { RaftGroupMemory } from "../memory/raft_group_memory.ts";
+import { referencesLength } from "../../../consensus/storage/snapshots/history_references.ts";
 
 export interface ReplicaStartOptions {
   readonly host: Host;
@@ -88,6 +89,7 @@ export function requireKnownState(
   keyValueStore?: Pick<StoreHosting, "requireKnownState">,
 ): void {
   for (const part of state) {
+    if (referencesLength(part) > 0) return;
     if (isCoordinatorSnapshot(part)) return requireKnownSnapshot(part);
     // All other streams are those of the key-value store.
     if (new StateReader([part]).version !== null) return keyValueStore?.requireKnownState([part]);

@@ -12,8 +12,10 @@ const KIB = 1024;
 
 type Range = readonly [low: number, high: number];
 
+type DrawnName = Exclude<keyof ServerLimits, "historyItems">;
+
 /** The ranges of the tiny and the small values. Even a tiny value leaves room for one item. */
-const RANGES: Readonly<Record<keyof ServerLimits, readonly [tiny: Range, small: Range]>> = {
+const RANGES: Readonly<Record<DrawnName, readonly [tiny: Range, small: Range]>> = {
   tableSpans: [[4, 12], [32, 128]],
   blockedJobs: [[1, 4], [8, 64]],
   lookaheadJobs: [[1, 3], [4, 32]],
@@ -62,7 +64,7 @@ const RANGES: Readonly<Record<keyof ServerLimits, readonly [tiny: Range, small: 
 export function drawLimits(random: Prng): ServerLimits {
   const loweredShare = random.pick([0.1, 0.3, 0.6, 0.9]);
   const drawn: Record<keyof ServerLimits, number> = { ...DEFAULT_LIMITS };
-  for (const name of Object.keys(RANGES) as (keyof ServerLimits)[]) {
+  for (const name of Object.keys(RANGES) as DrawnName[]) {
     if (random.chance(loweredShare)) drawn[name] = random.between(...random.pick(RANGES[name]));
   }
   return withRelations(drawn);
@@ -75,6 +77,10 @@ function withRelations(drawn: ServerLimits): ServerLimits {
   return {
     ...drawn,
     windowRanges,
+    // It shares the draw of a limit with the same ranges that has no bearing on partitions.
+    historyItems: drawn.listedSchedules < DEFAULT_LIMITS.listedSchedules
+      ? drawn.listedSchedules
+      : drawn.historyItems,
     // The messages of all holders of keys fit into a read window.
     lookaheadJobs: Math.min(drawn.lookaheadJobs, windowRanges),
     // Signals count towards the size of a job's record, and must leave room for its steps.
