@@ -24,6 +24,12 @@ export const BENCHMARKS: Scripts = {
     description: "measure memory during ten minutes of full load, the cost of idle partitions, " +
       "and restarts with large data sets",
   },
+  "age": {
+    script: "tools/bench/age/run.ts",
+    needsBinary: true,
+    description: "judge a server in 256 MiB with 100 million batches (--batches N,N), or the " +
+      "upgrade of an earlier build's data (--upgrade FOLDER); needs 15 GB of disk",
+  },
   "backlog": {
     script: "tools/bench/backlog.ts",
     needsBinary: true,

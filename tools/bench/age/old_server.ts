@@ -1,0 +1,132 @@
+/** This module runs, loads and checks the server of the benchmark. */
+
+import { walkSync } from "@std/fs";
+import { join } from "@std/path";
+import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
+import { Client } from "../../../lib/queue/client/mod.ts";
+import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
+import {
+  freeAddress,
+  type Harness,
+  nowMs,
+  type RunningProcess,
+  sleep,
+} from "../../../tests/e2e/harness.ts";
+import { CYCLE_MESSAGES, generate, type OffsetRange, SEGMENT_BYTES, TOPIC } from "./generate.ts";
+
+export const PATIENCE_MS = 120_000;
+const LIVE_MESSAGE_BYTES = 64 * 1024;
+
+export class OldServer {
+  readonly address = freeAddress();
+  readonly data: string;
+  /** The peak of the anonymous memory since the last start. */
+  peakMiB = 0;
+  private readonly generated: OffsetRange[] = [];
+  private process!: RunningProcess;
+  private client!: Client;
+
+  constructor(private readonly harness: Harness) {
+    this.data = join(harness.temporaryDirectory(), "data");
+    const sampler = setInterval(() => this.sample(), 20);
+    harness.defer(() => clearInterval(sampler));
+  }
+
+  /** Starts the server, and returns the milliseconds until it has stored a message. */
+  async start(program: readonly string[], ...flags: string[]): Promise<number> {
+    const startMs = nowMs();
+    const words = ["server", "--listen", this.address, "--data", this.data, ...flags];
+    this.peakMiB = 0;
+    this.process = this.harness.startCommand(...program, ...words);
+    await this.process.line("stderr", /registered/, { timeoutMs: PATIENCE_MS });
+    this.client = await Client.connect({ bootstrap: [this.address] }, PATIENCE_MS);
+    if (this.generated.length === 0) await this.client.createTopic(TOPIC);
+    await this.client.producer().send(TOPIC, { value: new Uint8Array(1) });
+    return nowMs() - startMs;
+  }
+
+  async stop(how: "terminate" | "kill" = "terminate"): Promise<void> {
+    if (this.process.exited) throw new Error("Cannot continue: the server exited or was killed");
+    await this.process[how]();
+    await this.client.close();
+  }
+
+  generate(batches: number): void {
+    const startMs = nowMs();
+    this.generated.push(generate(join(this.data, "broker"), batches));
+    console.error(`Generated ${batches} batches in ${Math.round(nowMs() - startMs)} ms.`);
+  }
+
+  /** Returns the paths of the broker's files with this extension, in ascending order. */
+  files(extension: string): string[] {
+    const found = walkSync(join(this.data, "broker"), { exts: [extension] });
+    return Array.from(found, ({ path }) => path).sort();
+  }
+
+  /** Writes enough to cause a checkpoint, and returns the longest wait of a small read meanwhile. */
+  async longestPauseMs(): Promise<number> {
+    const producer = this.client.producer({ lingerMs: 0, compression: "none" });
+    let [longestMs, isWriting] = [0, true];
+    const write = async () => {
+      for (let bytes = 0; bytes < SEGMENT_BYTES / 2; bytes += LIVE_MESSAGE_BYTES) {
+        await producer.send(TOPIC, { value: new Uint8Array(LIVE_MESSAGE_BYTES) });
+      }
+      await sleep(1_000);
+    };
+    const probe = async () => {
+      while (isWriting) {
+        const startMs = nowMs();
+        await this.fetch(0, 1);
+        longestMs = Math.max(longestMs, nowMs() - startMs);
+        await sleep(2);
+      }
+    };
+    await Promise.all([write().finally(() => isWriting = false), probe()]);
+    return longestMs;
+  }
+
+  /** Checks the generated messages at 200 places of each range, or all of them. Returns their number. */
+  async check(extent: "sample" | "all"): Promise<number> {
+    let count = 0;
+    for (const { from, to } of this.generated) {
+      const stride = extent === "all" ? 0 : Math.floor((to - from) / 200);
+      for (let next = from; next < to; next += stride) {
+        const start = next;
+        for (const batch of await this.fetch(start, extent === "all" ? 2 ** 20 : 2 ** 14)) {
+          for (const { offset, value } of recordsOf(batch)) {
+            if (offset < start || offset >= to) continue;
+            if ((next - from) % CYCLE_MESSAGES === 0) next += 1;
+            if (offset !== next || value![0] !== (offset - from) % CYCLE_MESSAGES) {
+              throw new Error(`Cannot find message ${next}: read ${value} at offset ${offset}`);
+            }
+            next += 1;
+            count += 1;
+          }
+        }
+        if (next === start) throw new Error(`Cannot find message ${next}: the read is empty`);
+      }
+    }
+    return count;
+  }
+
+  private async fetch(offset: number, maxBytes: number): Promise<readonly Uint8Array[]> {
+    const request = {
+      offset,
+      maxBytes,
+      minBytes: 1,
+      maxWaitMs: 0,
+      isolation: "linearizable",
+    } as const;
+    const options = { deadlineMs: PATIENCE_MS };
+    return (await this.client.partitionRequest(TOPIC, 0, fetchMethod, request, options)).batches;
+  }
+
+  private sample(): void {
+    try {
+      const status = Deno.readTextFileSync(`/proc/${this.process.pid}/status`);
+      this.peakMiB = Math.max(this.peakMiB, Number(/^RssAnon:\s+(\d+)/m.exec(status)![1]) / 1024);
+    } catch {
+      // The server is not running.
+    }
+  }
+}
