@@ -2,7 +2,7 @@
  * This module defines the interface that an application implements to be replicated. `apply` must
  * be a pure function of the state and its arguments, and must not use clocks, randomness or I/O.
  * The same commands in the same order then give the same state and the same responses on every
- * replica.
+ * replica. The only exception is reading back its own state from history files.
  */
 
 import type { HasFeatureLevel } from "../../base/levels.ts";

@@ -33,6 +33,7 @@ import type { WorkTopics } from "./space/work_topics.ts";
 import { HistoryError } from "../partition/history/history_error.ts";
 import { isCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
 import { isDiskFull } from "../../consensus/storage/disks/disk.ts";
+import { HISTORY_FILES_LEVEL } from "../../base/levels.ts";
 
 interface MaintainedParts {
   readonly options: BrokerOptions;
@@ -137,5 +138,12 @@ export class Maintenance {
     this.heldIds.maintain(partition);
     this.senderEviction.maintain(partition);
     void partition.participant.resolveStale();
+    // Only a write would otherwise raise the level, so an idle partition would never free its memory.
+    const { replica } = partition;
+    const awaitsLevel = replica.level < HISTORY_FILES_LEVEL &&
+      replica.checkpoints.historyKeeper?.isPending;
+    if (awaitsLevel && (partition.clusterLevel() ?? 0) >= HISTORY_FILES_LEVEL) {
+      replica.prepareLevel();
+    }
   }
 }

@@ -16,6 +16,10 @@ async function startWith(overrides = {}, level?: number) {
   const world = await start(16_384, { limits: { historyItems: 1 }, ...overrides }, level);
   const { cluster, client, machine } = world;
   await cluster.settle(client.createTopic("t"));
+  // A partition stays at level 1 until the coordinators exist.
+  for (const { broker } of cluster.deployment.brokers) {
+    await cluster.settle(broker.coordinatorLink.prepare());
+  }
   const producer = client.producer({ lingerMs: 1, compression: "none" });
   const sent: string[] = [];
   const send = () => {

@@ -40,7 +40,11 @@ export class OldServer {
     this.process = this.harness.startCommand(...program, ...words);
     await this.process.line("stderr", /registered/, { timeoutMs: PATIENCE_MS });
     this.client = await Client.connect({ bootstrap: [this.address] }, PATIENCE_MS);
-    if (this.generated.length === 0) await this.client.createTopic(TOPIC);
+    if (this.generated.length === 0) {
+      await this.client.createTopic(TOPIC, { retentionBytes: 0, retentionMs: 0 });
+      // A transaction raises the new partition to the cluster's feature level at once.
+      await this.client.transaction((one) => one.produce(TOPIC, { value: new Uint8Array(1) }));
+    }
     await this.client.producer().send(TOPIC, { value: new Uint8Array(1) });
     return nowMs() - startMs;
   }

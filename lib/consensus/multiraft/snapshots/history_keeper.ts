@@ -43,6 +43,11 @@ export class HistoryKeeper {
     history.attach(options.store.history);
   }
 
+  /** Whether memory holds items that belong into a file. */
+  get isPending(): boolean {
+    return this.moves?.isPending() ?? false;
+  }
+
   /** Call it when a checkpoint has been stored or restored. */
   allow(moves: HistoryMoves): void {
     this.moves = moves;
@@ -51,7 +56,7 @@ export class HistoryKeeper {
 
   /** Call it when the feature level may have risen. */
   resume(delayMs = 0): void {
-    if (this.task !== null || !this.moves?.isPending()) return;
+    if (this.task !== null || !this.isPending) return;
     this.timer ??= this.options.clock.after(delayMs, () => {
       this.timer = null;
       this.moveNext().catch((error) => {
@@ -77,7 +82,7 @@ export class HistoryKeeper {
     files.syncNames();
     move.finish();
     this.hasShrunk ||= move.isPartial;
-    if (this.moves.isPending()) return this.resume();
+    if (this.isPending) return this.resume();
     if (this.hasShrunk) onShrunk();
     this.hasShrunk = false;
   }
