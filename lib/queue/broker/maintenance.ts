@@ -34,6 +34,8 @@ import { HistoryError } from "../partition/history/history_error.ts";
 import { isCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
 import { isDiskFull } from "../../consensus/storage/disks/disk.ts";
 import { HISTORY_FILES_LEVEL } from "../../base/levels.ts";
+import { raiseLevel } from "./feature_level.ts";
+import { BackgroundTasks } from "../../base/async/background_tasks.ts";
 
 interface MaintainedParts {
   readonly options: BrokerOptions;
@@ -60,6 +62,7 @@ export class Maintenance {
   private readonly offsetCleaner: OffsetCleaner;
   private readonly logStarts: LogStarts;
   private readonly senderEviction: SenderEviction;
+  private readonly levelRises: BackgroundTasks;
   private readonly timers: Timer[] = [];
   private readonly rounds = new MaintenanceRounds();
 
@@ -73,6 +76,7 @@ export class Maintenance {
     this.heldIds = new HeldIds(coordinatorLink, clock, logger);
     this.offsetCleaner = new OffsetCleaner(client, coordinators.offsets, logger);
     this.senderEviction = new SenderEviction(logger);
+    this.levelRises = new BackgroundTasks(logger, "cannot raise the feature level of a partition");
     this.logStarts = new LogStarts(caller, logger);
   }
 
@@ -138,12 +142,15 @@ export class Maintenance {
     this.heldIds.maintain(partition);
     this.senderEviction.maintain(partition);
     void partition.participant.resolveStale();
-    // Only a write would otherwise raise the level, so an idle partition would never free its memory.
-    const { replica } = partition;
-    const awaitsLevel = replica.level < HISTORY_FILES_LEVEL &&
-      replica.checkpoints.historyKeeper?.isPending;
-    if (awaitsLevel && (partition.clusterLevel() ?? 0) >= HISTORY_FILES_LEVEL) {
-      replica.prepareLevel();
-    }
+    this.raiseForHistory(partition);
+  }
+
+  /** Otherwise only a write raises the level, and an idle partition would never free its memory. */
+  private raiseForHistory(partition: ServedPartition): void {
+    const { isLeader, level, checkpoints } = partition.replica;
+    const link = this.parts.coordinatorLink;
+    if (level >= HISTORY_FILES_LEVEL || link.level() < HISTORY_FILES_LEVEL) return;
+    if (!isLeader || !checkpoints.historyKeeper?.isPending) return;
+    this.levelRises.start(() => raiseLevel(partition, HISTORY_FILES_LEVEL, link), partition);
   }
 }

@@ -8,7 +8,6 @@
 import { TrilogError } from "../../base/errors.ts";
 import {
   BACKDATED_STATE_LEVEL,
-  FIRST_LEVEL,
   FIRST_SEQUENCE_LEVEL,
   HISTORY_FILES_LEVEL,
   LATE_COPIES_LEVEL,
@@ -168,7 +167,7 @@ export class PartitionMachine implements StateMachine {
   }
 
   /** Returns a separate state machine that reads the same history files. */
-  copy(state: Uint8Array = concatBytes(this.checkpoint())): PartitionMachine {
+  copy(state: Uint8Array = concatBytes(this.freeze())): PartitionMachine {
     const copy = new PartitionMachine(this.limits);
     copy.history.files = this.history.files;
     copy.restore(state);
@@ -452,13 +451,8 @@ export class PartitionMachine implements StateMachine {
     return this.encode(true);
   }
 
-  freeze(level = FIRST_LEVEL): Iterable<Uint8Array> {
-    if (level >= HISTORY_FILES_LEVEL) this.transactionState.aborted.upgrade();
-    return this.checkpoint();
-  }
-
   /** Encodes what is in memory. Below `HISTORY_FILES_LEVEL`, that is always a plain snapshot. */
-  private checkpoint(): Uint8Array[] {
+  freeze(): Uint8Array[] {
     const { references } = this.history;
     const hasListedAborts = this.transactionState.aborted.list.first !== undefined;
     if (references.length === 0 && !hasListedAborts) return [this.snapshot()];

@@ -27,7 +27,7 @@ function partitionWith(historyItems: number) {
   });
   /** Stores and restores a checkpoint, and returns a function that makes its next move. */
   const restart = () => {
-    origins.set(applier.index, concatBytes([...machine.freeze(applier.level)]));
+    origins.set(applier.index, concatBytes([...machine.freeze()]));
     machine.restore(origins.get(applier.index));
     const moves = machine.history.movesAt(applier.index);
     return () => {
@@ -96,7 +96,7 @@ Deno.test("no answer depends on what is in files, on restarts, or on lost files"
         answersOf(whole.machine, index, log[index - 1]),
         `${seed}/${step}`,
       );
-      if (step === 399) assertEquals([...paged.machine.freeze(7)], [whole.machine.snapshot()]);
+      if (step === 399) assertEquals([...paged.machine.freeze()], [whole.machine.snapshot()]);
     }
     assert(paged.machine.lists.every(({ spans }) => spans.length > 0));
     const snapshot = paged.machine.snapshot();

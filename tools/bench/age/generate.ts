@@ -62,7 +62,7 @@ function commit(writer: SnapshotWriter, parts: Iterable<Uint8Array>): number {
 
 /** Returns the size of the checkpoint. */
 function checkpoint(store: LogStore, machine: PartitionMachine, state: AppliedState): number {
-  const bytes = commit(store.beginSnapshot(state.meta), machine.freeze(state.level));
+  const bytes = commit(store.beginSnapshot(state.meta), machine.freeze());
   const moves = machine.history.movesAt(state.index);
   for (let move = moves.next(state.level); move !== null; move = moves.next(state.level)) {
     commit(store.history.begin(move.file), [move.content]);

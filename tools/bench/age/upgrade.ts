@@ -47,7 +47,7 @@ export async function measureUpgrade(
   addRow("migrated, with --memory=256MiB", migratedMs, await server.check("all"));
   await server.stop();
   await report(null, ["", "start, ms", "peak MiB", "history files", "messages checked"], rows);
-  const verify = harness.start("verify", server.data);
+  const verify = harness.start("verify", resolve(server.data, "broker"));
   if (await verify.status(PATIENCE_MS) !== 0) {
     throw new Error(verify.text("stdout") + verify.text("stderr"));
   }
