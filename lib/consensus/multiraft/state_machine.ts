@@ -9,8 +9,7 @@ import type { HasFeatureLevel } from "../../base/levels.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { LogMs } from "../../base/time/time_kinds.ts";
 import type { Index, Term } from "../raft/types.ts";
-import type { HistoryFiles } from "../storage/snapshots/history_files.ts";
-import type { HistoryFile } from "../storage/snapshots/history_references.ts";
+import type { HistoryFile, HistorySource } from "../../base/encoding/history_references.ts";
 
 /**
  * Describes the entry being applied. `level` is the group's feature level at that entry. Behaviour
@@ -59,7 +58,7 @@ export interface HistoryMoves {
 
 /** The part of a state that may be kept in files. No response or checksum may depend on whether it is. */
 export interface StateHistory {
-  attach(files: HistoryFiles): void;
+  attach(files: HistorySource): void;
   /** The current state must be that of the checkpoint at `index`. */
   movesAt(index: Index): HistoryMoves;
   /** The lowest index of a file that the current state uses, or `Infinity`. */

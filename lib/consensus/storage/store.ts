@@ -15,7 +15,11 @@ import type {
   Term,
 } from "../raft/types.ts";
 import type { Disk } from "./disks/disk.ts";
-import type { HistoryFiles } from "./snapshots/history_files.ts";
+import type {
+  HistoryFile,
+  HistoryFileId,
+  HistorySource,
+} from "../../base/encoding/history_references.ts";
 
 /**
  * A corrupt part of a segment, described by the entries that it held and that are still in the log.
@@ -191,7 +195,7 @@ export interface LogStore {
   adoptSnapshot(meta: SnapshotMeta, hardState: HardState): void;
 
   /** The files that several snapshots share. */
-  readonly history: HistoryFiles;
+  readonly history: HistoryStore;
   /** Returns the stored snapshots in ascending order of index. */
   snapshots(): readonly SnapshotMeta[];
   /** Starts writing a snapshot. It is not visible until `publish`. */
@@ -249,6 +253,20 @@ export interface SnapshotWriter {
   commit(): void;
   /** Discards what was written. It has no effect after `publish`. */
   abort(): void;
+}
+
+export interface HistoryStore extends HistorySource {
+  /** The number of snapshots that are being received. No stored snapshot names their files yet. */
+  importCount: number;
+  /** Returns the files in ascending order of index. */
+  list(): HistoryFileId[];
+  has(file: HistoryFileId): boolean;
+  hasRoomFor(file: HistoryFile): boolean;
+  begin(file: HistoryFileId): SnapshotWriter;
+  /** Makes the names of the files durable, which must precede any snapshot that refers to them. */
+  syncNames(): void;
+  /** If the file is in use, a later trim removes it. */
+  remove(file: HistoryFileId): void;
 }
 
 export interface SnapshotReader extends Disposable {

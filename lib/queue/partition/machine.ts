@@ -77,10 +77,7 @@ import { StoredOffsets } from "./compat/stored_offsets.ts";
 import { withTick } from "./tick_history.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 import { concatBytes, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
-import {
-  encodeReferences,
-  referencesLength,
-} from "../../consensus/storage/snapshots/history_references.ts";
+import { encodeReferences, referencesLength } from "../../base/encoding/history_references.ts";
 import type { PagedList } from "./history/paged_list.ts";
 import { PartitionHistory } from "./history/partition_history.ts";
 

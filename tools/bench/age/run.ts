@@ -61,13 +61,13 @@ async function measureSizes(harness: Harness, sizes: readonly number[]): Promise
 if (import.meta.main) {
   const flags = parseArgs(Deno.args, { string: ["batches", "upgrade"] });
   const { batches = "10e6,100e6", upgrade } = flags;
-  const sizes = batches.split(",").map(Number);
+  const sizes = String(batches).split(",").map(Number);
   if (!sizes.every((size, at) => size % 1_000 === 0 && size > (sizes[at - 1] ?? 0))) {
     throw new Error(`Cannot use --batches ${batches}: give ascending multiples of 1,000`);
   }
   await withHarness((harness) =>
     upgrade === undefined
       ? measureSizes(harness, sizes)
-      : measureUpgrade(harness, upgrade, sizes[0])
+      : measureUpgrade(harness, String(upgrade), sizes[0])
   );
 }

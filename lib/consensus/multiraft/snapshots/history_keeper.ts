@@ -10,7 +10,7 @@ import type { Logger } from "../../../base/logging/logger.ts";
 import type { Index, SnapshotMeta } from "../../raft/types.ts";
 import { isDiskFull } from "../../storage/disks/disk.ts";
 import { isCorrupt } from "../../storage/recovery/corrupt_file.ts";
-import { readReferences } from "../../storage/snapshots/history_references.ts";
+import { readReferences } from "../../../base/encoding/history_references.ts";
 import type { LogStore } from "../../storage/store.ts";
 import type { HistoryMove, HistoryMoves, StateHistory } from "../state_machine.ts";
 import { SnapshotTask } from "./snapshot_task.ts";

@@ -3,7 +3,7 @@
 import type { Index, LogId } from "../../raft/types.ts";
 import { historyName } from "../directory/layout.ts";
 import { HistoryFiles } from "../snapshots/history_files.ts";
-import { readReferences } from "../snapshots/history_references.ts";
+import { readReferences } from "../../../base/encoding/history_references.ts";
 import { openSnapshotFile } from "../snapshots/snapshot_format.ts";
 import type { LogDirectory } from "../store.ts";
 import { collectFault, type Fault } from "./corrupt_file.ts";

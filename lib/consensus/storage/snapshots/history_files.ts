@@ -6,7 +6,7 @@
 
 import { type Logger, silentLogger } from "../../../base/logging/logger.ts";
 import { NO_MEMBERS } from "../../raft/membership.ts";
-import type { Index, LogId } from "../../raft/types.ts";
+import type { LogId } from "../../raft/types.ts";
 import {
   historyName,
   joinPath,
@@ -17,17 +17,14 @@ import {
 import { isDiskFull, tryWrite } from "../disks/disk.ts";
 import { checksumSeed } from "../record.ts";
 import { corrupt, isCorrupt } from "../recovery/corrupt_file.ts";
-import type { LogDirectory, SnapshotReader, SnapshotWriter } from "../store.ts";
-import type { HistoryFile } from "./history_references.ts";
+import type { HistoryStore, LogDirectory, SnapshotReader, SnapshotWriter } from "../store.ts";
+import type { HistoryFile, HistoryFileId } from "../../../base/encoding/history_references.ts";
 import { openSnapshotFile, openStateFile, SnapshotFileWriter } from "./snapshot_format.ts";
-
-type FileId = Omit<HistoryFile, "size">;
 
 /** A file is optional, so it is written only while this multiple of its size is free. */
 const ROOM_FACTOR = 16;
 
-export class HistoryFiles {
-  /** The number of snapshots that are being received. No stored snapshot names their files yet. */
+export class HistoryFiles implements HistoryStore {
   importCount = 0;
   private writers = 0;
   /** The contents of rebuilt files that could not be written, by path. */
@@ -39,12 +36,12 @@ export class HistoryFiles {
     private readonly logger: Logger = silentLogger,
   ) {}
 
-  list(): FileId[] {
+  list(): HistoryFileId[] {
     const { disk, directory } = this.logDir;
     return disk.list(directory).flatMap((name) => parseHistoryName(name) ?? []);
   }
 
-  has(file: FileId): boolean {
+  has(file: HistoryFileId): boolean {
     return this.logDir.disk.exists(this.pathOf(file));
   }
 
@@ -52,8 +49,7 @@ export class HistoryFiles {
     return (this.logDir.disk.freeBytes() ?? Infinity) >= ROOM_FACTOR * size;
   }
 
-  /** Returns up to `length` bytes of a file. Throws `corrupt` if it is damaged or missing. */
-  read(file: FileId, offset: number, length: number): Uint8Array {
+  read(file: HistoryFileId, offset: number, length: number): Uint8Array {
     const path = this.pathOf(file);
     const content = this.unwritten.get(path);
     if (content !== undefined) return content.slice(offset, offset + length);
@@ -62,14 +58,13 @@ export class HistoryFiles {
     return reader.read(offset, length);
   }
 
-  /** Opens the checkpoint from which a file can be rebuilt, or returns null if it is gone. */
-  openOrigin({ index }: FileId): SnapshotReader | null {
+  openOrigin({ index }: HistoryFileId): SnapshotReader | null {
     const { disk, directory } = this.logDir;
     const last = disk.list(directory).map(parseSnapshotName).find((id) => id?.index === index);
     return last ? openSnapshotFile(this.logDir, last) : null;
   }
 
-  begin(file: FileId): SnapshotWriter {
+  begin(file: HistoryFileId): SnapshotWriter {
     this.writers += 1;
     const { disk } = this.logDir;
     const path = this.pathOf(file);
@@ -79,13 +74,11 @@ export class HistoryFiles {
     return new SnapshotFileWriter(disk, temporary, this.seedOf(file), meta, rename);
   }
 
-  /** Makes the names of the files durable, which must precede any snapshot that refers to them. */
   syncNames(): void {
     this.logDir.disk.syncDirectory(this.logDir.directory);
   }
 
-  /** Replaces a damaged file. If it cannot be written, its content stays in memory. */
-  repair(file: FileId, content: Uint8Array): void {
+  repair(file: HistoryFileId, content: Uint8Array): void {
     const path = this.pathOf(file);
     this.logger.warn("rebuilt a damaged history file from its checkpoint", { file: path });
     this.unwritten.set(path, content);
@@ -101,21 +94,20 @@ export class HistoryFiles {
     }
   }
 
-  /** If the file is in use, a later trim removes it. */
-  remove(file: FileId): void {
+  remove(file: HistoryFileId): void {
     this.unwritten.delete(this.pathOf(file));
     tryWrite(() => this.logDir.disk.remove(this.pathOf(file)));
   }
 
-  private pathOf({ index, checksum }: FileId): string {
+  private pathOf({ index, checksum }: HistoryFileId): string {
     return joinPath(this.logDir.directory, historyName(index, checksum));
   }
 
-  private seedOf({ index, checksum }: FileId): number {
+  private seedOf({ index, checksum }: HistoryFileId): number {
     return checksumSeed(this.logDir.identity, `history ${index} ${checksum}`);
   }
 }
 
-function idOf({ index, checksum }: { index: Index; checksum: number }): LogId {
+function idOf({ index, checksum }: HistoryFileId): LogId {
   return { index, term: checksum };
 }

@@ -6,19 +6,18 @@
 
 import { concatBytes, EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import type { SnapshotMeta } from "../../raft/types.ts";
-import type { SnapshotReader, SnapshotWriter } from "../store.ts";
-import type { HistoryFiles } from "./history_files.ts";
+import type { HistoryStore, SnapshotReader, SnapshotWriter } from "../store.ts";
 import {
   decodeReferences,
   type HistoryFile,
   LIST_AT,
   readReferences,
   referencesLength,
-} from "./history_references.ts";
+} from "../../../base/encoding/history_references.ts";
 import { BLOCK_BYTES } from "./snapshot_format.ts";
 
 /** Returns a reader of the stream, which owns `state`. A read stops at the end of a file. */
-export function withHistory(state: SnapshotReader, history: HistoryFiles): SnapshotReader {
+export function withHistory(state: SnapshotReader, history: HistoryStore): SnapshotReader {
   let references;
   try {
     references = readReferences(state);
@@ -61,7 +60,7 @@ export class HistoryImport implements SnapshotWriter {
   private created: HistoryFile[] = [];
   private isOpen = true;
 
-  constructor(private readonly state: SnapshotWriter, private readonly history: HistoryFiles) {
+  constructor(private readonly state: SnapshotWriter, private readonly history: HistoryStore) {
     this.meta = state.meta;
     history.importCount += 1;
   }

@@ -39,7 +39,7 @@ import type { StoreHosting } from "./store_hosting.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { BrokerMemory } from "../memory/broker_memory.ts";
 import { RaftGroupMemory } from "../memory/raft_group_memory.ts";
-import { referencesLength } from "../../../consensus/storage/snapshots/history_references.ts";
+import { referencesLength } from "../../../base/encoding/history_references.ts";
 
 export interface ReplicaStartOptions {
   readonly host: Host;

@@ -8,7 +8,7 @@ import { RecentMap } from "../../../base/collections/lru.ts";
 import { concatBytes } from "../../../base/encoding/bytes.ts";
 import * as t from "../../../base/encoding/codec.ts";
 import { pack, type Packable, unpack } from "../../../base/encoding/msgpack.ts";
-import { historyFile } from "../../../consensus/storage/snapshots/history_references.ts";
+import { historyFile } from "../../../base/encoding/history_references.ts";
 
 const bounds = t.record({
   /** The highest key. Keys never decrease along a list. */

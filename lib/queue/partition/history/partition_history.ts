@@ -11,9 +11,7 @@ import type {
   HistoryMoves,
   StateHistory,
 } from "../../../consensus/multiraft/state_machine.ts";
-import { isCorrupt } from "../../../consensus/storage/recovery/corrupt_file.ts";
-import type { HistoryFiles } from "../../../consensus/storage/snapshots/history_files.ts";
-import type { HistoryFile } from "../../../consensus/storage/snapshots/history_references.ts";
+import type { HistoryFile, HistorySource } from "../../../base/encoding/history_references.ts";
 import { HistoryError } from "./history_error.ts";
 import type { PagedList } from "./paged_list.ts";
 import { encodeSpan, type Span } from "./pages.ts";
@@ -35,11 +33,11 @@ const MAX_FILE_FACTOR = 32;
 const MAX_PAGE_ITEMS = 64;
 
 export class PartitionHistory implements StateHistory {
-  files: HistoryFiles | null = null;
+  files: HistorySource | null = null;
 
   constructor(private readonly owner: HistoryOwner) {}
 
-  attach(files: HistoryFiles): void {
+  attach(files: HistorySource): void {
     this.files = files;
   }
 
@@ -94,7 +92,8 @@ export class PartitionHistory implements StateHistory {
       try {
         return files.read(span.file, offset, length);
       } catch (thrown) {
-        const content = isCorrupt(thrown) ? this.rebuild(files, number, span) : null;
+        if (toTrilogError(thrown).code !== "corrupt") throw thrown;
+        const content = this.rebuild(files, number, span);
         if (content === null) throw thrown;
         files.repair(span.file, content);
         return content.slice(offset, offset + length);
@@ -104,7 +103,7 @@ export class PartitionHistory implements StateHistory {
     }
   }
 
-  private rebuild(files: HistoryFiles, number: number, span: Span): Uint8Array | null {
+  private rebuild(files: HistorySource, number: number, span: Span): Uint8Array | null {
     using origin = files.openOrigin(span.file);
     if (origin === null) return null;
     const list = this.owner.listsIn(origin.read(0, origin.size))[number];
@@ -126,7 +125,7 @@ export class PartitionHistory implements StateHistory {
         try {
           list.read(span, 0, span.file.size);
         } catch (thrown) {
-          if (!isCorrupt(thrown)) throw thrown;
+          if (toTrilogError(thrown).code !== "corrupt") throw thrown;
           if (span.file.index >= firstIndex) return false;
           list.dropBefore(span.start + span.count);
           break;

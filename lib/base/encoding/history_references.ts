@@ -7,9 +7,9 @@
  *     12  the list as MessagePack, followed by the state machine's own bytes
  */
 
-import { concatBytes, equalBytes, utf8, viewOf } from "../../../base/encoding/bytes.ts";
-import * as t from "../../../base/encoding/codec.ts";
-import { pack, unpack } from "../../../base/encoding/msgpack.ts";
+import { concatBytes, equalBytes, utf8, viewOf } from "./bytes.ts";
+import * as t from "./codec.ts";
+import { pack, unpack } from "./msgpack.ts";
 
 export const historyFile = t.record({
   /** The index of the checkpoint that holds the same items. Only later ones refer to the file. */
@@ -20,6 +20,23 @@ export const historyFile = t.record({
 });
 export type HistoryFile = t.Decoded<typeof historyFile>;
 const historyFiles = t.list(historyFile);
+
+export type HistoryFileId = Omit<HistoryFile, "size">;
+
+interface StoredState {
+  readonly size: number;
+  read(offset: number, length: number): Uint8Array;
+}
+
+/** What a state machine needs of its history files. */
+export interface HistorySource {
+  /** Returns up to `length` bytes of a file. Throws `corrupt` if it is damaged or missing. */
+  read(file: HistoryFileId, offset: number, length: number): Uint8Array;
+  /** Opens the checkpoint from which a file can be rebuilt, or returns null if it is gone. */
+  openOrigin(file: HistoryFileId): (StoredState & Disposable) | null;
+  /** Replaces a damaged file. If it cannot be written, its content stays in memory. */
+  repair(file: HistoryFileId, content: Uint8Array): void;
+}
 
 const MARK = new Uint8Array([0xc1, ...utf8("history")]);
 export const LIST_AT = MARK.length + 4;
@@ -44,7 +61,7 @@ export function decodeReferences(header: Uint8Array): readonly HistoryFile[] {
 }
 
 export function readReferences(
-  state: { read(offset: number, length: number): Uint8Array },
+  state: StoredState,
 ): { readonly files: readonly HistoryFile[]; readonly length: number } {
   const length = referencesLength(state.read(0, LIST_AT));
   return { files: decodeReferences(state.read(0, length)), length };
