@@ -1,5 +1,5 @@
 /**
- * PURE. This module makes a user's machine a state machine of the node. It adds the version, the ids of
+ * This module makes a user's machine a state machine of the node. It adds the version, the ids of
  * commands, and a running checksum of all results, by which members and replays are compared.
  */
 

@@ -1,4 +1,4 @@
-/** PURE. This module defines the commands in the log of a library's node. ./DESIGN.md has the format. */
+/** This module defines the commands in the log of a library's node. ./DESIGN.md has the format. */
 
 import { pack, unpack } from "../../base/encoding/msgpack.ts";
 import { describeMembership } from "../../consensus/node/membership_text.ts";

@@ -1,4 +1,4 @@
-/** PURE. This module checks the options that a user passes, who may have no type checker. */
+/** This module checks the options that a user passes, who may have no type checker. */
 
 import { TrilogError } from "../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../base/limits.ts";

@@ -1,4 +1,4 @@
-/** PURE. This module describes a log entry that changes the membership. */
+/** This module describes a log entry that changes the membership. */
 
 import { decodeMembership } from "../raft/membership.ts";
 
