@@ -143,6 +143,7 @@ function startNode(options: NodeOptions): Node {
   // Both callbacks first run after `start` has returned, in a ping or a periodic check.
   const node: Node = Node.start({
     ...options,
+    isProcessShared: true,
     diskReport: () => diskReportOf(options.disk, node),
     fitness: { nameOf: (id) => node.replica?.raft.membership.nodes[id]?.name ?? id },
   });

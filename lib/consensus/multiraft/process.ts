@@ -201,12 +201,7 @@ export class ServerProcess {
     this.appends = options.neighbour?.appends ?? new AppendQueue(clock, this.loopDelay);
     this.rpc = new RpcServer({ clock, logger, stalls: this.stalls });
     this.caller = new RpcClient({ policy, clock, random, counters, sockets });
-    const time = this.time = new ClusterTime(
-      clock,
-      options.server || options.name,
-      { stored: readClockJump(disk), store: storeWith(writeClockJump, options) },
-      { stored: readTimeSteps(disk), store: storeWith(writeTimeSteps, options) },
-    );
+    const time = this.time = this.openTime();
     this.calendar = withWallTime(clock, () => time.wallMs());
     this.settledClock = withWallTime(clock, () => time.settledMs());
     this.peers = new TcpPeers({
@@ -244,6 +239,24 @@ export class ServerProcess {
     });
     this.host = this.newHost();
     this.fitness = options.fitness === undefined ? null : this.newFitness(options.fitness);
+  }
+
+  /** If a file is unreadable, the caller gets no process that it could stop, so the lock ends here. */
+  private openTime(): ClusterTime {
+    const { options } = this;
+    const { clock, disk } = options;
+    try {
+      return new ClusterTime(
+        clock,
+        options.server || options.name,
+        { stored: readClockJump(disk), store: storeWith(writeClockJump, options) },
+        { stored: readTimeSteps(disk), store: storeWith(writeTimeSteps, options) },
+      );
+    } catch (thrown) {
+      this.storeTimer?.cancel();
+      this.directory.close();
+      throw thrown;
+    }
   }
 
   private newFitness(hooks: FitnessHooks): LeaderFitness {

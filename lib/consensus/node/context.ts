@@ -19,6 +19,14 @@ export interface NodeContext {
   readonly replica: () => Replica | null;
   /** Returns the address at which to dial a member. */
   readonly addressOf: (id: ReplicaId) => string | undefined;
+  /** Once this is true, the timers of `clock` expire at once, so no call may wait or retry. */
+  readonly hasStopped?: () => boolean;
+}
+
+export function stoppedError(): TrilogError {
+  return new TrilogError("shutting_down", "Cannot use the node: it has stopped", {
+    retryable: false,
+  });
 }
 
 /** Returns the local replica if it is the leader, and otherwise the leader's address. */
@@ -26,6 +34,7 @@ export function findLeader(
   context: NodeContext,
   unavailable: (state: string) => TrilogError,
 ): Replica | string {
+  if (context.hasStopped?.()) throw stoppedError();
   const replica = context.replica();
   if (replica === null) throw unavailable("this node has not joined a cluster yet");
   if (replica.isLeader) return replica;

@@ -18,7 +18,7 @@ import type { Random } from "../../base/prng.ts";
 import { MAX_OVERDUE_MS, Retry, withTimeout } from "../../base/async/retry.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import { estimatedBytesOf, QueryRunner } from "./query_runner.ts";
-import { forwardToLeader, type NodeContext } from "./context.ts";
+import { forwardToLeader, type NodeContext, stoppedError } from "./context.ts";
 import {
   openedSession,
   openSessionCommand,
@@ -180,6 +180,7 @@ export class GroupService {
         return await this.runInSession(session, commands, endMs);
       } catch (thrown) {
         const error = toTrilogError(thrown);
+        if (this.options.hasStopped?.() && !error.outcomeUnknown) throw stoppedError();
         // The session expired before these commands were ever sent under it, so they can be retried
         // in a new one.
         if (error.code !== "session_expired") throw error;
@@ -361,6 +362,7 @@ export class GroupService {
   }
 
   private replica(): Replica {
+    if (this.options.hasStopped?.()) throw stoppedError();
     const replica = this.options.replica();
     if (replica !== null) return replica;
     const reason = this.options.waitingFor?.() ?? "it is contacting its peers";
@@ -369,6 +371,7 @@ export class GroupService {
   }
 
   private unavailable(cause: TrilogError): TrilogError {
+    if (this.options.hasStopped?.()) return stoppedError();
     if (cause.code === "disk_full") return cause;
     const unreachableVoters = this.options.replica()?.missingQuorum() ?? null;
     if (unreachableVoters === null && cause.code === "unavailable") return cause;

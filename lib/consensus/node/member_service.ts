@@ -163,6 +163,9 @@ export class MemberService {
         throw unavailable(errorReason(toTrilogError(thrown)));
       }
       const remainingMs = endMs - clock.monotonicMs();
+      if (mayHaveBegun && this.options.hasStopped?.()) {
+        throw plan.refusal(change, "this node has stopped", "outcome_unknown");
+      }
       if (signal?.aborted) throw unavailable("the caller has disconnected");
       try {
         const leader = findLeader(this.options, unavailable);

@@ -44,6 +44,7 @@ import { raiseBeforeCommand } from "../multiraft/raise_level.ts";
 import { type LeaseOptions, raftOptions } from "../multiraft/raft_options.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { ReplicaObserver } from "../multiraft/replica_types.ts";
+import { NodeResources } from "./resources.ts";
 import { SessionMachine } from "./sessions.ts";
 import type { Outcome } from "./turn_batches.ts";
 import type { StateMachine } from "../multiraft/state_machine.ts";
@@ -84,6 +85,11 @@ export interface NodeOptions extends Omit<ProcessOptions, "addressesOf" | "onMem
    * provide other methods that check clients' permissions.
    */
   readonly reach?: AllowedCallers;
+  /**
+   * Set it if other parts of a server also run on the node's `process`. The remaining timers and
+   * calls, and everything after a fatal error, are then left to the end of the program.
+   */
+  readonly isProcessShared?: boolean;
   /** The read mode. The default is `index`. */
   readonly reads?: ReadMode;
   /**
@@ -145,8 +151,12 @@ export class Node {
   private newLog: LogStore | null = null;
   private tickTimer: Timer | null = null;
   private stopping = false;
+  private stopped: Promise<void> | null = null;
 
-  private constructor(private readonly options: NodeOptions) {
+  private constructor(
+    private readonly options: NodeOptions,
+    private readonly resources: NodeResources | null,
+  ) {
     this.requestLog = new RateLimitedLog(options.logger, options.clock);
     this.machine = options.machine();
     this.replicated = new SessionMachine(this.machine);
@@ -164,7 +174,8 @@ export class Node {
     }, role);
     const { clock, logger, random, reads, electionTimeoutMs, growth } = options;
     const context: NodeContext = {
-      clock,
+      clock: resources?.callClock ?? clock,
+      hasStopped: () => resources?.isClosed === true,
       logger,
       caller: this.process.caller,
       replica: () => this.replica,
@@ -222,10 +233,18 @@ export class Node {
    * continues in the background. A corrupt log is set aside if peers can rebuild it.
    */
   static start(options: NodeOptions): Node {
-    const node = new Node(options);
+    const resources = options.isProcessShared
+      ? null
+      : new NodeResources(options.clock, options.sockets);
+    let node: Node | undefined;
     try {
+      node = new Node({ ...options, ...resources?.environment }, resources);
       if (node.process.directory.isMember()) node.openGroup();
+      node.serve();
+      return node;
     } catch (thrown) {
+      resources?.close();
+      if (node === undefined) throw thrown;
       node.process.abandon();
       const error = toTrilogError(thrown);
       if (error.code !== "corrupt" || !hasPeers(options)) throw error;
@@ -238,8 +257,6 @@ export class Node {
       setDataAside(options);
       return Node.start(options);
     }
-    node.serve();
-    return node;
   }
 
   /** The bound address. */
@@ -282,13 +299,25 @@ export class Node {
     };
   }
 
-  /** Transfers leadership and stops. No acknowledged data is lost, even if the transfer fails. */
-  async stop(): Promise<void> {
-    if (this.stopping) return;
+  /**
+   * Transfers leadership and stops. No acknowledged data is lost, even if the transfer fails. After a
+   * fatal error, it releases what the node still holds.
+   */
+  stop(): Promise<void> {
+    return this.stopped ??= this.shutDown();
+  }
+
+  private async shutDown(): Promise<void> {
+    const hasFailed = this.stopping;
+    if (hasFailed && this.resources === null) return;
     this.stopping = true;
     this.tickTimer?.cancel();
-    await this.process.transferLeaderships(1_000);
-    await this.process.stop();
+    try {
+      if (!hasFailed) await this.process.transferLeaderships(1_000);
+      await this.process.stop();
+    } finally {
+      await this.resources?.closeAndSettle();
+    }
   }
 
   private serve(): void {

@@ -330,6 +330,7 @@ function newIdentity(options: DataDirectoryOptions): Identity {
  * data as durable.
  */
 export class DataDirectory {
+  private isClosed = false;
   /**
    * Called once when the disk fails. It is needed because the caller of the failed change might
    * only refuse a connection.
@@ -499,7 +500,8 @@ export class DataDirectory {
 
   /** Releases the lock. */
   close(): void {
-    this.lock.release();
+    if (!this.isClosed) this.lock.release();
+    this.isClosed = true;
   }
 
   /**
