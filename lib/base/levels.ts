@@ -241,6 +241,9 @@ export const LATE_COPIES_LEVEL = EIGHTH_LEVEL;
 /** The checkpoints of a partition may keep the old parts of its indexes in shared files. */
 export const HISTORY_FILES_LEVEL = EIGHTH_LEVEL;
 
+/** The state and the snapshot that a server of `make` stores have checksums. */
+export const EMBEDDED_CHECKSUMS_LEVEL = EIGHTH_LEVEL;
+
 /** A quiescent coordinator partition replicates occasional writes without waking. */
 export const QUIESCENT_COORDINATORS_LEVEL = EIGHTH_LEVEL;
 /** A group that stays quiescent during writes also stays so during linearizable reads. */

@@ -8,8 +8,9 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
+import { EMBEDDED_CHECKSUMS_LEVEL, FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { oncePerTurn } from "../../base/async/periodic.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
@@ -31,6 +32,7 @@ import {
 } from "../raft/types.ts";
 import type { Base, NumberedLog } from "./numbered_log.ts";
 import type { Persister } from "./persister.ts";
+import { checkedState, checkSnapshot, LOST_STATE_ADVICE } from "./state_frames.ts";
 import type { ApplyMessage, Peer, ServerOptions, ServerState, StartResult } from "./types.ts";
 import {
   decodeCall,
@@ -45,6 +47,8 @@ import {
 const TICK_MS = 10;
 /** The number of obsolete bytes that the stored state may contain before it is rewritten. */
 const SLACK_BYTES = 1024;
+/** A snapshot gets the time that it needs at this rate before it is sent again. */
+const SNAPSHOT_BYTES_PER_MS = 1_000;
 const RESPONSE_KINDS: readonly string[] = [
   "vote_response",
   "append_response",
@@ -58,7 +62,7 @@ const RESPONSE_KINDS: readonly string[] = [
  * `snapshot`.
  *
  * A server that starts with a snapshot applies it first. Throws `malformed` if the persister does
- * not contain a server's state. lib/consensus/embedded/README.md has a complete program.
+ * not contain a server's intact state. lib/consensus/embedded/README.md has a complete program.
  */
 export function make(
   peers: readonly Peer[],
@@ -107,6 +111,9 @@ export class RaftServer {
   private offeredSnapshot: { readonly base: Base; readonly bytes: Uint8Array } | null = null;
   /** For each server with snapshots in flight, the timeout of the next snapshot sent to it. */
   private readonly snapshotTimeoutsMs = new Map<ReplicaId, number>();
+  private readonly snapshotTimers = new Set<Timer>();
+  /** The checksum of the stored snapshot, or null if it is unknown. */
+  private snapshotChecksum: number | null;
   /** A snapshot that the service submitted from within `apply`. */
   private pendingSnapshot: { readonly index: number; readonly bytes: Uint8Array } | null = null;
 
@@ -126,7 +133,13 @@ export class RaftServer {
     this.electionTimeoutMs = electionTimeoutMs;
     this.id = String(me);
     this.membership = membershipOf(peers.length);
-    ({ hard: this.hardState, log: this.log } = decodeState(persister.readState()));
+    const stored = decodeState(persister.readState());
+    if (stored.isEmpty && options.restart) {
+      const reason = `its persister is empty. ${LOST_STATE_ADVICE}`;
+      throw new TrilogError("malformed", `Cannot restart server ${me}: ${reason}`);
+    }
+    ({ hard: this.hardState, log: this.log, snapshotChecksum: this.snapshotChecksum } = stored);
+    if (this.snapshotChecksum !== null) this.readSnapshot();
     this.applied = this.log.base.commands;
     this.restored = this.log.base.last.index === 0;
     this.raft = new Raft(
@@ -146,6 +159,8 @@ export class RaftServer {
       this.initialState(),
       options.random ?? systemRandom,
     );
+    // With this record, a server that has run can be told from one that has lost its disk.
+    if (stored.isEmpty) this.rewrite();
     this.ticker = this.clock.after(0, () => this.tick());
   }
 
@@ -212,13 +227,14 @@ export class RaftServer {
 
   /**
    * Handles a request that another server sent through {@link Peer.call}. Throws `malformed` if the
-   * bytes are not a valid request, and `shutting_down` after `kill`.
+   * bytes are not a valid request, and `shutting_down` after `kill`. A non-member is ignored.
    */
   handle(request: Uint8Array): Uint8Array {
     if (this.killed) throw new TrilogError("shutting_down", "Cannot answer call: server killed");
     const call = decodeCall(this.id, request);
     this.responses = [];
     const { from } = call.kind === "message" ? call.message : call;
+    if (!this.membership.voters.includes(from)) return encodeResponse(undefined);
     if (call.kind === "message") this.step(call);
     else {
       this.offeredSnapshot = call;
@@ -234,6 +250,7 @@ export class RaftServer {
   kill(): void {
     this.killed = true;
     this.ticker.cancel();
+    for (const timer of this.snapshotTimers) timer.cancel();
   }
 
   private tick(): void {
@@ -304,10 +321,22 @@ export class RaftServer {
 
   /** Rewrites the whole state without its obsolete records. */
   private rewrite(snapshot?: Uint8Array): void {
-    const bytes = encodeRecord(this.log.base, this.hardState, this.log.entries, this.level);
+    let bytes = encodeRecord(this.log.base, this.hardState, this.log.entries, this.level);
+    if (snapshot !== undefined) this.snapshotChecksum = null;
+    if (this.level >= EMBEDDED_CHECKSUMS_LEVEL) {
+      this.snapshotChecksum ??= crc32c(snapshot ?? this.readSnapshot());
+      bytes = checkedState(this.snapshotChecksum, bytes);
+    }
     this.persister.replace(bytes, snapshot);
     this.replacedBytes = bytes.length;
     this.appendedBytes = 0;
+  }
+
+  /** Every read is checked, so that damage reaches neither the service nor another server. */
+  private readSnapshot(): Uint8Array {
+    const snapshot = this.persister.readSnapshot();
+    checkSnapshot(snapshot, this.snapshotChecksum);
+    return snapshot;
   }
 
   private send(message: Message): void {
@@ -337,19 +366,22 @@ export class RaftServer {
       from: this.id,
       term: this.raft.term,
       base: this.log.base,
-      bytes: this.persister.readSnapshot(),
+      bytes: this.readSnapshot(),
     }, this.level);
-    const timeoutMs = this.snapshotTimeoutsMs.get(to) ?? this.electionTimeoutMs;
+    const timeoutMs = this.snapshotTimeoutsMs.get(to) ??
+      this.electionTimeoutMs + Math.floor(request.length / SNAPSHOT_BYTES_PER_MS);
     this.snapshotTimeoutsMs.set(to, 2 * timeoutMs);
     let open = true;
     const close = (ok: boolean) => {
       if (!open || this.killed) return;
       open = false;
       timer.cancel();
+      this.snapshotTimers.delete(timer);
       this.step({ kind: "snapshot_sent", to, ok });
       this.processReady();
     };
     const timer = this.clock.after(timeoutMs, () => close(false));
+    this.snapshotTimers.add(timer);
     this.call(to, request).then((ok) => {
       this.snapshotTimeoutsMs.delete(to);
       close(ok);
@@ -360,7 +392,7 @@ export class RaftServer {
     const { commands, last } = this.log.base;
     this.restored = true;
     this.applied = commands;
-    const snapshot = new Uint8Array(this.persister.readSnapshot());
+    const snapshot = new Uint8Array(this.readSnapshot());
     this.deliver({ kind: "snapshot", index: commands, term: last.term, snapshot });
   }
 

@@ -95,7 +95,12 @@ export interface ServerOptions {
   /**
    * The feature level whose formats are used for calls and stored state. It determines which
    * releases of this module the other servers may run. The default is 1, which every release can
-   * read.
+   * read. From 8 on, the stored state and the snapshot have checksums.
    */
   readonly level?: number;
+  /**
+   * Set it at every start of a server but its first. An empty persister is then refused with
+   * `malformed`, because a server that has forgotten its votes and its log can undo committed commands.
+   */
+  readonly restart?: boolean;
 }

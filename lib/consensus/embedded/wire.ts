@@ -6,17 +6,15 @@
  *     snapshot  [1, from, term, [index, term, timeMs, commands], bytes]  response: body or null
  *
  * `body` is a message as encoded by lib/consensus/raft/message.ts. The persistent state is a
- * sequence of records, each with a four-byte length and a MessagePack value:
+ * sequence of records, each with one MessagePack value in a frame of state_frames.ts:
  *
  *     [base | null, hard | null, entries]      base:  [index, term, timeMs, commands]
  *                                              hard:  [term, vote | null, commit]
  *
  * Entries are a flat list with five fields per entry (index, term, kind, timeMs, data). They extend
- * the log of the earlier records or replace its tail. A truncated record is ignored, because its
- * write never completed and no server relies on it.
+ * the log of the earlier records or replace its tail.
  */
 
-import { viewOf } from "../../base/encoding/bytes.ts";
 import {
   binary,
   type Codec,
@@ -31,10 +29,10 @@ import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { messageFromWire, messageToWire } from "../raft/message.ts";
 import type { Entry, EntryKind, HardState, Message, ReplicaId, Term } from "../raft/types.ts";
 import { type Base, NumberedLog } from "./numbered_log.ts";
+import { frameRecord, splitState } from "./state_frames.ts";
 
 const MESSAGE_CALL = 0;
 const SNAPSHOT_CALL = 1;
-const LENGTH_BYTES = 4;
 
 const baseCodec: Codec<Base> = {
   encode: ({ last, timeMs, commands }) => [last.index, last.term, timeMs, commands],
@@ -111,29 +109,31 @@ export function encodeRecord(
     nullable(hardStateCodec).encode(hard, level),
     flat,
   ]);
-  const bytes = new Uint8Array(LENGTH_BYTES + body.length);
-  viewOf(bytes).setUint32(0, body.length);
-  bytes.set(body, LENGTH_BYTES);
-  return bytes;
+  return frameRecord(body, level);
+}
+
+export interface StoredState {
+  readonly hard: HardState;
+  readonly log: NumberedLog;
+  /** It is null if the state was written without checksums. */
+  readonly snapshotChecksum: number | null;
+  readonly isEmpty: boolean;
 }
 
 /** Rebuilds the state from all complete records. Throws `malformed` if one of them is invalid. */
-export function decodeState(bytes: Uint8Array): { hard: HardState; log: NumberedLog } {
+export function decodeState(bytes: Uint8Array): StoredState {
   const log = new NumberedLog();
   let hard: HardState = { term: 0, vote: null, commit: 0 };
-  const view = viewOf(bytes);
-  for (let at = 0; at + LENGTH_BYTES <= bytes.length;) {
-    const end = at + LENGTH_BYTES + view.getUint32(at);
-    if (end > bytes.length) break;
-    const fields = unpack(bytes.subarray(at + LENGTH_BYTES, end));
+  const { bodies, snapshotChecksum } = splitState(bytes);
+  for (const body of bodies) {
+    const fields = unpack(body);
     if (!Array.isArray(fields) || fields.length !== 3) throw malformed("state", "not a record");
     const base = nullable(baseCodec).decode(fields[0], "base");
     if (base !== null) log.rebase(base);
     hard = nullable(hardStateCodec).decode(fields[1], "hard state") ?? hard;
     log.append(decodeEntries(fields[2]));
-    at = end;
   }
-  return { hard, log };
+  return { hard, log, snapshotChecksum, isEmpty: bodies.length === 0 };
 }
 
 function decodeEntries(flat: Packable): Entry[] {
