@@ -271,19 +271,26 @@ export class Checkpoints {
   }
 
   private restoreAt(meta: SnapshotMeta, machine: StateMachine): void {
-    using reader = this.store.openSnapshot(meta.last.index);
-    if (reader === null) {
-      throw new TrilogError("corrupt", `Cannot restore snapshot ${meta.last.index}: it is missing`);
-    }
+    const reader = this.store.openSnapshot(meta.last.index);
     try {
-      restoreState(machine, reader.parts());
-    } catch (thrown) {
-      // The file is intact, but it holds an invalid state. It is reported as corrupt so that an
-      // older checkpoint is used, from which replaying the log gives the correct state.
-      if (!isMalformed(thrown)) throw thrown;
-      throw new TrilogError("corrupt", thrown.message, { cause: thrown });
+      if (reader === null) {
+        throw new TrilogError(
+          "corrupt",
+          `Cannot restore snapshot ${meta.last.index}: it is missing`,
+        );
+      }
+      try {
+        restoreState(machine, reader.parts());
+      } catch (thrown) {
+        // The file is intact, but it holds an invalid state. It is reported as corrupt so that an
+        // older checkpoint is used, from which replaying the log gives the correct state.
+        if (!isMalformed(thrown)) throw thrown;
+        throw new TrilogError("corrupt", thrown.message, { cause: thrown });
+      }
+      this.onRestored(meta.last.index, reader.size);
+    } finally {
+      reader?.close();
     }
-    this.onRestored(meta.last.index, reader.size);
   }
 
   private onRestored(index: Index, bytes: number): void {
@@ -312,15 +319,19 @@ export class Checkpoints {
     const { meta: { last }, size: bytes } = task.writer;
     this.preloaded = null;
     try {
-      using reader = this.store.openSnapshot(last.index);
-      if (reader === null) return true;
-      const steps = machine.preload!(reader.parts());
-      let step = steps.next();
-      for (let count = 1; !step.done; count += 1, step = steps.next()) {
-        const endsSlice = count % Math.ceil(this.options.sliceBytes / STEP_BYTES) === 0;
-        if (endsSlice && !await task.yieldToOthers()) return false;
+      const reader = this.store.openSnapshot(last.index);
+      try {
+        if (reader === null) return true;
+        const steps = machine.preload!(reader.parts());
+        let step = steps.next();
+        for (let count = 1; !step.done; count += 1, step = steps.next()) {
+          const endsSlice = count % Math.ceil(this.options.sliceBytes / STEP_BYTES) === 0;
+          if (endsSlice && !await task.yieldToOthers()) return false;
+        }
+        this.preloaded = { last, bytes, install: step.value };
+      } finally {
+        reader?.close();
       }
-      this.preloaded = { last, bytes, install: step.value };
     } catch (thrown) {
       // The adoption then reads the file itself, and handles the error if it occurs again.
       if (!isCorrupt(thrown) && !isDiskFull(thrown) && !isMalformed(thrown)) throw thrown;
