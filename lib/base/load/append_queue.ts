@@ -95,7 +95,7 @@ export class AppendQueue {
   private start<Result>(append: Append<Result>): Promise<Result> {
     const running = { startMs: this.clock.monotonicMs() };
     this.running.add(running);
-    const result = Promise.try(append.start);
+    const result = new Promise<Result>((resolve) => resolve(append.start()));
     const finish = () => {
       if (this.running.delete(running)) this.finished.count += 1;
       this.startWaiting();

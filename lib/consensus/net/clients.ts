@@ -7,6 +7,7 @@
  * most are dropped.
  */
 
+import { groupBy } from "../../base/collections/iterables.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
@@ -103,7 +104,7 @@ export class Clients {
    * is `network`.
    */
   private clientsOfDominantNetwork(network: string): readonly Client[] {
-    const others = Map.groupBy(this.all, (client) => client.network);
+    const others = groupBy(this.all, (client) => client.network);
     others.delete(network);
     return [...others.values()].find(({ length }) => length > this.maxClients / 2) ?? [];
   }

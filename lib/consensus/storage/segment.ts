@@ -352,9 +352,13 @@ export function readHead(
   logDir: AnyLogDirectory,
   segmentId: SegmentId,
 ): SegmentHead & { sizeBytes: number } {
-  using segment = openSegment(logDir, segmentId);
-  const { file, ...head } = segment;
-  return { ...head, sizeBytes: file.size() };
+  const segment = openSegment(logDir, segmentId);
+  try {
+    const { file, ...head } = segment;
+    return { ...head, sizeBytes: file.size() };
+  } finally {
+    segment.file.close();
+  }
 }
 
 /**

@@ -112,6 +112,10 @@ function checkNewestSnapshot(
 ): void {
   const last = disk.list(directory).flatMap((name) => parseSnapshotName(name) ?? []).at(-1);
   if (identity === null || last === undefined) return;
-  using reader = openSnapshotFile({ disk, directory, identity }, last);
-  requireKnownState(reader.parts(BLOCK_BYTES));
+  const reader = openSnapshotFile({ disk, directory, identity }, last);
+  try {
+    requireKnownState(reader.parts(BLOCK_BYTES));
+  } finally {
+    reader.close();
+  }
 }

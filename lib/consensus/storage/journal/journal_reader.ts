@@ -62,7 +62,7 @@ export function readJournal(disk: Disk, owner: Start, visitor: JournalVisitor): 
   try {
     const found = new Map<number, BatchLocation>();
     let newest = 0;
-    for (const location of files.values().flatMap(batchesOf)) {
+    for (const location of [...files.values()].flatMap((file) => [...batchesOf(file)])) {
       found.set(location.number, location);
       newest = Math.max(newest, location.number);
     }

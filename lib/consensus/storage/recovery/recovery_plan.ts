@@ -346,9 +346,13 @@ export class RecoveryPlanner {
       if (last === null) continue;
       const file = joinPath(directory, name);
       const operation = () => {
-        using reader = openSnapshotFile(this.logDir, last);
-        if (this.depth === "states") { for (const _ of reader.parts()); }
-        this.snapshots.push({ file, meta: reader.meta, stateBytes: reader.size });
+        const reader = openSnapshotFile(this.logDir, last);
+        try {
+          if (this.depth === "states") { for (const _ of reader.parts()); }
+          this.snapshots.push({ file, meta: reader.meta, stateBytes: reader.size });
+        } finally {
+          reader.close();
+        }
       };
       const isNeeded = plan === null || (base !== undefined && name === snapshotName(base));
       if (isNeeded) this.check(operation, file);

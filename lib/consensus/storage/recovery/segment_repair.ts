@@ -73,8 +73,12 @@ export class SegmentRepair {
 
   /** Returns the first corrupt range, or null if there is none. */
   find(): Damage | null {
-    using old = openSegment(this.logDir, this.segmentFile);
-    return runToCompletion(this.scan(old, []));
+    const old = openSegment(this.logDir, this.segmentFile);
+    try {
+      return runToCompletion(this.scan(old, []));
+    } finally {
+      old.file.close();
+    }
   }
 
   /** Discards an unfinished copy. */
@@ -117,26 +121,45 @@ export class SegmentRepair {
   ): Generator<void, Uint8Array, void> {
     const { logDir, segmentFile } = this;
     const { number } = segmentFile;
-    using opened = new DisposableStack();
-    const old = opened.use(openSegment(logDir, segmentFile));
-    // The free space is checked first, because a copy that fails would temporarily use up the space
-    // that all other logs need.
-    if ((logDir.disk.freeBytes() ?? Infinity) < segmentFile.bytes) {
-      throw new TrilogError("disk_full", `Cannot repair ${old.path}: no space left for a copy`);
+    const old = openSegment(logDir, segmentFile);
+    let isOpen = true;
+    const close = () => {
+      if (!isOpen) return;
+      isOpen = false;
+      old.file.close();
+    };
+    try {
+      // The free space is checked first, because a copy that fails would temporarily use up the space
+      // that all other logs need.
+      if ((logDir.disk.freeBytes() ?? Infinity) < segmentFile.bytes) {
+        throw new TrilogError("disk_full", `Cannot repair ${old.path}: no space left for a copy`);
+      }
+      const written = new LogIndex(segmentFile.first - 1, null, old.header.baseMembership, 0);
+      // Some file systems refuse to replace an open file, so it is closed as soon as it has been read.
+      const content = followedBy(
+        this.content(old, supplied, lastIndexAtClose),
+        close,
+      );
+      let records = 1;
+      segmentFile.bytes = yield* rewriteSegment(
+        logDir,
+        old,
+        segmentFile.bytes,
+        content,
+        (record) => {
+          written.addRecord(number, record, old.path);
+          records += 1;
+        },
+      );
+      this.index.replaceRuns(number, written.runs.filter(({ term }) => term !== 0));
+      return encodeIndexFile(
+        logDir.identity,
+        { number, bytes: segmentFile.bytes, records },
+        written,
+      );
+    } finally {
+      close();
     }
-    const written = new LogIndex(segmentFile.first - 1, null, old.header.baseMembership, 0);
-    // Some file systems refuse to replace an open file, so it is closed as soon as it has been read.
-    const content = followedBy(
-      this.content(old, supplied, lastIndexAtClose),
-      () => opened.dispose(),
-    );
-    let records = 1;
-    segmentFile.bytes = yield* rewriteSegment(logDir, old, segmentFile.bytes, content, (record) => {
-      written.addRecord(number, record, old.path);
-      records += 1;
-    });
-    this.index.replaceRuns(number, written.runs.filter(({ term }) => term !== 0));
-    return encodeIndexFile(logDir.identity, { number, bytes: segmentFile.bytes, records }, written);
   }
 
   private *content(
