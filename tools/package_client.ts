@@ -24,7 +24,7 @@ import {
   LIBRARY,
 } from "./package/entry_points.ts";
 import { ROOT, run, writeJson } from "./package/files.ts";
-import { licences } from "./package/licences.ts";
+import { licences, standardLibraryNotice } from "./package/licences.ts";
 import { makeNpmWindowsCommand } from "./package/windows_commands.ts";
 
 const DIST = `${ROOT}/dist`;
@@ -60,10 +60,16 @@ async function makeLibrary(
     ...builds.map(({ entryPoint, format }) => makeModule(folder, entryPoint, format)),
   ]);
   for (const { entryPoint, format } of builds) {
-    const declarations = joinDeclarations(types, entryPoint, `./${LIBRARY.name}.${format.code}`);
+    const { name } = entryPoint.typesFrom ?? LIBRARY;
+    const declarations = joinDeclarations(types, entryPoint, `./${name}.${format.code}`);
     Deno.writeTextFileSync(`${folder}/${entryPoint.name}.${format.types}`, declarations);
   }
   Deno.copyFileSync(`${ROOT}/LICENSE`, `${folder}/LICENSE`);
+  // The simulator of `trilog/raft/testing` contains parts of the standard library.
+  Deno.writeTextFileSync(
+    `${folder}/LICENSES-OF-CONTAINED.txt`,
+    `deno-std\n\n${standardLibraryNotice()}`,
+  );
 }
 
 /** Derives both manifests from the repository's package.json, which npm uses for a git URL. */
@@ -108,6 +114,8 @@ ${contents}
     client.close();
 
 CommonJS programs use \`require("${name}")\`. The documentation is in \`client.d.ts\`.
+
+\`${name}/raft\` replicates a state machine of your own, from Node.js 20.15 on. See \`raft.d.ts\`.
 `;
 }
 

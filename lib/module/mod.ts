@@ -1,3 +1,3 @@
-/** This module re-exports the embedded Raft module at the path that it had in the first release. */
+/** This module re-exports `trilog/raft` at the path that it had in the first release. */
 
-export * from "../consensus/embedded/mod.ts";
+export * from "../apps/library/mod.ts";

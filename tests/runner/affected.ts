@@ -11,7 +11,8 @@ import { startsServers, type TestFile } from "./test_files.ts";
 /** The entry points that tests import by the name of the package. */
 const PACKAGE_IMPORTS: Readonly<Record<string, string>> = {
   "trilog/client": "lib/queue/client/mod.ts",
-  "trilog/raft": "lib/consensus/embedded/mod.ts",
+  "trilog/raft": "lib/apps/library/mod.ts",
+  "trilog/raft/testing": "lib/verify/machines/mod.ts",
 };
 
 /** A change of these files can affect every test. */

@@ -241,7 +241,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "course/grade",
   ],
   "client": ["queue/client"],
-  "module": ["consensus/embedded"],
+  "module": ["apps/library"],
 };
 
 const COMMENT_OR_STRING = /"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|\/\/[^\n]*|\/\*[\s\S]*?\*\//g;

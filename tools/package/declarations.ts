@@ -62,6 +62,8 @@ export async function makeTypes(
 
 /** Matches a statement that imports or re-exports names from another file of the library. */
 const IMPORT_PATTERN = /\b(import|export)\s+(?:type\s+)?(\{[^}]*\}|\*)\s+from\s+"(\.[^"]+)";/g;
+/** Matches a list of exports, whose names may come from another file. */
+const EXPORT_PATTERN = /\bexport\s+(?:type\s+)?(\{[^}]*\w[^}]*\}|\*)(?:\s+from\s+"(\.[^"]+)")?;/g;
 /** Matches a declaration at the beginning of a line or directly after its comment. */
 const DECLARATION_PATTERN =
   /(?:^|\*\/ )(?:export )?(?:declare )?(?:class|interface|type|const|function) (\w+)/gm;
@@ -78,11 +80,13 @@ const NO_INFER = "type NoInfer<T> = [T][T extends unknown ? 0 : never];\n";
 /**
  * Joins all declarations into one file, which exports only the names that the entry module exports.
  * One file is needed because Deno and TypeScript resolve imports between declaration files
- * differently. What a further entry point imports from the library is imported from the path
- * `library`.
+ * differently. What a further entry point imports from the library, or shares with its
+ * `typesFrom`, is imported from the path `library`.
  */
 export function joinDeclarations(folder: string, entryPoint: EntryPoint, library: string): string {
   const entry = declarationsOf(folder, entryPoint);
+  const { typesFrom } = entryPoint;
+  const shared = typesFrom ? namesIn(exportedNames(declarationsOf(folder, typesFrom)).join()) : [];
   const imported = new Set<string>();
   const texts = new Map<string, string>();
   const visit = (path: string) => {
@@ -91,12 +95,14 @@ export function joinDeclarations(folder: string, entryPoint: EntryPoint, library
     texts.set(path, "");
     for (const [, , names, file] of text.matchAll(IMPORT_PATTERN)) {
       if (names.includes(" as ")) throw new Error(`Cannot make package: ${path} renames ${names}`);
-      const target = join(dirname(path), file.replace(/js$/, "d.ts"));
-      if (target !== declarationsOf(folder, LIBRARY)) visit(target);
-      else for (const [, name] of names.matchAll(/(\w+)\s*[,}]/g)) imported.add(name);
+      const target = importedDeclarations(path, file);
+      const isShared = namesIn(names).length > 0 &&
+        namesIn(names).every((name) => shared.includes(name));
+      if (!isShared && target !== declarationsOf(folder, LIBRARY)) visit(target);
+      else for (const name of namesIn(names)) imported.add(name);
     }
     texts.delete(path);
-    texts.set(path, text.replaceAll(IMPORT_PATTERN, ""));
+    texts.set(path, text.replaceAll(IMPORT_PATTERN, "").replaceAll(EXPORT_PATTERN, ""));
   };
   visit(entry);
   const joined = [...texts.values()].join("\n").replaceAll(
@@ -108,12 +114,6 @@ export function joinDeclarations(folder: string, entryPoint: EntryPoint, library
   if (duplicates.length > 0) {
     throw new Error(`Cannot make package: these names are declared twice: ${duplicates.join(" ")}`);
   }
-  const exported = [...Deno.readTextFileSync(entry).matchAll(IMPORT_PATTERN)]
-    .filter(([, keyword]) => keyword === "export")
-    .map(([whole, , list]) =>
-      /^export\s+type/.test(whole) ? list.replaceAll(/\w+/g, "type $&") : list
-    );
-  const lists = exported.map((list) => list.replaceAll(/[{}]/g, "").trim().replace(/,$/, ""));
   const withoutExports = joined.replaceAll(
     /\bexport (?=(?:declare|interface|type|abstract)\b)/g,
     "",
@@ -121,9 +121,28 @@ export function joinDeclarations(folder: string, entryPoint: EntryPoint, library
   const imports = imported.size === 0
     ? ""
     : `import { ${[...imported].join(", ")} } from "${library}";\n`;
-  const exports = `export { ${[...lists, ...declaredExports(entry)].join(", ")} };\n`;
+  const exports = `export { ${exportedNames(entry).join(", ")} };\n`;
   const fallbacks = withoutExports.includes("NoInfer<") ? NO_INFER : "";
   return `${imports}${fallbacks}${withoutExports}\n${exports}`;
+}
+
+/** Returns the items of a list that exports all that a file exports. */
+function exportedNames(path: string): string[] {
+  const lists = [...Deno.readTextFileSync(path).matchAll(EXPORT_PATTERN)]
+    .flatMap(([whole, list, file]) => {
+      if (list === "*") return exportedNames(importedDeclarations(path, file));
+      const names = /^export\s+type/.test(whole) ? list.replaceAll(/\w+/g, "type $&") : list;
+      return names.replaceAll(/[{}]/g, "").trim().replace(/,$/, "");
+    });
+  return [...lists, ...declaredExports(path)];
+}
+
+function namesIn(list: string): string[] {
+  return list.match(/\b(?!type\b)\w+/g) ?? [];
+}
+
+function importedDeclarations(importer: string, file: string): string {
+  return join(dirname(importer), file.replace(/js$/, "d.ts"));
 }
 
 /** Returns the names that a file both declares and exports. */

@@ -4,8 +4,10 @@
  */
 
 export interface EntryPoint {
-  /** The name of its files, and its subpath: `trilog/NAME` and `trilog-client/NAME`. */
+  /** The name of its files. */
   readonly name: string;
+  /** What follows `trilog/` or `trilog-client/` in an import, if that is not `name`. */
+  readonly subpath?: string;
   /**
    * The module whose exports it has. What it imports from the library's `mod.ts` is not bundled
    * again, so that a program has one `Client` class. All other imports are copied.
@@ -13,6 +15,11 @@ export interface EntryPoint {
   readonly source: string;
   /** The module to bundle, if it is not `source` itself. */
   readonly bundled?: string;
+  /**
+   * The entry point whose exported types it imports instead of copying them. TypeScript takes two copies
+   * of a class with private members for different types.
+   */
+  readonly typesFrom?: EntryPoint;
 }
 
 /** The library, which is also the packages' main entry point. */
@@ -28,7 +35,21 @@ export const TESTING: EntryPoint = {
   bundled: "tools/package/testing.ts",
 };
 
-export const ENTRY_POINTS: readonly EntryPoint[] = [LIBRARY, TESTING];
+const RAFT: EntryPoint = {
+  name: "raft",
+  source: "lib/apps/library/mod.ts",
+  bundled: "tools/package/raft.ts",
+};
+
+const RAFT_TESTING: EntryPoint = {
+  name: "raft_testing",
+  subpath: "raft/testing",
+  source: "lib/verify/machines/mod.ts",
+  bundled: "tools/package/raft_testing.ts",
+  typesFrom: RAFT,
+};
+
+export const ENTRY_POINTS: readonly EntryPoint[] = [LIBRARY, TESTING, RAFT, RAFT_TESTING];
 
 export interface Format {
   readonly name: "esm" | "cjs";
@@ -55,6 +76,8 @@ export function exportsOf(folder: string): Record<string, unknown> {
   return {
     "./package.json": "./package.json",
     ".": targetOf(LIBRARY),
-    ...Object.fromEntries(ENTRY_POINTS.map((one) => [`./${one.name}`, targetOf(one)])),
+    ...Object.fromEntries(
+      ENTRY_POINTS.map((one) => [`./${one.subpath ?? one.name}`, targetOf(one)]),
+    ),
   };
 }

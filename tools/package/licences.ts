@@ -19,7 +19,7 @@ interface InstalledPackage {
  * Returns the licence notice of Deno's standard library. Its npm build has no licence file, so the
  * text is taken from the notices of the binary.
  */
-function standardLibraryNotice(): string {
+export function standardLibraryNotice(): string {
   const notices = Deno.readTextFileSync(`${ROOT}/lib/terminal/licences.txt`);
   const notice = /^deno-std .*\n=+\n([^]*?SOFTWARE\.\n)/m.exec(notices)?.[1];
   if (notice === undefined) throw new Error("Cannot make package: deno-std has no licence notice");

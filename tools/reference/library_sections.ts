@@ -69,9 +69,19 @@ export const LIBRARIES: readonly Library[] = [
   {
     name: "trilog/raft",
     sections: {
+      "Raft nodes": "startNode NodeOptions TlsOptions RaftNode CallOptions ProposeOptions " +
+        "ReadOptions NodeStatus MemberStatus LeaderChange",
+      "State machines": "Machine CommandContext VersionContext CommandOf ResultOf",
       "Raft servers": "make RaftServer ServerOptions ServerState StartResult ApplyMessage Peer " +
         "Persister",
       "Testing Raft services": "Network NetworkOptions Handler MemoryPersister Prng",
+    },
+  },
+  {
+    name: "trilog/raft/testing",
+    sections: {
+      "Simulating a state machine":
+        "simulate SimulateOptions SimulationReport SimulationError SimulationFailure",
     },
   },
 ];

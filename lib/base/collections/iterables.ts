@@ -5,6 +5,11 @@ export function some<T>(items: Iterable<T>, matches: (item: T) => boolean): bool
   return false;
 }
 
+export function find<T>(items: Iterable<T>, matches: (item: T) => boolean): T | undefined {
+  for (const item of items) if (matches(item)) return item;
+  return undefined;
+}
+
 /** Returns the first `count` items, without visiting all. */
 export function take<T>(items: Iterable<T>, count: number): T[] {
   const taken: T[] = [];

@@ -112,8 +112,10 @@ async function installLibrary(folder: string, libraries: Libraries): Promise<voi
   const target = join(folder, "node_modules/trilog");
   const exports: Record<string, string> = { ".": `./${LIBRARY.name}.js` };
   Deno.mkdirSync(target, { recursive: true });
-  for (const { name } of ENTRY_POINTS) {
-    exports[`./${name}`] = `./${name}.js`;
+  for (const { name, subpath = name } of ENTRY_POINTS) {
+    // An earlier release has fewer entry points.
+    if (!existsSync(join(modules, `${name}.js`))) continue;
+    exports[`./${subpath}`] = `./${name}.js`;
     // The first line names type declarations, which are not built here.
     const code = Deno.readTextFileSync(join(modules, `${name}.js`)).replace(/^.*/, "");
     Deno.writeTextFileSync(join(target, `${name}.js`), code);

@@ -60,6 +60,14 @@ const OLDEST_COMPILER = `typescript-oldest@npm:typescript@${OLDEST_TYPESCRIPT}`;
 const OLD_PROGRAM = `
 import { Client } from "trilog";
 export * as testing from "trilog/testing";
+import { type Prng, startNode } from "trilog/raft";
+import { simulate, type SimulationReport } from "trilog/raft/testing";
+const machine = () => ({ apply: (n: number) => "a" + n, snapshot: () => [], restore() {} });
+const member = await startNode({ name: "a", peers: {}, directory: "a", token: "t", machine });
+export const result: string = await member.propose(1);
+// @ts-expect-error: the machine decides the type of a command.
+member.propose("text");
+export const report: SimulationReport = await simulate(machine, { command: (r: Prng) => r.next() });
 const client = await Client.connect({ bootstrap: [] });
 const queue = client.queue<number, number>("q");
 export const added = [[{ data: 1 }]].map(queue.addMany, queue);
@@ -178,6 +186,13 @@ for (const [how, source] of sweepCases(SOURCES, ([, source]) => source === archi
     await runOk(harness, project, npm!, "install", ...quiet, await source(harness), ...tools);
     const version = await runOk(harness, project, npm!, "exec", "trilog", "--", "--version");
     assertMatch(version, /^trilog /);
+    await runOk(
+      harness,
+      project,
+      node!,
+      "--eval",
+      'require("trilog/raft"), import("trilog/raft/testing")',
+    );
 
     // Start the command as npx does, but without npm's processes, which do not forward SIGTERM.
     const command = join(project, "node_modules", ".bin", "trilog");

@@ -12,7 +12,7 @@ Deno.test("the README's program runs in an empty project, without permissions", 
   const [, config] = /```json\n(.*?)```/s.exec(readme)!;
   const project = temporaryDirectory();
   await Deno.writeTextFile(join(project, "main.ts"), program);
-  const here = config.replace("/path/to/trilog/lib/consensus/embedded", toFileUrl(MODULE).href);
+  const here = config.replace("/path/to/trilog/lib", toFileUrl(join(MODULE, "../..")).href);
   await Deno.writeTextFile(join(project, "deno.json"), here);
   const args = ["run", "--quiet", "--no-prompt", "main.ts"];
   const command = new Deno.Command(Deno.execPath(), { args, cwd: project });

@@ -11,8 +11,7 @@ import { errorToWire, type TrilogError } from "../../../base/errors.ts";
 import { utf8 } from "../../../base/encoding/bytes.ts";
 import { PUBLIC_ADDRESSES_LEVEL } from "../../../base/levels.ts";
 import { isValidName } from "../../../base/limits.ts";
-import { type Packable } from "../../../base/encoding/msgpack.ts";
-import { packStandard } from "../../../base/encoding/standard_msgpack.ts";
+import { pack, type Packable } from "../../../base/encoding/msgpack.ts";
 import {
   awaitsFirstUsers,
   isCurrentVerifier,
@@ -124,7 +123,7 @@ export class AcceptHandshake {
     const addressFields = readsAddresses && addresses
       ? [reportedAddressesCodec.encode(addresses())]
       : [];
-    const signed = packStandard([
+    const signed = pack([
       error,
       clusterId,
       replicaId,
@@ -136,7 +135,7 @@ export class AcceptHandshake {
       return [signed, this.signer(signedMessage("answer", [...this.transcript, signed]))];
     }
     // A side that has not proved its identity gets as little information as possible.
-    return [refusal === null ? signed : packStandard([error]), null];
+    return [refusal === null ? signed : pack([error]), null];
   }
 
   private selectPolicy(replica: Packable): void {
@@ -160,7 +159,7 @@ export class AcceptHandshake {
     const verifier = user === null ? null : users.find(user)?.["sha-256"] ?? null;
     const { salt, iterations } = verifier ?? this.fakeSalt(user);
     const challenge = [MAGIC, PROTOCOL_VERSION, null, nonceOf(this.policy), salt, iterations];
-    this.transcript.push(payload.slice(), packStandard(challenge));
+    this.transcript.push(payload.slice(), pack(challenge));
     this.claimedIdentity = {
       role: roleCode === 0 ? "peer" : "client",
       name,

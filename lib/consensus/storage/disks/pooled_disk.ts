@@ -10,6 +10,7 @@
  * was removed or replaced stays open, because it could not be reopened.
  */
 
+import { find } from "../../../base/collections/iterables.ts";
 import {
   type Disk,
   type DiskFile,
@@ -157,8 +158,8 @@ export class PooledDisk extends DiskLayer {
 
   /** Closes the least recently used file. Returns false if no file can be closed. */
   private closeLeastRecentlyUsed(): boolean {
-    const idle = () => this.inUse.values().filter((file) => !file.isBusy);
-    const file = idle().find((file) => !file.isUnsynced) ?? idle().next().value;
+    const file = find(this.inUse, (file) => !file.isBusy && !file.isUnsynced) ??
+      find(this.inUse, (file) => !file.isBusy);
     file?.releaseDescriptor();
     return file !== undefined;
   }
