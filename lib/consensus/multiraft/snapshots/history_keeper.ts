@@ -123,9 +123,13 @@ export class HistoryKeeper {
 
   private readLowestIndex({ last }: SnapshotMeta): Index {
     try {
-      using reader = this.options.store.openSnapshot(last.index)!;
-      const { files } = readReferences(reader);
-      return files.reduce((lowest, { index }) => Math.min(lowest, index), last.index);
+      const reader = this.options.store.openSnapshot(last.index)!;
+      try {
+        const { files } = readReferences(reader);
+        return files.reduce((lowest, { index }) => Math.min(lowest, index), last.index);
+      } finally {
+        reader.close();
+      }
     } catch (thrown) {
       if (!isCorrupt(thrown)) throw thrown;
       // The read error may pass, so all files stay until this snapshot is trimmed.

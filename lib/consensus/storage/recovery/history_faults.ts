@@ -24,8 +24,12 @@ export function historyFaults(
   for (const last of snapshots) {
     // The check of the snapshots reports their own faults.
     const files = collectFault([], logDir.directory, () => {
-      using reader = openSnapshotFile(logDir, last);
-      return readReferences(reader).files;
+      const reader = openSnapshotFile(logDir, last);
+      try {
+        return readReferences(reader).files;
+      } finally {
+        reader.close();
+      }
     });
     for (const file of files ?? []) {
       const name = historyName(file.index, file.checksum);

@@ -54,8 +54,12 @@ export class HistoryFiles implements HistoryStore {
     const content = this.unwritten.get(path);
     if (content !== undefined) return content.slice(offset, offset + length);
     if (!this.has(file)) throw corrupt(path, 0, "it is missing");
-    using reader = openStateFile(this.logDir.disk, path, this.seedOf(file), idOf(file));
-    return reader.read(offset, length);
+    const reader = openStateFile(this.logDir.disk, path, this.seedOf(file), idOf(file));
+    try {
+      return reader.read(offset, length);
+    } finally {
+      reader.close();
+    }
   }
 
   openOrigin({ index }: HistoryFileId): SnapshotReader | null {
