@@ -26,13 +26,18 @@ export async function startOnSystem<M extends Machine>(
   const { name, peers, tls, log, listen = peers[name] } = options;
   const pems = tls &&
     { ca: pemText("ca", tls.ca), cert: pemText("cert", tls.cert), key: pemText("key", tls.key) };
+  // An error of the user's function must not interrupt the code that logs.
+  const write = (line: string) => queueMicrotask(() => log!(line.trimEnd()));
+  const logger = log
+    ? createLogger({ level: "info", format: "text", clock, write }).with({ node: name })
+    : silentLogger;
+  const warn = (reason: string) =>
+    logger.warn("the file system cannot sync directories", { reason });
   const port = await bindSockets(listen, pems ?? null);
-  const files = await openSystemDisk(options.directory).catch((thrown) => {
+  const files = await openSystemDisk(options.directory, warn).catch((thrown) => {
     port.close();
     throw thrown;
   });
-  // An error of the user's function must not interrupt the code that logs.
-  const write = (line: string) => queueMicrotask(() => log!(line.trimEnd()));
   const member = await Member.start({
     node: {
       name,
@@ -45,9 +50,7 @@ export async function startOnSystem<M extends Machine>(
       clock,
       random: systemRandom,
       newIdentity: randomIdentity,
-      logger: log
-        ? createLogger({ level: "info", format: "text", clock, write }).with({ node: name })
-        : silentLogger,
+      logger,
       heartbeatMs: HEARTBEAT_MS,
       electionTimeoutMs: options.electionTimeoutMs ?? ELECTION_TIMEOUT_MS,
       segmentBytes,
