@@ -155,7 +155,7 @@ async function prepare(
   const [home, bin, logs, temporary] = directories;
   linkCommand(await binary(), join(bin, "trilog"));
   Deno.symlinkSync(Deno.execPath(), join(bin, "deno"));
-  if (/["']trilog(\/\w+)?["']|REPOSITORY/.test(script)) await installLibrary(folder, libraries);
+  if (/["']trilog(\/\w+)*["']|REPOSITORY/.test(script)) await installLibrary(folder, libraries);
   if (script.includes(TSX)) await linkPackages(folder);
   // The page has no network from which to fetch the packages that drive a browser.
   if (script.includes(BROWSER)) await import("../browser.ts");
