@@ -2,52 +2,10 @@
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { copySync, existsSync } from "@std/fs";
-import { startOnSystem } from "../../../lib/apps/library/start_node.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { until } from "../../consensus/net/helpers.ts";
-import { freePort } from "../../e2e/ports.ts";
-import { temporaryDirectory } from "../../support/surroundings.ts";
+import { balance, Cluster, failure, newAddress, pay } from "./cluster.ts";
 import { Bank, bankWith, BankWithFee, BankWithRetroactiveFee } from "./machines.ts";
-
-const pay = (cents) => ({ account: "ann", cents });
-const balance = (bank) => bank.balances.get("ann");
-const newAddress = () => `127.0.0.1:${freePort()}`;
-
-async function failure(promise, code, text = "") {
-  const error = await assertRejects(() => promise, TrilogError, text);
-  assertEquals(error.code, code, error.message);
-  return error;
-}
-
-class Cluster {
-  root = temporaryDirectory();
-  nodes = {};
-  constructor(names, segmentBytes = 2_048) {
-    this.peers = Object.fromEntries([...names].map((name) => [name, newAddress()]));
-    this.segmentBytes = segmentBytes;
-  }
-  async start(name, machine = () => new Bank(), options = {}) {
-    const common = { name, peers: this.peers, directory: `${this.root}/${name}`, token: "secret" };
-    const node = await startOnSystem(
-      { ...common, machine, electionTimeoutMs: 300, ...options },
-      this.segmentBytes,
-    );
-    node.closed.catch(() => {});
-    return this.nodes[name] = node;
-  }
-  startAll(machineOf = () => undefined, options = {}) {
-    return Promise.all(
-      Object.keys(this.peers).map((name) => this.start(name, machineOf(name), options)),
-    );
-  }
-  async restart(name, machine) {
-    await this.nodes[name].stop();
-    return await this.start(name, machine);
-  }
-  async [Symbol.asyncDispose]() {
-    await Promise.all(Object.values(this.nodes).map((node) => node.stop()));
-  }
-}
 
 Deno.test("any member proposes and reads, and a wiped one and a new one catch up from a snapshot", async () => {
   await using cluster = new Cluster("abc");
