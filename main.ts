@@ -39,6 +39,7 @@ const commands: CommandTable = {
   manager: () => import("./cmd/manager.ts"),
   mirror: () => import("./cmd/mirror.ts"),
   produce: () => import("./cmd/produce.ts"),
+  raft: () => import("./cmd/raft.ts"),
   recover: () => import("./cmd/recover.ts"),
   revoke: () => import("./cmd/revoke.ts"),
   schedule: () => import("./cmd/schedule.ts"),

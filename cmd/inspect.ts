@@ -38,6 +38,7 @@ export const command = defineCommand({
     "bank, the keys of a key-value store, or the offsets of a partition.",
     "--diff compares the log entries and resulting state of two replicas, and exits with 1 if " +
     "they differ.",
+    "For a node of trilog/raft, --at is refused and --diff compares only the entries.",
   ].join("\n"),
   examples: [
     "trilog inspect ./trilog-data/b1",

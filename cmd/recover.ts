@@ -8,7 +8,7 @@ import { defineCommand } from "../lib/terminal/command.ts";
 
 export const command = defineCommand({
   name: "recover",
-  summary: "force a manager, atm or kv node to continue alone after most nodes are lost",
+  summary: "force a manager, atm, kv or library node to go on alone after most are lost",
   details: "This is a last resort, and it can lose data. The node must be stopped, and no\n" +
     "other node of its cluster may ever be started again. Choose the node with the\n" +
     "most recent log (the highest term, then the highest index). It becomes a\n" +

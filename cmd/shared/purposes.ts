@@ -7,7 +7,7 @@ export const COMMAND_PURPOSES: CommandPurposes = {
   "Send and read messages": ["topic", "produce", "consume", "group", "mirror"],
   "Run background jobs": ["work", "job", "schedule"],
   "Use the key-value store": ["kv", "lock"],
-  "Operate a cluster": ["cluster", "explain", "why", "verify", "inspect", "recover"],
+  "Operate a cluster": ["cluster", "explain", "why", "verify", "inspect", "recover", "raft"],
   "Control access": ["token", "tls", "user", "grant", "revoke", "whoami"],
   "Test and measure": ["bench", "chaos", "check", "sim"],
   "Learn and teach Raft": ["lab", "grade"],

@@ -4,21 +4,12 @@
  */
 
 import type { AnyApplication } from "../../apps/replicated_app/application.ts";
-import { TrilogError } from "../../base/errors.ts";
-import { systemClock } from "../../base/time/system_clock.ts";
-import { randomIdentity } from "../../base/system_random.ts";
 import { clientToken } from "../../consensus/net/handshake/keys.ts";
-import { LoginAttempts } from "../../consensus/net/handshake/login_attempts.ts";
 import { LocalBackend } from "../../consensus/node/backends.ts";
 import type { Node } from "../../consensus/node/node.ts";
 import { serveRaftView } from "../../consensus/node/raft_view.ts";
-import { Access } from "../../queue/access/access.ts";
-import type { ManagerRequests } from "../../queue/access/delegation.ts";
-import { Admission } from "../../queue/http/server/admission.ts";
 import type { Route } from "../../queue/http/exchange.ts";
-import { HttpRouter } from "../../queue/http/router.ts";
 import { sessionKeyOf } from "../../queue/http/server/sessions.ts";
-import { groupPageRoutes } from "../../monitor/dashboard/group_page.ts";
 import { hostOf } from "../../server/cluster_api.ts";
 import { HttpService } from "../../server/http_service.ts";
 import { describeEntry } from "../../server/stored_commands.ts";
@@ -32,6 +23,7 @@ import {
 } from "../server/deno_server_setup.ts";
 import { serverCaller } from "../shared/managers_client.ts";
 import type { AppCommand, AppContext } from "./app_command.ts";
+import { groupRouter } from "./group_router.ts";
 
 export type PreparedNode = NodePlan & StartGuards;
 
@@ -75,17 +67,6 @@ export function nodeOptions(
 }
 
 /**
- * A stub for the managers. The HTTP router requires managers, but the bank and the key-value store
- * have none, and their web page never calls a manager.
- */
-const noManagers: ManagerRequests = {
-  request: ({ name }) =>
-    Promise.reject(
-      new TrilogError("unknown_method", `Cannot call ${name}: this cluster has no managers`),
-    ),
-};
-
-/**
  * Makes this node's view of the Raft group available to the other nodes, which show it on their web
  * pages. If `--http` was given, this node also serves its own web page and `routes`.
  */
@@ -99,26 +80,19 @@ export function serveGroup(
   const { http: listen, logger, group, openToClients, token } = options;
   if (listen === undefined) return null;
   const backend = new LocalBackend(node);
-  const router = new HttpRouter({
-    clock: systemClock,
+  const router = groupRouter({
     stalls: node.process.stalls,
-    newIdentity: randomIdentity,
     sessionKey: () => sessionKeyOf(token, node.process.directory.cluster),
     logger,
-    admission: new Admission({
-      token: openToClients ? "" : clientToken(token),
-      access: new Access(true),
-      attempts: new LoginAttempts(systemClock),
-    }),
-    managers: noManagers,
+    token: openToClients ? "" : clientToken(token),
     hostNames: new Set([listen, node.address].map(hostOf)),
     routes,
-    pages: groupPageRoutes({
+    page: {
       group,
       status: () => node.status(),
       statusAt: backend.statusAt.bind(backend),
       callServer: serverCaller(node.process.caller),
-    }),
+    },
   });
   const service = { ...options, listen, maxConnections: options.httpConnections };
   return new HttpService(service, router.handle.bind(router));

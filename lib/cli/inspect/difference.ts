@@ -4,11 +4,12 @@
  */
 
 import { equalBytes } from "../../base/encoding/bytes.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { type Entry, EntryKind, type Index } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disks/disk.ts";
 import type { GroupInspection } from "../../consensus/storage/recovery/inspect.ts";
 import { describeEntry } from "../../server/stored_commands.ts";
-import { replay } from "./replay.ts";
+import { hasKnownMachine, replay } from "./replay.ts";
 import { areOffsetsExact, partsOf, type StatePart } from "./state.ts";
 
 /** A replica in the data directory of one server. */
@@ -51,7 +52,12 @@ export function compare(left: StoredReplica, right: StoredReplica): Comparison {
     if (difference !== null) return { entries, index, difference };
     entries += 1;
   }
-  return { entries, index, difference: stateDifference(left, right, index) };
+  if (hasKnownMachine(left.group)) {
+    return { entries, index, difference: stateDifference(left, right, index) };
+  }
+  if (entries > 0) return { entries, index, difference: null };
+  const reason = "they have no readable entry in common. Run trilog inspect on each";
+  throw new TrilogError("invalid_argument", `Cannot compare the logs: ${reason}`);
 }
 
 /**

@@ -11,6 +11,7 @@ import type { GroupInspection } from "../../consensus/storage/recovery/inspect.t
 import { openSnapshotFile } from "../../consensus/storage/snapshots/snapshot_format.ts";
 import { BankMachine } from "../../apps/bank/machine.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
+import { APP_GROUP } from "../../apps/library/commands.ts";
 import { readReplicaManifest } from "../../queue/broker/replicas/replica_manifest.ts";
 import { GroupMachine } from "../../queue/coordinator/machine.ts";
 import { MetadataMachine } from "../../queue/metadata/machine.ts";
@@ -54,6 +55,11 @@ const WITH_SESSIONS = new Map<string, new () => ReplayedMachine>([
   [MANAGERS_GROUP, MetadataMachine],
 ]);
 
+/** The machine of a library's node is in its user's program. */
+export function hasKnownMachine({ identity }: GroupInspection): boolean {
+  return identity?.group !== APP_GROUP;
+}
+
 /**
  * Restores the newest snapshot at or before `target`, and applies the later entries up to `target`.
  * No entry after the index `commit` is applied. That index defaults to the stored commit index.
@@ -71,6 +77,10 @@ export function replay(
     const message =
       `Cannot replay ${directory}: its log is damaged (run trilog verify for details)`;
     throw new TrilogError("corrupt", message);
+  }
+  if (!hasKnownMachine(group)) {
+    const reason = "only your program has its state machine. List its commands with --records";
+    throw new TrilogError("invalid_argument", `Cannot replay ${identity.group}: ${reason}`);
   }
   const isBefore = ({ index, timeMs }: { index: Index; timeMs: number }) =>
     "index" in target ? index <= target.index : timeMs <= target.timeMs;

@@ -9,7 +9,7 @@ import { printable } from "../../base/text/visible.ts";
 import { readReplicaManifest } from "../../queue/broker/replicas/replica_manifest.ts";
 import { parsePosition } from "../shared/log_position.ts";
 import { compare } from "./difference.ts";
-import { replay } from "./replay.ts";
+import { hasKnownMachine, replay } from "./replay.ts";
 import { areOffsetsExact, partsOf } from "./state.ts";
 import type { OutputContext } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
@@ -126,8 +126,11 @@ async function printDifferences(
     const name = nameOf(disk, group);
     isEqual &&= difference === null;
     const entriesText = entries === 1 ? "1 entry" : `${entries} entries`;
+    const stateText = hasKnownMachine(group)
+      ? " and the state after them"
+      : "; the state was not compared";
     const text = difference === null
-      ? `${name}: equal up to entry ${index} (${entriesText} and the state after them)`
+      ? `${name}: equal up to entry ${index} (${entriesText}${stateText})`
       : [`${name}: ${difference.what} differs`, `  ${difference.left}`, `  ${difference.right}`]
         .map((line) => printable(line)).join("\n");
     await terminal.print(json ? JSON.stringify({ group: name, ...found }) : text);

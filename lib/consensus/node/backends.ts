@@ -258,7 +258,7 @@ const readMemberState = readerOf(protocol.memberStateCodec, "member state");
 const readStatus = readerOf(protocol.nodeStatusCodec, "status");
 const readOutcomes = readerOf(protocol.outcomesCodec, "outcomes");
 
-async function fetchStatus(caller: Caller, address: string, deadlineMs: number) {
+export async function fetchStatus(caller: Caller, address: string, deadlineMs: number) {
   return readStatus(await caller.call(address, protocol.STATUS_METHOD, null, { deadlineMs }));
 }
 

@@ -1,6 +1,6 @@
 /**
- * This module serves the page of a bank or key-value node, which shows its Raft group as each of
- * its nodes sees it.
+ * This module serves the page of a bank, key-value or library node, which shows its Raft group as
+ * each of its nodes sees it.
  */
 
 import type { CallServer } from "../explain/collect_evidence.ts";
@@ -15,8 +15,8 @@ import { viewRoute } from "./route.ts";
 export interface GroupPageOptions {
   /** The Raft group id, such as `atm`. */
   readonly group: string;
-  /** Returns this node's current view of the group. */
-  readonly status: () => NodeState;
+  /** Returns one node's current view of the group. */
+  readonly status: () => NodeState | Promise<NodeState>;
   /** Fetches the view of the node at an address. */
   readonly statusAt: (address: string, timeoutMs: number) => Promise<NodeState>;
   readonly callServer: CallServer;
@@ -26,15 +26,15 @@ export interface GroupPageOptions {
 export function groupPageRoutes(
   { group, status, statusAt, callServer }: GroupPageOptions,
 ): Route[] {
-  const locateGroup = () => {
-    const servers = status().members.map(({ name, address }) => ({ name, address }));
-    return Promise.resolve({ group, topic: CLUSTER, servers });
+  const locateGroup = async () => {
+    const servers = (await status()).members.map(({ name, address }) => ({ name, address }));
+    return { group, topic: CLUSTER, servers };
   };
   return [
     ...fileRoutes("group_app.js"),
     raftRoute(locateGroup, callServer),
     viewRoute("group_state", async () => {
-      const localStatus = status();
+      const localStatus = await status();
       const findings = await explainMembers(localStatus, statusAt);
       return {
         node: localStatus.name,
