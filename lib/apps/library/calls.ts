@@ -11,6 +11,7 @@ import { changeMember } from "../../consensus/node/member_commands.ts";
 import type { MemberState } from "../../consensus/node/protocol.ts";
 import type { Response } from "./adapter.ts";
 import { encodeCommand } from "./commands.ts";
+import { withFullDisks } from "./full_disks.ts";
 import type { Machine, ResultOf } from "./machine.ts";
 import type { Member } from "./member.ts";
 import { idOf, requireAddress, requireName, timeoutOf } from "./options.ts";
@@ -54,7 +55,12 @@ async function propose(
   const { service } = member.node;
   const timeoutMs = timeoutOf(options, "id");
   const bytes = encodeCommand(member.adapter.knownVersion, commandText(command), idOf(options?.id));
-  const response = await service.command(bytes, timeoutMs) as Response;
+  let response: Response;
+  try {
+    response = await service.command(bytes, timeoutMs) as Response;
+  } catch (thrown) {
+    throw withFullDisks(thrown, member.node);
+  }
   if (typeof response === "string") return fromText(response);
   if (response[0] === "id_reused") {
     const reason = `its id ${

@@ -13,6 +13,7 @@ import { readReplayMark, writeReplayMark } from "../../consensus/storage/directo
 import { MachineAdapter } from "./adapter.ts";
 import { APP_GROUP, describeEntry } from "./commands.ts";
 import { Confirmation } from "./confirmation.ts";
+import { diskReportOf } from "./full_disks.ts";
 import type { Machine } from "./machine.ts";
 import type { LeaderChange } from "./types.ts";
 import { serveKnownVersion } from "./upgrade.ts";
@@ -62,6 +63,9 @@ export class Member<M extends Machine> {
         machine: () => this.newAdapter(),
         newHost: (host) => new Host({ ...host, neverBlocksOnSyncs: true }),
         beforeCheckpoint: () => this.confirmation!.reached(this.adapter.position),
+        // With these, a leader whose disk is full hands over to a member that has room.
+        diskReport: () => diskReportOf(this.node),
+        fitness: { nameOf: (id) => this.node.replica?.raft.membership.nodes[id]?.name ?? id },
         onFatal: (error) => this.fail(error),
       });
     } catch (thrown) {
