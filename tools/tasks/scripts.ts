@@ -72,6 +72,10 @@ export const BENCHMARKS: Scripts = {
     description: "measure the longest wait of a job beside bulk and compaction, and the bytes " +
       "that a replay reads",
   },
+  "library": {
+    script: "tools/bench/library/run.ts",
+    description: "compare the proposals a second of trilog/raft in Node.js with hashicorp/raft",
+  },
   "tls": {
     script: "tools/bench/tls.ts",
     needsBinary: true,
