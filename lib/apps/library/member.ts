@@ -34,6 +34,8 @@ const POLL_MS = 10;
 const STOP_CONFIRMATION_MS = 500;
 /** A raise of the feature level would prevent a rollback, so only `upgrade` makes one. */
 const NEVER_MS = 2 ** 50;
+/** How long a start waits for a leader, in order to finish the check of its replay. */
+const REPLAY_ELECTION_TIMEOUTS = 3;
 const MAX_KEPT_THROWS = 1_024;
 
 export class Member<M extends Machine> {
@@ -91,6 +93,12 @@ export class Member<M extends Machine> {
       applied = replica.appliedIndex;
       await sleep(member.clock, POLL_MS);
     }
+    // After a crash, only a leader can say that the last entries before the mark are committed.
+    const endMs = member.clock.monotonicMs() +
+      REPLAY_ELECTION_TIMEOUTS * options.node.electionTimeoutMs;
+    while (
+      member.adapter.isReplaying && member.failure === null && member.clock.monotonicMs() < endMs
+    ) await sleep(member.clock, POLL_MS);
     if (member.failure !== null) await member.closed;
     return member;
   }

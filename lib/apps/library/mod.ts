@@ -23,7 +23,7 @@ export type {
 
 /**
  * Starts one member of a cluster. It resolves when the node listens and has replayed what it knows to
- * be committed, without waiting for the other members.
+ * be committed. It waits for other members only after a crash, and then for a few seconds at most.
  */
 export async function startNode<M extends Machine>(options: NodeOptions<M>): Promise<RaftNode<M>> {
   // A program that uses only `make` loads nothing that needs the system.

@@ -26,30 +26,33 @@ export async function upgradeCluster(
   // After the read barrier, this node knows the current members.
   await node.service.query(EMPTY_BYTES, false, remainingMs());
   const replica = node.replica!;
-  const prefix = `Cannot upgrade to version ${version}`;
-  await Promise.all(
+  const members = await Promise.all(
     Object.entries(replica.raft.membership.nodes).map(async ([id, { name }]) => {
-      if (id === node.process.directory.replicaId) return;
-      const asking = node.process.caller.call(replica.addressOf(id)!, VERSION_METHOD, null, {
-        deadlineMs: remainingMs(),
-      });
-      const known = whole.decode(
-        await asking.catch((cause) => {
-          throw new TrilogError(
-            "unavailable",
-            `${prefix}: ${name} does not answer. Start it, or remove it`,
-            { cause },
-          );
-        }),
-        "version",
-      );
-      if (known >= version) return;
-      throw new TrilogError(
-        "unsupported_version",
-        `${prefix}: ${name} knows only version ${known}. Deploy the new release there first`,
-      );
+      if (id === node.process.directory.replicaId) return { name, known: version };
+      const options = { deadlineMs: remainingMs() };
+      try {
+        const response = await node.process.caller.call(
+          replica.addressOf(id)!,
+          VERSION_METHOD,
+          null,
+          options,
+        );
+        return { name, known: whole.decode(response, "version") };
+      } catch (cause) {
+        const message = `Cannot upgrade: ${name} does not answer. Start it, or remove it`;
+        throw new TrilogError("unavailable", message, { cause });
+      }
     }),
   );
+  // The caller may itself be one of the members with old code.
+  const newest = Math.max(...members.map(({ known }) => known));
+  const outdated = members.filter(({ known }) => known < newest).map(({ name, known }) =>
+    `${name} knows only version ${known}`
+  );
+  if (outdated.length > 0) {
+    const reason = `${outdated.sort().join(", ")}. Deploy the new release there first`;
+    throw new TrilogError("unsupported_version", `Cannot upgrade to version ${newest}: ${reason}`);
+  }
   const reached = await node.service.command(encodeCommand(version, null, null), remainingMs());
   const { next, missing } = await node.levels.answer({ raise: false, deadlineMs: remainingMs() });
   if (next !== null && missing.length === 0) {

@@ -27,7 +27,7 @@ const EXPLANATIONS: Readonly<
   ],
   differs_from_previous: [
     "it differs from its previous release",
-    "Raise its version, and keep the old rules and snapshots while the context has the old one",
+    "Use new rules and snapshots only if the context has a higher version than that release",
   ],
   cluster_failed: [
     "its cluster has failed",

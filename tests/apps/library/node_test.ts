@@ -53,6 +53,7 @@ Deno.test("new rules begin at the upgrade, which needs every member, and old cod
   const withFee = () => new BankWithFee();
   const [a] = [await cluster.restart("a", withFee), await cluster.restart("b", withFee)];
   await failure(a.upgrade(), "unsupported_version", "c knows only version 1");
+  await failure(cluster.nodes.c.upgrade(), "unsupported_version", "c knows only version 1");
   await cluster.nodes.c.stop();
   await failure(a.upgrade(), "unavailable", "c does not answer");
   assertEquals((await a.propose(pay(10))).balance, 20);
@@ -80,7 +81,7 @@ Deno.test("changed rules rewrite nothing after a stop, and are refused after a c
   assertEquals(await (await cluster.restart("a", changed)).read(balance), 100);
   await cluster.nodes.a.stop();
   await failure(
-    cluster.start("a", changed, crashed).then(({ closed }) => closed),
+    cluster.start("a", changed, crashed),
     "replay_differs",
   );
   assertEquals(await (await cluster.start("a", undefined, crashed)).read(balance), 100);
