@@ -68,7 +68,7 @@ export class MachineAdapter<M extends Machine = Machine> implements StateMachine
     // A new cluster has no history that would need earlier rules.
     if (text === null || this.position === 1) this.setVersion(Math.max(version, this.version));
     const response = text === null ? `${this.version}` : this.runOnce(text, id, context);
-    if (this.position === this.expected?.position && this.checksum() !== this.expected.checksum) {
+    if (this.missesMark()) {
       throw new TrilogError(
         "replay_differs",
         `Cannot replay the log: up to command ${this.sequence}, the machine gives other results or ` +
@@ -77,6 +77,22 @@ export class MachineAdapter<M extends Machine = Machine> implements StateMachine
       );
     }
     return response;
+  }
+
+  /** Sets the mark at a start. After a stop it lies at the checkpoint, where no replay passes it. */
+  expect(mark: ReplayMark | null): void {
+    this.expected = mark;
+    if (!this.missesMark()) return;
+    throw new TrilogError(
+      "replay_differs",
+      `Cannot restore the snapshot: after command ${this.sequence}, the machine has another ` +
+        "checksum than before. Start the previous release. Let restore read every field, and let " +
+        "changed items and checksums depend on the version in their context",
+    );
+  }
+
+  private missesMark(): boolean {
+    return this.position === this.expected?.position && this.checksum() !== this.expected.checksum;
   }
 
   private runOnce(

@@ -108,7 +108,7 @@ async function read<M extends Machine, Value>(
   try {
     return copyOf(look(member.adapter.machine));
   } finally {
-    await member.whenTrusted(endMs);
+    await member.whenTrusted(endMs, options?.stale === true);
   }
 }
 

@@ -45,6 +45,8 @@ export class Member<M extends Machine> {
   /** What `apply` has recently thrown on this member, by position. */
   readonly throws = new Map<number, unknown>();
   private lastThrowPosition = 0;
+  /** The position at the first read barrier. What this member caught up on before has no mark. */
+  private caughtUpPosition: number | null = null;
   private confirmation: Confirmation | null = null;
   private readonly ended = deferred<void>();
   /** The error for calls, once the node has begun to stop. */
@@ -118,7 +120,7 @@ export class Member<M extends Machine> {
   private serve(): void {
     const { adapter, node: { process }, options: { node: { disk } } } = this;
     const { replicaId } = process.directory;
-    adapter.expected = readReplayMark(disk, replicaId);
+    adapter.expect(readReplayMark(disk, replicaId));
     this.confirmation = new Confirmation(adapter, (mark) => writeReplayMark(disk, replicaId, mark));
     serveKnownVersion(process.rpc, adapter.knownVersion);
     serveRaftView(process, (_, kind, data) => describeEntry(kind, data), () => true);
@@ -160,8 +162,12 @@ export class Member<M extends Machine> {
   }
 
   /** Resolves when what has just been read from the machine may be shown. */
-  async whenTrusted(endMs: number): Promise<void> {
-    const position = this.adapter.isReplaying ? this.adapter.position : this.lastThrowPosition;
+  async whenTrusted(endMs: number, isStale: boolean): Promise<void> {
+    const { adapter } = this;
+    const caughtUp = isStale ? 0 : this.caughtUpPosition ??= adapter.position;
+    const position = adapter.isReplaying
+      ? adapter.position
+      : Math.max(this.lastThrowPosition, caughtUp);
     while (!this.confirmation!.covers(position)) {
       if (this.clock.monotonicMs() >= endMs) {
         const reason =

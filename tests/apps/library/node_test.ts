@@ -87,6 +87,30 @@ Deno.test("changed rules rewrite nothing after a stop, and are refused after a c
   assertEquals(await (await cluster.start("a", undefined, crashed)).read(balance), 100);
 });
 
+Deno.test("a release that restores another state than was stored is refused", async () => {
+  await using cluster = new Cluster("a");
+  const summed = {
+    checksum() {
+      return balance(this) ?? 0;
+    },
+  };
+  await (await cluster.start("a", bankWith(summed))).propose(pay(100));
+  const forgetful = bankWith({ ...summed, restore: (items) => void [...items] });
+  await failure(cluster.restart("a", forgetful), "replay_differs", "Cannot restore");
+  assertEquals(await (await cluster.start("a", bankWith(summed))).read(balance), 100);
+});
+
+Deno.test("a member that catches up under changed rules shows nothing of it", async () => {
+  await using cluster = new Cluster("abc", 2 ** 20);
+  const [a, , c] = await cluster.startAll();
+  await c.read(balance);
+  await c.stop();
+  await a.propose(pay(100));
+  const changed = cluster.start("c", () => new BankWithRetroactiveFee());
+  await assertRejects(async () => await (await changed).read(balance), TrilogError);
+  await failure(changed.then(({ closed }) => closed), "diverged");
+});
+
 /** Its `apply` throws halfway if `fails` says so. */
 const failing = (fails) =>
   bankWith({
