@@ -155,6 +155,8 @@ async function change(
     replaces: null,
   });
   if (state !== null) return state;
+  // A node that removes itself may stop before the answer arrives.
+  if (address === null && member.isSuperseded && name === node.status().name) return "removed";
   if (attempts.certainlyHadNoEffect && attempts.error !== null) throw attempts.error;
   const message =
     `Cannot ${action} member ${name}: the outcome is unknown, so repeat the call. ${attempts.reason}`;

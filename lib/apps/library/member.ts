@@ -109,6 +109,11 @@ export class Member<M extends Machine> {
     return this.ended.promise;
   }
 
+  /** Whether the node has stopped because it is no longer a member. */
+  get isSuperseded(): boolean {
+    return this.failure?.code === "superseded";
+  }
+
   /** A start that sets a corrupt log aside asks for a second state machine. */
   private newAdapter(): MachineAdapter<M> {
     this.adapter?.dispose();

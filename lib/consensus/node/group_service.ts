@@ -12,6 +12,7 @@ import { binary, record } from "../../base/encoding/codec.ts";
 import { Backoff, type BackoffRange } from "../../base/async/backoff.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
@@ -24,6 +25,7 @@ import {
   openSessionCommand,
   sessionCommand,
   type SessionId,
+  SessionMachine,
   sessionResponses,
   withoutRefusedCommands,
 } from "./sessions.ts";
@@ -302,10 +304,37 @@ export class GroupService {
     const lowestUnacknowledged = this.window.lowest;
     try {
       const request = sessionCommand({ session, sequence, lowestUnacknowledged, commands });
-      return await this.submit(request, sessionResponses, endMs);
+      try {
+        return await this.submit(request, sessionResponses, endMs);
+      } catch (thrown) {
+        if (request.length > MAX_COMMAND_BYTES || !isFrameTooLarge(thrown)) throw thrown;
+        return await this.localResponses(session, sequence, commands.length, endMs);
+      }
     } finally {
       this.window.release(sequence);
     }
+  }
+
+  /**
+   * Returns this replica's responses to commands that the leader has applied, but whose responses
+   * did not fit into a frame. The session keeps them until the sequence number is released.
+   */
+  private async localResponses(
+    session: SessionId,
+    sequence: number,
+    count: number,
+    endMs: number,
+  ): Promise<readonly Packable[]> {
+    await this.runQueryBatch([], "index", endMs).catch(
+      ignoreBecause("missing responses are reported"),
+    );
+    const machine = this.options.replica()?.machine;
+    const responses = machine instanceof SessionMachine
+      ? machine.responsesTo(session, sequence)
+      : undefined;
+    if (responses?.length === count) return responses;
+    const reason = "the leader's response was too large, and this node does not have its own yet";
+    throw new TrilogError("outcome_unknown", `Cannot determine the outcome of command: ${reason}`);
   }
 
   /** Sends a session command to the leader, retrying until it is applied or the deadline passes. */
@@ -379,4 +408,10 @@ export class GroupService {
     const subcode = unreachableVoters === null ? undefined : "missing_quorum";
     return new TrilogError("unavailable", message, { cause, subcode });
   }
+}
+
+/** After an attempt without an answer, the last attempt's error is only the cause. */
+function isFrameTooLarge(thrown: unknown): boolean {
+  return thrown instanceof TrilogError &&
+    (thrown.code === "frame_too_large" || isFrameTooLarge(thrown.cause));
 }

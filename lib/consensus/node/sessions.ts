@@ -194,6 +194,8 @@ const firstSnapshotCodec = record({ sessions: list(legacySessionCodec), machine:
 const FIRST_VERSION = 1;
 const SECOND_VERSION = 2;
 const SNAPSHOT_VERSION = 3;
+/** A session is one frame, and its responses are limited only by their number. */
+const MAX_SESSION_BYTES = 2 ** 31;
 
 export class SessionMachine implements StateMachine {
   /**
@@ -236,6 +238,11 @@ export class SessionMachine implements StateMachine {
       if (error instanceof TrilogError && error.code === "malformed") return refused("malformed");
       throw error;
     }
+  }
+
+  /** Returns the responses to a request that has been applied, until its client acknowledges them. */
+  responsesTo(id: SessionId, sequence: number): readonly Packable[] | undefined {
+    return this.sessions.get(id)?.responses.get(sequence);
   }
 
   timeStepCommand(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null {
@@ -416,7 +423,7 @@ function* chained(...streams: readonly Iterable<Uint8Array>[]): Generator<Uint8A
  * checked when it is restored.
  */
 function versionCheckedReader(parts: Iterable<Uint8Array>): StateReader {
-  const reader = new StateReader(parts);
+  const reader = new StateReader(parts, MAX_SESSION_BYTES);
   const { version } = reader;
   if (version !== null && (version < SECOND_VERSION || version > SNAPSHOT_VERSION)) {
     throw unknownVersion(version);

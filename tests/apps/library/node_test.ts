@@ -146,6 +146,30 @@ Deno.test("a member that throws alone shows and stores nothing of it, and heals 
   }
 });
 
+Deno.test("a follower gets results that exceed a frame together, and a leader removes itself", async () => {
+  await using cluster = new Cluster("abc", 2 ** 20);
+  const nodes = await cluster.startAll(() => bankWith({ apply: (length) => "x".repeat(length) }));
+  await nodes[0].propose(0);
+  const withRole = (role) => nodes.find((node) => node.status().role === role);
+  const lengths = Array.from({ length: 9 }, (_, at) => 1_000_000 + at);
+  const results = await Promise.all(lengths.map((length) => withRole("follower").propose(length)));
+  assertEquals(results.map(({ length }) => length), lengths);
+  await until(() => withRole("leader") !== undefined);
+  const leader = withRole("leader");
+  await leader.removeMember(leader.status().name);
+  await failure(leader.closed, "superseded");
+});
+
+Deno.test("a checkpoint with more than 64 MiB of recent results is restored", async () => {
+  await using cluster = new Cluster("a", 2 ** 20);
+  let applied = 0;
+  const machine = bankWith({ apply: () => (applied += 1, "x".repeat(1_000_000)) });
+  const node = await cluster.start("a", machine);
+  await Promise.all(Array.from({ length: 68 }, () => node.propose(null, { timeoutMs: 60_000 })));
+  await (await cluster.restart("a", machine)).read(balance);
+  assertEquals(applied, 68);
+});
+
 Deno.test("values are copied at once, and those that JSON would change are refused", async () => {
   await using cluster = new Cluster("a");
   const node = await cluster.start(

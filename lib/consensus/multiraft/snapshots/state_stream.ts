@@ -48,7 +48,10 @@ export class StateReader {
   /** The unread remainder of the current part. */
   private part: Uint8Array = new Uint8Array(0);
 
-  constructor(parts: Iterable<Uint8Array>) {
+  constructor(
+    parts: Iterable<Uint8Array>,
+    private readonly maxFrameBytes: number = MAX_FRAME_BYTES,
+  ) {
     this.parts = parts[Symbol.iterator]();
     const start = this.take(START_BYTES);
     this.version = start?.[0] === MARK ? start[1] : null;
@@ -60,7 +63,7 @@ export class StateReader {
     const length = this.take(LENGTH_BYTES);
     if (length === null) throw malformed("it ends too early");
     const size = viewOf(length).getUint32(0, true);
-    if (size > MAX_FRAME_BYTES) throw malformed("a frame is too long");
+    if (size > this.maxFrameBytes) throw malformed("a frame is too long");
     const frame = this.take(size);
     if (frame === null) throw malformed("it ends too early");
     return unpack(frame);
