@@ -17,7 +17,8 @@ const OPTIONS: readonly string[] = ["command", "seed", "commands", "view", "prev
  */
 export async function simulate<M extends Machine>(
   factory: () => M,
-  options: SimulateOptions<M>,
+  // The index defers the type until `M` is known. Otherwise a drawn `{ kind: "put" }` widens to a string.
+  options: [SimulateOptions<M>][M extends unknown ? 0 : never],
 ): Promise<SimulationReport> {
   const refuse = (reason: string) =>
     new TrilogError("invalid_argument", `Cannot simulate: ${reason}`);
