@@ -185,3 +185,19 @@ Deno.test("explain says when a growing topic will have filled the disk", async (
   }
   assertMatch((await finding("disk_filling")).text, /will be full in 4h .* topic logs/);
 });
+
+Deno.test("a topic that has filled the disk once is forecast when it grows again", async () => {
+  const { cluster, client, send, leave, finding } = await start(1, { hasGroup: false });
+  await send("logs", 5 * MIB);
+  await cluster.run(300_000);
+  await leave(0);
+  await assertRejects(() => send("logs"), Error, "full");
+  await cluster.settle(client.alterTopic("logs", { retentionBytes: 256 * KIB }));
+  await cluster.run(15_000);
+  await cluster.settle(client.alterTopic("logs", { retentionBytes: 0 }));
+  for (let minute = 0; minute < 21; minute += 1) {
+    await send("logs");
+    await cluster.run(60_000);
+  }
+  assertMatch((await finding("disk_filling"))?.text, /topic logs/);
+});

@@ -85,7 +85,7 @@ export class DiskSpace {
   private writtenBytes = 0;
   private hasChanged = true;
   private readonly margin: MarginSize;
-  private readonly growth = new DiskGrowth();
+  private growth = new DiskGrowth();
   private protectsWork = false;
   /** The free space as of the last comparison with the margin, and the bytes written since. */
   private compared = { freeBytes: Infinity, writtenBytes: 0 };
@@ -176,7 +176,9 @@ export class DiskSpace {
     for (const [writer, { bytes, untilMs }] of this.shortages) {
       if (this.roomFor(writer) >= bytes || nowMs >= untilMs) this.shortages.delete(writer);
     }
-    const freeBytes = this.growth.isDue(nowMs) ? this.disk.freeBytes() : null;
+    // A peak that has filled the disk would hide all growth until the disk is full again.
+    if (this.isShort) this.growth = new DiskGrowth();
+    const freeBytes = !this.isShort && this.growth.isDue(nowMs) ? this.disk.freeBytes() : null;
     if (freeBytes !== null) {
       this.growth.record(nowMs, freeBytes + this.disk.sizeBytes, topicSizes());
     }
