@@ -201,3 +201,18 @@ Deno.test("a topic that has filled the disk once is forecast when it grows again
   }
   assertMatch((await finding("disk_filling"))?.text, /topic logs/);
 });
+
+Deno.test("a refused history does not fill the margin with finished jobs", async () => {
+  const { cluster, client, machines: [{ broker }], leave } = await start(1);
+  const queue = client.queue("kept", { history: true });
+  queue.process(() => {});
+  await cluster.settle(queue.add(0));
+  await leave(MARGIN);
+  await cluster.settle(queue.add(1));
+  await cluster.run(12_000);
+  for (let job = 0; job < 50; job += 1) {
+    await cluster.settle(queue.add("x".repeat(64 * KIB)));
+    await cluster.run(250);
+    assert(broker.space.disk.freeBytes() > 0.7 * MARGIN);
+  }
+});

@@ -24,7 +24,7 @@ import type { MessageSource } from "../message_source.ts";
 import type { GroupResults } from "../results/group_results.ts";
 import type { WorkGroup } from "../table/work_group.ts";
 import { entryFor, type FinishedJob, hasRun, needsMessage } from "./history_entries.ts";
-import { type HistoryTransport, HistoryWriter } from "./history_writer.ts";
+import { type HistoryTransport, HistoryWriter, withoutRetries } from "./history_writer.ts";
 import { readMessages } from "./message_reads.ts";
 import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
@@ -56,6 +56,8 @@ const PASS_LENGTH = { first: 256, longest: 8_192 };
 const MAX_CONCURRENT_PASSES = 8;
 /** The delay after a failure is a quarter of the time since the first one, up to this limit. */
 const MAX_RETRY_DELAY_MS = 4_000;
+/** On a full disk the limit is lower, because each failed pass releases messages. */
+const MAX_FULL_DISK_DELAY_MS = 1_000;
 /** Failures count as a stall once they have lasted this long, which a change of leader does not. */
 const STALL_MS = 30_000;
 /** How long a flush waits. It is well below the timeout of one attempt of a request. */
@@ -153,8 +155,9 @@ export class HistoryCopier {
       const sinceMs = copying.failure?.sinceMs ?? startMs;
       const failingMs = clock.monotonicMs() - sinceMs;
       copying.failure = { code, sinceMs };
+      const maxDelayMs = code === "disk_full" ? MAX_FULL_DISK_DELAY_MS : MAX_RETRY_DELAY_MS;
       copying.nextPassMs = clock.monotonicMs() +
-        Math.min(MAX_RETRY_DELAY_MS, Math.max(PASS_INTERVAL_MS, failingMs / 4));
+        Math.min(maxDelayMs, Math.max(PASS_INTERVAL_MS, failingMs / 4));
       if (failingMs >= STALL_MS && !copying.isWarned) {
         copying.isWarned = true;
         logger.warn("Cannot copy finished jobs to their history", { group: group.name, reason });
@@ -178,7 +181,10 @@ export class HistoryCopier {
       details: machine.details.of(group.name, result.sequence),
       hasRun: hasRun(group, result, machine.details),
     }));
-    const writer = await HistoryWriter.open(historyTransport, topic, group.name);
+    // Retries would keep finished jobs on a disk whose margin is meant for new ones.
+    const isRefused = copying.failure?.code === "disk_full";
+    const transport = isRefused ? withoutRetries(historyTransport) : historyTransport;
+    const writer = await HistoryWriter.open(transport, topic, group.name);
     const found = await readMessages(messages, jobs, leaderLimitsOf(this.options).windowBytes);
     copying.passLength = nextPassLength(copying.passLength, jobs.length, found.length);
     const released = await this.releasedJobs(group.name, results, jobs, found);

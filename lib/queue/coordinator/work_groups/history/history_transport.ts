@@ -14,8 +14,8 @@ export function historyTransport(client: Client, messages: MessageSource): Histo
       return await messages.partitions(topic)
         .then(() => false, (thrown) => toTrilogError(thrown).code === "no_such_topic");
     },
-    async append({ topic, partition, raftGroupId }, batch) {
-      const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId } };
+    async append({ topic, partition, raftGroupId }, batch, isSingleAttempt) {
+      const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId }, isSingleAttempt };
       const request = { batch, acks: "quorum" } as const;
       await client.partitionRequest(topic, partition, produceMethod, request, bounds);
     },

@@ -18,7 +18,7 @@ export interface HistoryTransport {
   partitions(topic: string): Promise<readonly PartitionRef[]>;
   /** Returns whether the latest metadata lacks a topic. */
   isDeleted(topic: string): Promise<boolean>;
-  append(target: PartitionRef, batch: Uint8Array): Promise<void>;
+  append(target: PartitionRef, batch: Uint8Array, isSingleAttempt?: true): Promise<void>;
   /** Yields the last `count` messages of a partition, oldest first. */
   tail(target: PartitionRef, count: number): AsyncIterable<BatchRecord>;
 }
@@ -75,4 +75,8 @@ export class HistoryWriter {
     const fromMs = Math.min(coveredMs, toMs);
     await this.append([encodeGap({ group, fromMs, toMs, reason: "restored" })]);
   }
+}
+
+export function withoutRetries(transport: HistoryTransport): HistoryTransport {
+  return { ...transport, append: (target, batch) => transport.append(target, batch, true) };
 }
