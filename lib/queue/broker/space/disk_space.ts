@@ -31,8 +31,8 @@ const MIB = 1024 * 1024;
 const MIN_STORED_BYTES = MIB;
 /** The space for two segments is at least this much, because job outcomes need room as well. */
 const MIN_SEGMENTS_BYTES = 4 * MIB;
-/** With this much free space, even a broker that stores little reserves {@link MIN_SEGMENTS_BYTES}. */
-const AMPLE_FREE_BYTES = 16 * MIN_SEGMENTS_BYTES;
+/** A broker that stores little reserves at most this share of the free space. */
+const AFFORDABLE_SHARE = 1 / 16;
 /** The logs are measured again when this fraction of their size has been written. */
 const GROWTH_BETWEEN_MEASUREMENTS = 1 / 8;
 /** The free space is read again when this fraction of the spare file's size has been admitted. */
@@ -295,14 +295,17 @@ export class DiskSpace {
     const { storedBytes, segmentBytes, checkpointBytes } = sizesOf(this.options.replicas());
     const neededBytes = Math.max(MIN_SEGMENTS_BYTES, 2 * segmentBytes) + checkpointBytes;
     // The coordinators need their room however little is stored, and keep it while the disk fills.
-    const isAffordable = this.disk.targetBytes >= MIN_SEGMENTS_BYTES ||
-      (this.disk.freeBytes() ?? 0) >= AMPLE_FREE_BYTES;
-    const allowedBytes = Math.max(
-      Math.floor(storedBytes * SPARE_SHARE),
-      isAffordable ? MIN_SEGMENTS_BYTES : 0,
+    const shareBytes = Math.floor((this.disk.freeBytes() ?? 0) * AFFORDABLE_SHARE);
+    const affordableBytes = Math.min(
+      MIN_SEGMENTS_BYTES,
+      Math.max(this.disk.targetBytes, shareBytes),
     );
     // Even a few jobs cannot finish without a write, and another program may fill the disk.
-    const leastBytes = this.protectsWork && isAffordable ? MIN_SEGMENTS_BYTES : 0;
+    const leastBytes = this.protectsWork ? affordableBytes : 0;
+    const allowedBytes = Math.max(
+      Math.floor(storedBytes * SPARE_SHARE),
+      affordableBytes === MIN_SEGMENTS_BYTES ? affordableBytes : leastBytes,
+    );
     this.wantedSpareBytes = storedBytes < MIN_STORED_BYTES
       ? leastBytes
       : Math.min(neededBytes, allowedBytes);
