@@ -57,6 +57,8 @@ export function typeText({ kind, value }: TsType): string {
       return `typeof ${value}`;
     case "array":
       return `${typeText(value)}[]`;
+    case "tuple":
+      return `[${value.map(typeText).join(", ")}]`;
     case "union":
       return value.map(typeText).join(" | ");
     case "intersection":
