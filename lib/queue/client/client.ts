@@ -218,7 +218,7 @@ export class Client {
     this.transactions = new Transactions(this);
     this.backlog = new JobBacklog(clock);
     this.appendWindows = new AppendWindows(clock, random);
-    this.jobSender = new JobSender(this, this.appendWindows);
+    this.jobSender = new JobSender(this, this.appendWindows, this.link.metadata);
   }
 
   /**

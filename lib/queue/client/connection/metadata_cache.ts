@@ -117,10 +117,15 @@ export class MetadataCache {
    */
   async recentTopic(name: string, deadlineMs: number): Promise<TopicMetadata> {
     const topic = await this.topic(name, deadlineMs);
-    const isRecent = this.clock.monotonicMs() - this.updatedAtMs < 2 * MAX_AGE_MS;
+    const isRecent = this.isRecentFor(this.clock.monotonicMs());
     if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;
     await this.updating.catch(ignoreBecause("the cached metadata is used"));
     return await this.topic(name, deadlineMs);
+  }
+
+  /** Whether the last refresh came shortly before a monotonic time, or after it. */
+  isRecentFor(timeMs: number): boolean {
+    return timeMs - this.updatedAtMs < 2 * MAX_AGE_MS;
   }
 
   /** Fetches a topic that has just come into use. */

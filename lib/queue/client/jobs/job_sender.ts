@@ -11,6 +11,8 @@ import { DELIVERY_MS, encodeJob, type EnqueueAccess, topicForDelay } from "./enq
 import type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { UniqueBatcher } from "./unique_batcher.ts";
+import type { MetadataCache } from "../connection/metadata_cache.ts";
+import { ClusterRestoredError } from "../connection/succession.ts";
 
 export class JobSender {
   private readonly producer: Producer;
@@ -23,6 +25,7 @@ export class JobSender {
   constructor(
     private readonly access: EnqueueAccess & PartitionAccess,
     private readonly windows: AppendWindows,
+    private readonly metadata: Pick<MetadataCache, "isRecentFor">,
   ) {
     this.producer = new Producer(access, { lingerMs: 0 });
   }
@@ -55,11 +58,7 @@ export class JobSender {
       }
       if (id === undefined) {
         const send = () => this.producer.sendEncoded(topic, message, { deadline });
-        const { partition, offset } = await send().catch((thrown) => {
-          // The topic was created again with fewer partitions, which the client knows by now.
-          if (toTrilogError(thrown).code === "no_such_partition") return send();
-          throw thrown;
-        });
+        const { partition, offset } = await (mayWait ? send() : this.despiteOldMetadata(send));
         return { address: formatJobAddress({ topic, partition, offset }), duplicate: false };
       }
       const selected = length === 1 ? 0 : partitionOfKey(message.key ?? shortUtf8(id), length);
@@ -71,6 +70,22 @@ export class JobSender {
     } finally {
       release?.();
     }
+  }
+
+  /** Sends a job at once, and recovers from what a refresh before it would have revealed. */
+  private despiteOldMetadata<Delivery>(send: () => Promise<Delivery>): Promise<Delivery> {
+    const sentMs = this.access.clock.monotonicMs();
+    if (this.metadata.isRecentFor(sentMs)) return send();
+    return send().catch((thrown) => {
+      const { code, cause } = toTrilogError(thrown);
+      // The topic was created again with fewer partitions, which the client knows by now.
+      if (code === "no_such_partition") return send();
+      // No manager has answered since, so the cluster was lost before the job was sent. Its backup
+      // then lacks the job, which the caller may repeat in the restored cluster.
+      const wasLostBefore = cause instanceof ClusterRestoredError &&
+        !this.metadata.isRecentFor(sentMs);
+      throw wasLostBefore ? cause : thrown;
+    });
   }
 
   /** The jobs of one millisecond share the default deadline, so that they need only one timer. */
