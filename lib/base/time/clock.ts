@@ -44,12 +44,12 @@ export interface Clock {
   /**
    * Returns a promise for a turn of the event loop, including its network input, if the last such
    * turn was a while ago. Otherwise it returns null, which saves an `await`. Call it in every step of
-   * a loop that runs an application's code. A clock that stands still while code runs needs none.
+   * a loop that runs an application's code. A clock that does not advance while code runs needs none.
    */
   yieldIfBusy?(): Promise<void> | null;
   /**
    * Resolves when a bulk task may take its next step, in a time slice that all such tasks share. A
-   * clock that stands still while code runs needs none.
+   * clock that does not advance while code runs needs none.
    */
   bulkTurn?(): Promise<void>;
 }

@@ -22,7 +22,7 @@ export interface HistoryKeeperOptions {
   readonly sliceBytes: number;
   /** Returns the feature level as of the last applied entry. */
   readonly level: () => number;
-  /** Called when so much has been moved that a new checkpoint would shorten a restart. */
+  /** Called when the files hold so many items that a new checkpoint would shorten a restart. */
   readonly onShrunk: () => void;
   readonly onFailed: (error: unknown) => void;
 }
