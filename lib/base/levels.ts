@@ -262,6 +262,9 @@ export const SILENCE_REPORTS_LEVEL = EIGHTH_LEVEL;
 /** A filling disk stops streams before jobs, and brokers tell each other whom they refuse. */
 export const DISK_MARGIN_LEVEL = EIGHTH_LEVEL;
 
+/** Workflows have versions, restarts, messages at the end, signal ids and larger values. */
+export const WORKFLOW_VERSIONS_LEVEL = EIGHTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 8;
 

@@ -59,6 +59,7 @@ import {
   SCHEDULES_LEVEL,
   STORE_LEVEL,
   TOPIC_OPTIONS_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../base/levels.ts";
 import { type FileSystem, fileSystem } from "../../base/platform/deno_file_system.ts";
@@ -70,7 +71,11 @@ import { failurePage } from "../../queue/protocol/jobs/jobs.ts";
 import { raisedLimitOf } from "../../queue/protocol/topics/message_limit.ts";
 import { isRepairable, reportsPermanent } from "../../queue/protocol/jobs/parent_link.ts";
 import { hasChildTimeout } from "../../queue/protocol/jobs/job_steps.ts";
-import { type SavedRecord, stepsPage } from "../../queue/protocol/backups/step_backups.ts";
+import {
+  needsVersionsLevel,
+  type SavedRecord,
+  stepsPage,
+} from "../../queue/protocol/backups/step_backups.ts";
 import { holdsIds, topicOptions } from "../../queue/protocol/topics/topic_options.ts";
 import { keyValue } from "../../queue/protocol/store_format.ts";
 import { isInspectGrant, isKeyGrant, userRecord } from "../../queue/protocol/users.ts";
@@ -173,6 +178,7 @@ export function levelFor(part: Part): number {
     return part.page.unrecordedUntilMs ? JOB_HISTORY_LEVEL : JOB_RESULTS_LEVEL;
   }
   if (part.kind === "work_steps") {
+    if (part.page.records.some(needsVersionsLevel)) return WORKFLOW_VERSIONS_LEVEL;
     if (part.page.records.some(usesWorkflows)) return WORKFLOWS_LEVEL;
     if (part.page.records.some(({ steps }) => steps.some(isRepairable))) {
       return REPAIRABLE_CHILDREN_LEVEL;

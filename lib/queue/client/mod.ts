@@ -238,6 +238,7 @@ export type {
   ChildOutcome,
   ChildrenOptions,
   Destination,
+  JobLifetime,
   JobTimeline,
   JsonValue,
   MessageToSend,

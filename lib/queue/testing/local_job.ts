@@ -24,7 +24,7 @@ import type { QueueHandler, QueueOptions } from "../client/queues/queue_types.ts
 import { runnerOf } from "../client/queues/queue_worker.ts";
 import type { LogLine } from "../protocol/jobs/job_logs.ts";
 import { SENT_HEADER, type SentMessage } from "../protocol/jobs/job_messages.ts";
-import type { StepResponse } from "../protocol/jobs/job_steps.ts";
+import { isWaitKind, type StepResponse } from "../protocol/jobs/job_steps.ts";
 import { encodeChildHeader } from "../protocol/jobs/parent_link.ts";
 import { LocalRecord } from "./local_record.ts";
 import type { ChildRun, JobRun, SentJobMessage } from "./run_types.ts";
@@ -181,7 +181,13 @@ export class LocalJob {
 
   private store(job: Job, call: StepCall, end: (how: DeliveryEnd) => void): StepResponse {
     const { kind, name, value, error, messages } = call;
-    const response = { value, attempt: this.attempt, error: null, failure: error };
+    const response = {
+      value,
+      attempt: this.attempt,
+      error: null,
+      failure: error,
+      isCancelling: false,
+    };
     const exceeded = this.record.exceededLimitOf(name, value);
     if (exceeded !== null) {
       const message = `Cannot store step ${visible(name)}: ${exceeded}`;
@@ -205,6 +211,7 @@ export class LocalJob {
   /** Stores the answer of a wait, or returns false if it has none. */
   private async endWait(job: Job, wait: StepCall): Promise<boolean> {
     const { kind, name, forMs, untilMs } = wait;
+    if (!isWaitKind(kind)) return false;
     const durationMs = forMs ?? (untilMs && Math.max(0, untilMs - systemClock.wallMs()));
     this.history.waits.push({ name, durationMs });
     let answer: unknown = undefined;

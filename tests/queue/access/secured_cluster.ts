@@ -66,6 +66,7 @@ export class UserSession {
         progress: null,
         knowsSteps: true,
         knowsFailures: false,
+        version: 0,
         acceptsEarly: false,
         fromEnd: false,
         results: [],

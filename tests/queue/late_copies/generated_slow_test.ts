@@ -158,6 +158,7 @@ Deno.test("late copies: every method declares its effect, and only the known one
     "groups.identified_work",
     "groups.receive_messages",
     "groups.restore_jobs",
+    "groups.versioned_work",
     "groups.work",
     "manager.create_closed_topic",
     "manager.end_restore",

@@ -85,7 +85,7 @@ Deno.test("a queue whose dead jobs fill its room has metrics, however many queue
       machine: { list: () => [group], group: () => group, records, outbox },
       limits: { ...sizes, total: () => bytes, pressureOn: () => null },
       failures: new Map(),
-      failureDeliveries: { countOf: () => 0 },
+      postponedJobs: { countOf: () => 0 },
     };
   };
   const idle = Array.from({ length: MAX_QUEUES }, (_, at) => partitionWith(`idle-${at}`, 0));

@@ -42,7 +42,13 @@ async function takeAll(world: WorkWorld, count: number, worker = "a"): Promise<W
 async function act(world: WorkWorld, action: "retry" | "cancel", jobs: readonly ExpectedJobs[]) {
   let changed = 0;
   await world.settle(world.leader.changeInRound((changes) => {
-    ({ changed } = applyAction(world.machine.group("g")!, { action, jobs }, world.nowMs, changes));
+    ({ changed } = applyAction(
+      world.machine.group("g")!,
+      world.machine.records,
+      { action, jobs },
+      world.nowMs,
+      changes,
+    ));
   }));
   return changed;
 }

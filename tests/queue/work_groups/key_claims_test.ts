@@ -68,7 +68,13 @@ class KeyWorld extends WorkWorld {
     const { number } = this.machine.sharePartitionsOf("g")[0];
     const jobs = [{ sharePartition: number, from: offset, to: offset + 1, state: null, stamp: 0 }];
     await this.settle(this.leader.changeInRound((changes) => {
-      applyAction(group, { action: "retry", jobs }, Math.round(this.clock.monotonicMs()), changes);
+      applyAction(
+        group,
+        this.machine.records,
+        { action: "retry", jobs },
+        Math.round(this.clock.monotonicMs()),
+        changes,
+      );
     }));
   }
 

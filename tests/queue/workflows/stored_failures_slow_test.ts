@@ -41,7 +41,7 @@ for (const [kind, settings] of Object.entries(KINDS)) {
       const postponed = () =>
         world.cluster.deployment.brokers[0].broker.coordinators.leaderships.all.values()
           .reduce(
-            (sum, { work }) => sum + (work?.steps.failureDeliveries.countOf("senders") ?? 0),
+            (sum, { work }) => sum + (work?.steps.postponedJobs.countOf("senders") ?? 0),
             0,
           );
       assertEquals(postponed(), 1);

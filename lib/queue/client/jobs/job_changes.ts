@@ -384,7 +384,7 @@ export class JobChange {
 
   private send(jobs: readonly ExpectedJobs[], skipsOriginals: boolean, skipsReported = false) {
     const { access, action } = this;
-    const request = { action, jobs, skipsOriginals, skipsReported };
+    const request = { action, jobs, skipsOriginals, skipsReported, force: false };
     return access.call(changeJobsMethod, request, () => this.hasLostAttempt = true);
   }
 

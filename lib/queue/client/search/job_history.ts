@@ -39,7 +39,7 @@ export interface StoredHistory {
 
 type Progress = Pick<StoredHistory, "job" | "timeline" | "details">;
 
-const NO_TIMELINE = { parent: null, steps: [], signals: [] };
+const NO_TIMELINE = { parent: null, steps: [], signals: [], lifetime: null };
 /** How long a read waits for the entry of a job that has just finished. */
 const ENTRY_WAIT_MS = 2_000;
 const ENTRY_POLL_MS = 100;
@@ -89,7 +89,7 @@ async function progressOf(
   for (let job = found;; job = await findJob(client, group, { address, id: null })) {
     if (job.entry !== null) {
       const { summary: { details }, details: { parent, steps } } = job.entry;
-      const timeline = { parent, steps: steps.map(withValidValues), signals: [] };
+      const timeline = { parent, steps: steps.map(withValidValues), signals: [], lifetime: null };
       return { job, timeline, details };
     }
     // Steps are deleted when their job finishes, so they count only if it is still open afterwards.

@@ -9,6 +9,7 @@ import {
   type PinnedAddress,
   problemOfStepName,
   type ShownChild,
+  type ShownLifetime,
   signalJobMethod,
   type WireTimeline,
 } from "../../protocol/mod.ts";
@@ -34,6 +35,7 @@ export interface SignalToSend {
   /** The JSON text of the value, or null. */
   readonly value: string | null;
   readonly requestId: string;
+  readonly signalId?: string | null;
 }
 
 /** Returns false if the job has a signal of that name that it has not consumed yet. */
@@ -47,7 +49,7 @@ export async function sendSignal(
   if (problem !== null) {
     throw new TrilogError("invalid_argument", `Cannot send a signal: ${problem}`);
   }
-  const request = { group, address, id: address === null ? id : null, ...signal };
+  const request = { group, address, id: address === null ? id : null, signalId: null, ...signal };
   let isLost = false;
   const options = { deadlineMs: REQUEST_TIMEOUT_MS, onUnknownOutcome: () => isLost = true };
   const partition = coordinatorPartitionOf(group);
@@ -86,6 +88,7 @@ export async function readTimeline(
 ): Promise<Omit<WireTimeline, "next">> {
   const address = { topic, partition, offset, raftGroupId };
   const steps = [];
+  let lifetime: ShownLifetime | null = null;
   for (let from = 0;;) {
     const request = { group, address, from };
     const page = await callCoordinatorOf(
@@ -96,7 +99,8 @@ export async function readTimeline(
       REQUEST_TIMEOUT_MS,
     );
     steps.push(...page.steps);
-    if (page.next === null) return { parent: page.parent, signals: page.signals, steps };
+    lifetime ??= page.lifetime;
+    if (page.next === null) return { parent: page.parent, signals: page.signals, steps, lifetime };
     from = page.next;
   }
 }
@@ -119,7 +123,7 @@ function publicChildOf(
 }
 
 export function publicTimelineOf(
-  { parent, steps, signals }: Omit<WireTimeline, "next">,
+  { parent, steps, signals, lifetime }: Omit<WireTimeline, "next">,
   parse: JsonReader,
 ): JobTimeline {
   return {
@@ -132,5 +136,6 @@ export function publicTimelineOf(
       children: step.children?.map((child) => publicChildOf(child, parse)) ?? [],
     })),
     signals: signals.map((signal) => ({ ...signal, value: parse(signal.value) })),
+    ...lifetime && { lifetime: { ...lifetime, state: parse(lifetime.state) } },
   };
 }

@@ -24,6 +24,8 @@ export const NO_FIELDS: Omit<StepCall, "kind" | "name"> = {
   error: null,
   restartsTimeout: false,
   reportsPermanent: false,
+  version: 0,
+  endMessages: null,
 };
 
 /** A handler's `catch` would swallow an exception, so a wait that ends the run never settles. */

@@ -32,6 +32,7 @@ const FENCED: StepResponse = {
   attempt: 0,
   error: null,
   failure: null,
+  isCancelling: false,
 };
 
 export class StepSender {

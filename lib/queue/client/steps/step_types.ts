@@ -191,4 +191,26 @@ export interface JobTimeline {
   readonly steps: readonly TimelineStep[];
   /** The signals that have arrived before their waits. A history does not keep them. */
   readonly signals: readonly PendingSignal[];
+  /** It is present if the job has a version, signals with ids, or a mismatch. */
+  readonly lifetime?: JobLifetime;
+}
+
+/** What an unfinished job keeps across the releases of its code, and across its restarts. */
+export interface JobLifetime {
+  /** The version with which the job began, or null if it takes that of its next worker. */
+  readonly version: number | null;
+  /** No worker with a lower version receives the job. */
+  readonly highestVersion: number;
+  /** How often the job has restarted. */
+  readonly restarts: number;
+  /** The data that the last restart has given the job, or undefined without a restart. */
+  readonly state: unknown;
+  /** Whether the job's death has sent messages, so that it cannot be retried. */
+  readonly isCleanedUp: boolean;
+  /** Whether the job is cancelled once its running steps are stored. */
+  readonly isCancelling: boolean;
+  /** Why the last worker could not continue the job. Unless the job is held, it has lost an attempt. */
+  readonly mismatch: { readonly reason: string; readonly isHeld: boolean } | null;
+  /** The messages that the job will send at its end. */
+  readonly endMessages: readonly { readonly topic: string; readonly ifDead: boolean }[];
 }

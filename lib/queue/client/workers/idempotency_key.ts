@@ -45,3 +45,8 @@ export function idempotencyKeyOf(
 export function stepKeyOf(jobKey: string, name: string): string {
   return createHash("sha256").update(`${jobKey}\n${name}`).digest("hex").slice(0, 32);
 }
+
+/** Returns the key of a job after its restarts. No step has that key, because no name has a newline. */
+export function restartKeyOf(jobKey: string, restarts: number): string {
+  return restarts === 0 ? jobKey : stepKeyOf(jobKey, `\nrestart ${restarts}`);
+}

@@ -566,6 +566,7 @@ export class JobPrefetcher {
       knowsSteps: true,
       acceptsEarly: true,
       knowsFailures: true,
+      version: 0,
       // Request jobs from all partitions, starting at the first message.
       topics,
       partitionRefs: null,

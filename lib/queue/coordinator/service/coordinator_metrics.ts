@@ -42,7 +42,7 @@ export function coordinatorFamilies(
     work === null || !replica.isLeader ? [] : [{
       machine,
       limits: work.steps.limits,
-      failureDeliveries: work.steps.failureDeliveries,
+      postponedJobs: work.steps.postponedJobs,
       failures: work.outbox.failuresBySender(),
       logTimeMs: replica.logTimeMs(),
     }]

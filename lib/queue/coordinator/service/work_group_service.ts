@@ -7,7 +7,7 @@ import type { Logger } from "../../../base/logging/logger.ts";
 import { CLUSTER } from "../../access/access.ts";
 import { DenialReporter } from "../../access/denial_reporter.ts";
 import { requireRestorable } from "../work_groups/limits/feature_settings.ts";
-import { countReported } from "../work_groups/reruns/rerun_lookup.ts";
+import { countDead } from "../work_groups/reruns/rerun_lookup.ts";
 import { type GroupCall, groupHandler } from "../work_groups/service/group_call.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { hasSteps } from "../work_groups/steps/step_context.ts";
@@ -29,6 +29,7 @@ import {
   saveJobsMethod,
   saveSharePartitionMethod,
   traceJobMethod,
+  versionedWorkMethod,
   type WorkDescription,
   workMethod,
   type WorkRequest,
@@ -79,7 +80,7 @@ export class WorkGroupService {
   private serveWork(): void {
     const { access } = this.options;
     const handle = groupHandler(this.options);
-    for (const method of [workMethod, identifiedWorkMethod]) {
+    for (const method of [workMethod, identifiedWorkMethod, versionedWorkMethod]) {
       handle(method, (group, request) =>
         this.work(group, request).catch((thrown) => {
           this.denials.report(group.call, `take jobs of group ${group.name}`, thrown);
@@ -94,8 +95,10 @@ export class WorkGroupService {
     this.handleGroup(deadJobsMethod, async (group, { act: action }) => {
       const authorize = group.checkOf(() => group.requireToConsume());
       const { name, coordinator, partition: { machine, replica } } = group;
-      const reported = countReported(machine, name, replica.level);
-      return { jobs: await coordinator.resolveDead(name, action, authorize), reported };
+      if (action === "drop") coordinator.steps.requireRoomForEndMessages(name);
+      const { reported, cleanedUp } = countDead(machine, name, replica.level);
+      const jobs = await coordinator.resolveDead(name, action, authorize);
+      return { jobs, reported, cleanedUp: action === "revive" ? cleanedUp : 0 };
     });
     handle(deleteWorkMethod, async (group) => {
       const { name, partition: { machine }, coordinator, call } = group;

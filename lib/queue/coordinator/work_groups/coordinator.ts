@@ -40,7 +40,7 @@ import { RecentDeliveries, type Worker, Workers } from "./dispatch/workers.ts";
 import { LeaseExpiry } from "./failures/lease_expiry.ts";
 import { RecentRequests } from "./recent_activity.ts";
 import { jobCounts } from "./job_counts.ts";
-import { blockRevived } from "./job_actions.ts";
+import { blockRevived, separatingVersioned } from "./job_actions.ts";
 import {
   type JobSource,
   type JobSourceOptions,
@@ -474,8 +474,10 @@ export class WorkGroupCoordinator {
     const kind = operation === "revive" ? "revive" : dropKind;
     let count = 0;
     await this.changeInRound((changes) => {
+      const { records } = this.options.machine;
       for (const { number, table } of this.options.machine.sharePartitionsOf(group)) {
-        for (const jobs of table.listIn(["dead"])) {
+        for (const jobs of separatingVersioned(records, number, table.listIn(["dead"]))) {
+          if (kind === "revive" && records.get(number, jobs.from)?.lifetime?.isCleanedUp) continue;
           changes.add(number, kind, jobs.from, jobs.to);
           count += jobs.to - jobs.from;
           if (kind !== "revive" || this.options.level() < JOB_SCAN_LEVEL) continue;

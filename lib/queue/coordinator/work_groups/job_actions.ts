@@ -7,6 +7,8 @@ import type { WorkGroup } from "../machine.ts";
 import { visibleStateOf } from "./job_search.ts";
 import type { ChangeKind, JobChanges } from "./table/changes.ts";
 import { type JobRange, spanValueOf } from "./table/job_states.ts";
+import { isVersioned, lifetimeOf } from "./steps/job_record.ts";
+import type { RecordTable } from "./steps/record_table.ts";
 
 /** A suspended job only runs its handler again, which repeats the wait unless a deployment has removed it. */
 const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = {
@@ -22,22 +24,38 @@ const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = {
  */
 export function applyAction(
   { settings, sharePartitions }: WorkGroup,
-  { action, jobs: expectedJobs }: Pick<RequestOf<typeof changeJobsMethod>, "action" | "jobs">,
+  records: RecordTable,
+  { action, jobs: expectedJobs, force }: Pick<
+    RequestOf<typeof changeJobsMethod>,
+    "action" | "jobs" | "force"
+  >,
   nowMs: LogMs,
   changes: JobChanges,
 ): Omit<ResponseOf<typeof changeJobsMethod>, "originals" | "reported"> {
   // The numbers are looked up within the group, because the caller is authorized only for it.
   const tables = new Map(sharePartitions.values().map(({ number, table }) => [number, table]));
-  const counts = { changed: 0, refused: 0, mayBeStale: false };
+  const counts = { changed: 0, refused: 0, mayBeStale: false, cancelling: 0, cleanedUp: 0 };
   for (const expected of expectedJobs) {
     const { sharePartition } = expected;
-    for (const jobs of tables.get(sharePartition)?.list(expected.from, expected.to) ?? []) {
+    const ranges = tables.get(sharePartition)?.list(expected.from, expected.to) ?? [];
+    for (const jobs of separatingVersioned(records, sharePartition, ranges)) {
       const state = visibleStateOf(jobs, nowMs);
       const isAsExpected = expected.state === null ||
         (state === expected.state && spanValueOf(jobs) === expected.stamp);
       if (state === null || !isAsExpected) continue;
       const kind = action === "cancel" ? "cancel" : RETRY_KINDS[state];
       if (kind === undefined) continue;
+      const record = records.get(sharePartition, jobs.from);
+      if (kind === "revive" && lifetimeOf(record).isCleanedUp) {
+        counts.cleanedUp += 1;
+        continue;
+      }
+      if (state === "running" && !force && isVersioned(record)) {
+        changes.steps.add("cancellations", { sharePartition, offset: jobs.from });
+        counts.changed += 1;
+        counts.cancelling += 1;
+        continue;
+      }
       // Finishing the job would give its key to the next job while a worker still runs this one.
       const isRefused = state === "running" && settings.ordered;
       counts[isRefused ? "refused" : "changed"] += jobs.to - jobs.from;
@@ -47,6 +65,23 @@ export function applyAction(
     }
   }
   return counts;
+}
+
+/** Gives each job with a version a range of its own, because its record decides what happens to it. */
+export function* separatingVersioned(
+  records: RecordTable,
+  sharePartition: number,
+  ranges: Iterable<JobRange>,
+): Generator<JobRange, void, void> {
+  for (const jobs of ranges) {
+    let { from } = jobs;
+    for (const { offset } of records.within(sharePartition, from, jobs.to).filter(isVersioned)) {
+      if (offset > from) yield { ...jobs, from, to: offset };
+      from = offset + 1;
+      yield { ...jobs, from: offset, to: from };
+    }
+    if (from < jobs.to) yield { ...jobs, from };
+  }
 }
 
 /**

@@ -10,28 +10,22 @@ import type { CommandOf } from "../commands.ts";
 import type { SharePartition } from "./table/work_group.ts";
 import { forgetFinished } from "./failures/failure_records.ts";
 import { type RecordedState, ResultRecorder } from "./results/result_records.ts";
-import {
-  applyNotice,
-  recordAppend,
-  recordDrop,
-  recordRoute,
-  settleCancellations,
-} from "./steps/children.ts";
+import { applyNotice, recordAppend, recordDrop, recordRoute } from "./steps/children.ts";
 import { recordEndings } from "./steps/endings.ts";
 import { emptyRecord, withFields } from "./steps/job_record.ts";
 import { releaseTopics } from "./steps/restored_steps.ts";
 import type { EntrySteps } from "./steps/step_batch.ts";
 import { hasSteps, isUnfinished, type StepContext, type StepState } from "./steps/step_context.ts";
-import {
-  applyRunEnd,
-  applySignal,
-  applyTransfer,
-  applyWrite,
-  prolongWaits,
-} from "./steps/step_writes.ts";
+import { applyMismatch, applyRunEnd, applyWrite, prolongWaits } from "./steps/step_writes.ts";
 import { maySupersede } from "./superseding.ts";
 import { type Change, type ChangeKind, decodeChanges } from "./table/changes.ts";
 import type { ChangeContext } from "./table/transitions.ts";
+import {
+  beginCancellation,
+  cancelBeforeEndings,
+  settleCancellations,
+} from "./steps/cancellations.ts";
+import { applySignal, applyTransfer } from "./steps/signal_writes.ts";
 
 export interface WorkState extends StepState, RecordedState {
   /** Called with each change that an entry causes without naming it. It must not change the state. */
@@ -98,6 +92,7 @@ export class WorkEntry implements StepContext, ChangeContext {
     const observe = hasSteps(this.state, owner.group)
       ? (change: Change) => recordEndings(this, this, owner, change)
       : undefined;
+    if (observe !== undefined) cancelBeforeEndings(this, owner, changes);
     // The filter is lazy, so that each change is checked after those before it have been applied.
     const allowed = changes.some(({ kind }) => kind === "supersede")
       ? changes.values().filter((one) =>
@@ -120,6 +115,8 @@ export class WorkEntry implements StepContext, ChangeContext {
     for (const signal of steps.signals) applySignal(this, signal);
     for (const end of steps.runEnds ?? []) applyRunEnd(this, end);
     for (const transfer of steps.transfers ?? []) applyTransfer(this, transfer);
+    steps.mismatches?.forEach((write) => applyMismatch(this, write));
+    steps.cancellations?.forEach((job) => beginCancellation(this, job));
     for (const { raftGroupId, number, baseOffset } of steps.appended) {
       const partition = outbox.queues.get(raftGroupId)?.target.partition ?? 0;
       outbox.acknowledge(raftGroupId, number)

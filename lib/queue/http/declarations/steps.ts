@@ -19,7 +19,15 @@ import {
 import { newChild, sentMessages } from "./job_messages.ts";
 import { delay, requestId } from "./messages.ts";
 import { oneJob } from "./results.ts";
-import { anyJson, givenJson, job, parentJob, stepErrorFields, storedFailure } from "./workers.ts";
+import {
+  anyJson,
+  givenJson,
+  job,
+  parentJob,
+  stepErrorFields,
+  storedFailure,
+  version,
+} from "./workers.ts";
 import { BY_REQUEST_ID, fencedBy, READ } from "../../../base/requests/effects.ts";
 
 const path = { topic: topicField, group: groupField };
@@ -27,9 +35,15 @@ const stepName = shortText(MAX_STEP_NAME_BYTES);
 const name = required(stepName, "The name, which is unique among the steps and waits of the job.");
 const value = optional(
   givenJson,
-  "Any JSON value of up to 64 KiB. A larger one makes the job dead.",
+  "Any JSON value of up to 256 KiB, or 64 KiB below feature level 8. A larger one makes the job dead.",
 );
 const attempt = required(whole, "The number of the running attempt. A new step resets it to 1.");
+
+const requiredVersion = required(version.schema, version.description);
+const cancelling = optional(
+  flag,
+  "True if the job is being cancelled. Store its running steps, start no other, and release it.",
+);
 
 const restartTimeout = optional(
   flag,
@@ -69,10 +83,43 @@ const pendingSignal = record("PendingSignal", {
   time: required(time, "The time at which it was stored."),
 });
 
+const jobLifetime = record("JobLifetime", {
+  version: required(
+    nullable(whole),
+    "The version with which the job began, or null until it does.",
+  ),
+  highest_version: required(whole, "No worker with a lower version receives the job."),
+  restarts: required(whole, "How often the job has restarted."),
+  state: required(anyJson, "The state of the last restart, or null without one."),
+  cleaned_up: required(
+    flag,
+    "Whether the job's death has sent messages, so that it cannot be retried.",
+  ),
+  cancelling: required(flag, "Whether the job is cancelled once its running steps are stored."),
+  mismatch: required(
+    nullable(record("JobMismatch", {
+      reason: required(text, "The step that the code did not call, and the remedy."),
+      held: required(flag, "Whether the job is held. Otherwise it has lost an attempt."),
+    })),
+    "Why the last worker could not continue the job, or null.",
+  ),
+  end_messages: required(
+    list(record("EndMessage", {
+      topic: required(text, "The queue or topic of the message."),
+      if_dead: required(flag, "Whether the job's death sends it."),
+    })),
+    "The messages that the job will send at its end.",
+  ),
+});
+
 export const timeline = {
   parent: required(nullable(parentJob), "The job that has created this one, or null."),
   steps: required(list(timelineStep), "The steps, cursors and waits, oldest first."),
   signals: required(list(pendingSignal), "The signals that no wait has consumed yet."),
+  lifetime: optional(
+    jobLifetime,
+    "It is present if the job has a version, signal ids or a mismatch.",
+  ),
 };
 
 export const STEP_ROUTES = {
@@ -87,17 +134,27 @@ export const STEP_ROUTES = {
       value,
       run_seconds: optional(seconds(), "How long the step ran, for the job's timeline."),
       messages: optional(sentMessages, "Messages that are sent once, if this value is stored."),
+      at_end: optional(
+        sentMessages,
+        "Messages that are sent once, when the job is done, cancelled, expired or lost. They need `version`.",
+      ),
+      at_end_or_death: optional(
+        sentMessages,
+        "Like `at_end`, but the job's death sends them too. Such a dead job cannot be retried.",
+      ),
       error: optional(
         object("FailedStep", stepErrorFields),
         "A final failure, which is stored instead of a value. It needs feature level 7.",
       ),
       restart_timeout: restartTimeout,
+      version,
     },
-    rules: { excludes: { error: ["value", "messages"] } },
+    rules: { excludes: { error: ["value", "messages", "at_end", "at_end_or_death"] } },
     answers: {
       value: required(anyJson, "The first value that was stored, or null."),
       attempt,
       error: storedFailure,
+      cancelling,
     },
   },
   "POST /topics/{topic}/groups/{group}/save": {
@@ -120,8 +177,33 @@ export const STEP_ROUTES = {
           "level 5.",
       ),
       restart_timeout: restartTimeout,
+      version,
     },
-    answers: { attempt },
+    answers: { attempt, cancelling },
+  },
+  "POST /topics/{topic}/groups/{group}/version": {
+    operation: "storeJobVersion",
+    effect: fencedBy("the lease"),
+    does: "keep a running job from the workers of lower versions, before a new step starts",
+    path,
+    takes: { job, version: requiredVersion },
+    answers: { cancelling },
+  },
+  "POST /topics/{topic}/groups/{group}/restart": {
+    operation: "restartJob",
+    effect: fencedBy("the lease"),
+    does: "end the delivery of a job, and begin the job again with a new message and no steps",
+    path,
+    takes: {
+      job,
+      version: requiredVersion,
+      state: required(
+        givenJson,
+        "The job's message from now on, as a JSON value of up to 256 KiB.",
+      ),
+      messages: optional(sentMessages, "Messages that are sent once, if the job restarts."),
+    },
+    answers: {},
   },
   "POST /topics/{topic}/groups/{group}/wait": {
     operation: "waitInJob",
@@ -149,6 +231,7 @@ export const STEP_ROUTES = {
         flag,
         "Like `repairable`, except that a child that its worker rejects ends as dead. It needs feature level 7.",
       ),
+      version,
     },
     rules: {
       needsOneOf: ["seconds", "until_ms", "signals", "children"],
@@ -174,6 +257,10 @@ export const STEP_ROUTES = {
       ...oneJob.takes,
       name: required(stepName, "The name of the signal."),
       value: optional(givenJson, "Any JSON value of up to 64 KiB."),
+      signal_id: optional(
+        text,
+        "With an id, the signal queues behind those of its name, and its repetition has no effect. It needs feature level 8.",
+      ),
       request_id: {
         ...requestId,
         description: "A unique id, with which the request can be repeated without a second effect.",
@@ -182,7 +269,7 @@ export const STEP_ROUTES = {
     answers: {
       stored: required(
         flag,
-        "False if the job has a signal of this name that it has not consumed.",
+        "False if there is no `signal_id`, and the job has a signal of this name that it has not consumed.",
       ),
     },
   },

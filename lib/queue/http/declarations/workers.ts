@@ -93,6 +93,24 @@ const endedStep = record("EndedStep", {
   error: storedFailure,
 });
 
+export const version = optional(
+  integer(1, Number.MAX_SAFE_INTEGER),
+  "The version of the worker's workflow. Give it in every take and every write. It needs feature level 8.",
+);
+
+const versionedJob = record("VersionedJob", {
+  version: required(whole, "The version with which the job began, or 0 if it began without one."),
+  needs_version: required(flag, "Whether to call the route `version` before a new step starts."),
+  restarts: required(whole, "How often the job has restarted. Its message is then its state."),
+  open_waits: required(
+    list(record("OpenWait", {
+      name: required(text, "The name of the wait."),
+      kind: required(word("sleep", "signal", "children"), "The kind of the wait."),
+    })),
+    "The waits that have no answer yet. Reach them and all `steps` before you do anything new.",
+  ),
+});
+
 const leasedJob = record("LeasedJob", {
   job,
   address: addressField,
@@ -111,6 +129,7 @@ const leasedJob = record("LeasedJob", {
     "In a workflow, the number of steps and waits that the job had when a run of it last crashed, timed out or was reported without `steps_ended`. It is absent if none was.",
   ),
   parent: optional(parentJob, "The job that has created this one as its child."),
+  versioned: optional(versionedJob, "It is present if the worker has stated a version."),
 });
 
 const pause = {
@@ -151,6 +170,12 @@ const stepsEnded = {
   steps_ended: optional(
     flag,
     "Whether every step of this run has failed or has been stored. See `interrupted_after` of a job.",
+  ),
+};
+const mismatch = {
+  mismatch: optional(
+    flag,
+    "Whether `error` says that the code does not match the job's steps. The job then counts as held after a release, and as stopped after a retry.",
   ),
 };
 const awaitsRepair = {
@@ -219,6 +244,7 @@ export const WORKER_ROUTES = {
         "The name of the worker in stored errors and in the group's list. The default is `http`.",
       ),
       ...identity,
+      version,
       start,
     },
     rules: { needs: { worker: "sequence", sequence: "worker", held: "worker" } },
@@ -284,13 +310,13 @@ export const WORKER_ROUTES = {
     does: "mark a job as done, and store its result",
   },
   "POST /topics/{topic}/groups/{group}/retry": {
-    ...withDetails("FailedJob", { ...pause, ...error, ...abandoned, ...stepsEnded }),
+    ...withDetails("FailedJob", { ...pause, ...error, ...abandoned, ...stepsEnded, ...mismatch }),
     operation: "failJobs",
     effect: fencedBy("the lease"),
     does: "retry a job later; after the last retry it becomes a dead job",
   },
   "POST /topics/{topic}/groups/{group}/release": {
-    ...withDetails("ReleasedJob", { ...pause, ...stepsEnded }),
+    ...withDetails("ReleasedJob", { ...pause, ...stepsEnded, ...error, ...mismatch }),
     operation: "releaseJobs",
     effect: fencedBy("the lease"),
     does: "return a job to its queue without counting the attempt",

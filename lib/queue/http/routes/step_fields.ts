@@ -6,6 +6,7 @@ import {
   type GroupJob,
   type SentMessage,
   type ShownChild,
+  type ShownLifetime,
   stepErrorJson,
   type WireTimeline,
 } from "../../protocol/mod.ts";
@@ -50,7 +51,7 @@ function childFields({ group, topic, partition, offset, isSent, ending, awaitsRe
 }
 
 export function timelineFields(
-  { parent, steps, signals }: Omit<WireTimeline, "next">,
+  { parent, steps, signals, lifetime }: Omit<WireTimeline, "next">,
 ): ValuesOf<typeof timeline> {
   return {
     parent: parent && parentFields(parent),
@@ -72,5 +73,20 @@ export function timelineFields(
       value: embedded(value),
       time: timeOf(atMs),
     })),
+    ...lifetime && { lifetime: lifetimeFields(lifetime) },
+  };
+}
+
+function lifetimeFields(lifetime: ShownLifetime) {
+  const { version, restarts, mismatch, endMessages } = lifetime;
+  return {
+    version,
+    highest_version: lifetime.highestVersion,
+    restarts,
+    state: embedded(lifetime.state),
+    cleaned_up: lifetime.isCleanedUp,
+    cancelling: lifetime.isCancelling,
+    mismatch: mismatch && { reason: mismatch.reason, held: mismatch.isHeld },
+    end_messages: endMessages.map(({ topic, ifDead }) => ({ topic, if_dead: ifDead })),
   };
 }

@@ -8,9 +8,11 @@ import { JobStatusReader } from "../../client/jobs/job_status_reader.ts";
 import {
   bytesOfAllSent,
   clippedStepError,
+  type EndMessage,
   exceededLimitOf,
   exceededSendLimit,
   MAX_RESULT_BYTES,
+  MAX_STEP_VALUE_BYTES,
   stepErrorJson,
   type StepRequest,
   type StepResponse,
@@ -22,43 +24,38 @@ import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
 import { embedded } from "./job_fields.ts";
 import { success } from "../message.ts";
 import { optionalMs } from "../schema/schema.ts";
-import { sentMessageOf, timelineFields } from "./step_fields.ts";
+import { type GivenMessage, sentMessageOf, timelineFields } from "./step_fields.ts";
 import { parseJobName } from "./work_requests.ts";
 import { pinnedTargetOf } from "./pinned_jobs.ts";
+import { NO_FIELDS } from "../../client/steps/step_requests.ts";
 
 interface StepInput {
   readonly group: string;
   readonly job: string;
-  readonly name: string;
+  readonly name?: string;
+  readonly version?: number;
   /** JSON text. */
   readonly value?: string;
 }
 
-const NO_FIELDS = {
-  runMs: 0,
-  sequence: 0,
-  forMs: null,
-  untilMs: null,
-  signals: [],
-  messages: [],
-  sendsWithSave: false,
-  repairable: false,
-  error: null,
-  restartsTimeout: false,
-  reportsPermanent: false,
-};
+type StepHandlers = Handlers<typeof STEP_ROUTES>;
+type WriteRoute = Extract<keyof StepHandlers, `POST /topics/${string}`>;
 
-export function stepHandlers(client: ApiClient): Handlers<typeof STEP_ROUTES> {
+function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
   return {
     async "POST /topics/{topic}/groups/{group}/step"(exchange, input) {
-      const messages = input.messages?.map((one) => sentMessageOf(one, client.clock.wallMs())) ??
-        [];
+      const messages = sentMessagesOf(client, input.messages);
       const runMs = optionalMs(input.run_seconds) ?? 0;
       const { error } = input;
-      const { value, attempt, failure } = await store(client, exchange, input, {
+      const endMessages = [
+        ...endMessagesOf(client, input.at_end, false),
+        ...endMessagesOf(client, input.at_end_or_death, true),
+      ];
+      const { value, attempt, failure, isCancelling } = await store(client, exchange, input, {
         kind: "step",
         runMs,
         messages,
+        endMessages: endMessages.length === 0 ? null : endMessages,
         error: error ? stepErrorOf(error) : null,
         restartsTimeout: input.restart_timeout ?? false,
       });
@@ -66,15 +63,28 @@ export function stepHandlers(client: ApiClient): Handlers<typeof STEP_ROUTES> {
         value: embedded(value),
         attempt,
         ...failure && { error: stepErrorJson(failure) },
+        ...isCancelling && { cancelling: true },
       });
     },
     async "POST /topics/{topic}/groups/{group}/save"(exchange, input) {
-      const messages = input.messages?.map((one) => sentMessageOf(one, client.clock.wallMs())) ??
-        [];
+      const messages = sentMessagesOf(client, input.messages);
       const sent = { messages, sendsWithSave: messages.length > 0 };
       const { sequence = 0, restart_timeout: restartsTimeout = false } = input;
       const fields = { kind: "cursor", sequence, restartsTimeout, ...sent } as const;
-      return success({ attempt: (await store(client, exchange, input, fields)).attempt });
+      const { attempt, isCancelling } = await store(client, exchange, input, fields);
+      return success({ attempt, ...isCancelling && { cancelling: true } });
+    },
+    async "POST /topics/{topic}/groups/{group}/version"(exchange, input) {
+      const { isCancelling } = await store(client, exchange, input, { kind: "version" });
+      return success({ ...isCancelling && { cancelling: true } });
+    },
+    async "POST /topics/{topic}/groups/{group}/restart"(exchange, input) {
+      const messages = sentMessagesOf(client, input.messages);
+      await store(client, exchange, { ...input, value: input.state }, {
+        kind: "restart",
+        messages,
+      });
+      return success({});
     },
     async "POST /topics/{topic}/groups/{group}/wait"(exchange, input) {
       const { children, signals } = input;
@@ -89,8 +99,15 @@ export function stepHandlers(client: ApiClient): Handlers<typeof STEP_ROUTES> {
       });
       return success({ suspended: status === "suspended", value: embedded(value) });
     },
+  };
+}
+
+export function stepHandlers(client: ApiClient): StepHandlers {
+  return {
+    ...writeHandlers(client),
     async "POST /groups/{group}/job/signal"(exchange, input) {
-      const { group, address, id, name, value = null, request_id } = input;
+      const { group, address, id, name, value = null, request_id, signal_id: signalId = null } =
+        input;
       const reason = value && exceededLimitOf(value, MAX_RESULT_BYTES);
       if (reason) throw new TrilogError("value_too_large", `Cannot send the signal: ${reason}`);
       // The coordinator stores only printable ASCII as an id.
@@ -102,7 +119,7 @@ export function stepHandlers(client: ApiClient): Handlers<typeof STEP_ROUTES> {
         pinnedTargetOf(exchange, address, id),
       ];
       return success({
-        stored: await sendSignal(asCaller, group, target, { name, value, requestId }),
+        stored: await sendSignal(asCaller, group, target, { name, value, requestId, signalId }),
       });
     },
     async "GET /groups/{group}/job/timeline"(exchange, { group, address, id }) {
@@ -118,6 +135,18 @@ export function stepHandlers(client: ApiClient): Handlers<typeof STEP_ROUTES> {
   };
 }
 
+function sentMessagesOf({ clock }: ApiClient, given: readonly GivenMessage[] = []) {
+  return given.map((one) => sentMessageOf(one, clock.wallMs()));
+}
+
+function endMessagesOf(
+  client: ApiClient,
+  given: readonly GivenMessage[] | undefined,
+  ifDead: boolean,
+): EndMessage[] {
+  return sentMessagesOf(client, given).map((message) => ({ message, ifDead }));
+}
+
 /** The texts are shortened here too, so that the request fits into a frame. */
 function stepErrorOf(given: ReturnType<typeof stepErrorJson>): StepRequest["error"] {
   const { name, message, may_have_succeeded: mayHaveSucceeded } = given;
@@ -128,10 +157,11 @@ function stepErrorOf(given: ReturnType<typeof stepErrorJson>): StepRequest["erro
 async function store(
   client: ApiClient,
   exchange: Exchange,
-  { group, job, name, value }: StepInput,
+  { group, job, name = "", value, version = 0 }: StepInput,
   fields: Partial<StepRequest> & Pick<StepRequest, "kind">,
 ): Promise<StepResponse> {
-  const { messages = [] } = fields;
+  const atEnd = fields.endMessages?.map(({ message }) => message) ?? [];
+  const messages = [...fields.messages ?? [], ...atEnd];
   const exceeded = exceededSendLimit(messages.length, bytesOfAllSent(messages));
   if (exceeded !== null) {
     throw new TrilogError("message_too_large", `Cannot send the messages of the job: ${exceeded}`);
@@ -141,8 +171,9 @@ async function store(
     ...parseJobName(job).delivery,
     ...fields,
     name,
+    version,
     // A value beyond the limit only has to be recognised as such.
-    value: value?.slice(0, MAX_RESULT_BYTES + 1).toWellFormed() ?? null,
+    value: value?.slice(0, MAX_STEP_VALUE_BYTES + 1).toWellFormed() ?? null,
   };
   const asCaller = callerClient(client, exchange);
   const request = { group, steps: [step] };

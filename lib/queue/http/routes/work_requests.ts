@@ -15,6 +15,7 @@ import {
   identifiedWorkMethod,
   type SettingsUpdate,
   UNCHANGED_SETTINGS,
+  versionedWorkMethod,
   workMethod,
   type WorkRequest,
   type WorkResponse,
@@ -58,6 +59,7 @@ export function sendWorkRequest(
     knowsSteps: true,
     acceptsEarly: false,
     knowsFailures: exchange.headers["trilog-knows-failures"] === "true",
+    version: work.maxJobs ? exchange.parameters.optionalWhole("version") ?? 0 : 0,
     ...work,
     group,
     client: nameOfWorker(work.worker),
@@ -72,7 +74,11 @@ export function sendWorkRequest(
   const access = { ...partitions, managers: client.managers };
   const coordinator = coordinatorPartitionOf(group);
   const needsLevel = isIdentified || request.results.some(({ isAbandoned }) => isAbandoned);
-  const method = needsLevel ? identifiedWorkMethod : workMethod;
+  const method = request.version > 0
+    ? versionedWorkMethod
+    : needsLevel
+    ? identifiedWorkMethod
+    : workMethod;
   return callCoordinatorPartition(access, coordinator, method, request, bounds, topics);
 }
 

@@ -21,6 +21,7 @@ import {
   type Outcome,
   PARENT_HEADER,
   type SentMessage,
+  type VersionedJob,
   type WorkJob,
 } from "../../protocol/mod.ts";
 import { batchResponse, type ItemResult, singleResponse } from "./batches.ts";
@@ -43,6 +44,7 @@ interface OutcomeDetails {
   readonly abandoned?: boolean;
   readonly steps_ended?: boolean;
   readonly awaits_repair?: boolean;
+  readonly mismatch?: boolean;
   readonly error?: string | { readonly message: string; readonly stack?: string | null };
   /** These two are JSON texts. */
   readonly result?: string;
@@ -144,11 +146,12 @@ async function reportOutcomes(
           ...delivery,
           outcome,
           delayMs,
-          error: errorOf(error),
+          error: outcome === "release" && !item.mismatch ? null : errorOf(error),
           isAbandoned: item.abandoned ?? false,
           completion,
           stepsEnded: item.steps_ended ?? false,
           awaitsRepair: item.awaits_repair ?? false,
+          isMismatch: item.mismatch ?? false,
         };
       });
       const response = await sendWorkRequest(client, exchange, { worker, results });
@@ -230,10 +233,10 @@ async function renew(
 
 function itemsOf(input: JobsInput): Item[] {
   const { job, jobs, pause_seconds, run_seconds, abandoned, error, result, progress } = input;
-  const { messages, steps_ended, awaits_repair } = input;
+  const { messages, steps_ended, awaits_repair, mismatch } = input;
   const defaults = {
     ...{ pause_seconds, run_seconds, abandoned, error, result, progress },
-    ...{ messages, steps_ended, awaits_repair },
+    ...{ messages, steps_ended, awaits_repair, mismatch },
   } as OutcomeDetails;
   return (jobs ?? [job!]).map((item) => {
     const fields = typeof item === "string" ? { job: item } : item;
@@ -285,11 +288,16 @@ function fieldsOf(job: WorkJob, worker: string, group: string, retries: number):
     partition: job.partition,
     attempt: job.attempt,
     last_attempt: job.attempt > retries,
-    idempotency_key: idempotencyKeyOf(group, job),
+    idempotency_key: job.versioned?.idempotencyKey ?? idempotencyKeyOf(group, job),
     ...recordFields({ ...job, headers }),
     ...job.steps !== null && { steps: embedded(job.steps) },
     ...job.isInWait && { in_wait: true },
     ...job.interruptedAfter !== null && { interrupted_after: job.interruptedAfter },
     ...child && { parent: parentFields(child.link.parent) },
+    ...job.versioned && { versioned: versionedFields(job.versioned) },
   };
+}
+
+function versionedFields({ version, needsVersion, restarts, openWaits }: VersionedJob): JsonFields {
+  return { version, needs_version: needsVersion, restarts, open_waits: openWaits };
 }

@@ -123,6 +123,7 @@ export async function changeShareGroup(
     progress: null,
     knowsSteps: false,
     knowsFailures: false,
+    version: 0,
     acceptsEarly: false,
   };
   // The settings are sent in the request of a temporary worker. That worker holds no deliveries

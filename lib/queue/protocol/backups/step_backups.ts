@@ -7,11 +7,14 @@ import * as t from "../../../base/encoding/codec.ts";
 import { JOB_STEPS_LEVEL, WORKFLOWS_LEVEL } from "../../../base/levels.ts";
 import { leaseFields } from "./backups.ts";
 import { contentFields } from "../jobs/job_messages.ts";
-import { notice, stepErrorField, stepFields, storedSignal } from "../jobs/job_steps.ts";
+import { notice, recordedSignal, stepErrorField, stepFields } from "../jobs/job_steps.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
 import { childHeader, parentLink } from "../jobs/parent_link.ts";
 import { savedSharePartition, workSettings } from "../jobs/work.ts";
 import { fencedBy, harmlessBecause } from "../../../base/requests/effects.ts";
+import { lifetimeField } from "../jobs/job_versions.ts";
+import { utf8Length } from "../../../base/encoding/bytes.ts";
+import { MAX_RESULT_BYTES } from "../jobs/job_results.ts";
 
 const BACKUP = { since: JOB_STEPS_LEVEL, act: "back up jobs with steps" } as const;
 
@@ -20,14 +23,20 @@ const savedRecord = t.record({
   partition: t.whole,
   offset: t.whole,
   steps: t.list(t.record({ ...stepFields, token: t.nullable(t.token), error: stepErrorField })),
-  signals: t.list(storedSignal),
+  signals: t.list(recordedSignal),
   signalRequests: t.list(t.token),
   link: t.nullable(parentLink),
   cancelledBy: t.nullable(t.token),
   interruptedAfter: t.since(WORKFLOWS_LEVEL, t.nullable(t.whole), null),
   hasReportedDeath: t.since(WORKFLOWS_LEVEL, t.flag, false),
+  lifetime: lifetimeField,
 });
 export type SavedRecord = t.Decoded<typeof savedRecord>;
+
+/** Returns whether a record holds anything that only feature level 8 can restore. */
+export function needsVersionsLevel({ lifetime, steps }: SavedRecord): boolean {
+  return Boolean(lifetime) || steps.some(({ value }) => utf8Length(value ?? "") > MAX_RESULT_BYTES);
+}
 
 const messageFields = { ...contentFields, child: t.nullable(childHeader) } as const;
 

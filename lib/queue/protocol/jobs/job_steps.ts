@@ -10,6 +10,7 @@ import {
   JOB_STEPS_LEVEL,
   REPAIRABLE_CHILDREN_LEVEL,
   SAVE_MESSAGES_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../base/levels.ts";
 import { sentMessage } from "./job_messages.ts";
@@ -23,6 +24,7 @@ import {
   fencedBy,
   harmlessBecause,
 } from "../../../base/requests/effects.ts";
+import { endMessage, shownLifetime } from "./job_versions.ts";
 
 const STEPS = { since: JOB_STEPS_LEVEL, act: "use jobs with steps" } as const;
 
@@ -43,6 +45,13 @@ export const WAKE_SIGNAL = "trilog-wake";
 /** A `signal` step is a wait for one of several signals. The last three kinds are waits. */
 export const STEP_KINDS = ["step", "cursor", "sleep", "signal", "children"] as const;
 export type StepKind = typeof STEP_KINDS[number];
+/** Two more kinds of write add no step and have no name. One only stores the worker's version. */
+export const WRITE_KINDS = [...STEP_KINDS, "version", "restart"] as const;
+export type WriteKind = typeof WRITE_KINDS[number];
+
+export function isWaitKind(kind: WriteKind): kind is "sleep" | "signal" | "children" {
+  return kind === "sleep" || kind === "signal" || kind === "children";
+}
 
 /** Returns why a text cannot name a step or a signal, or null if it can. */
 export function problemOfStepName(name: unknown): string | null {
@@ -85,9 +94,9 @@ const stepRequestFields = t.record({
   sharePartition: t.whole,
   offset: t.whole,
   delivery: t.whole,
-  kind: t.word(...STEP_KINDS),
+  kind: t.word(...WRITE_KINDS),
   name: t.text,
-  /** The JSON text of the value of a step or a cursor, or null if it has none. */
+  /** The JSON text of the value of a step or a cursor, or of the state of a restart. */
   value: t.nullable(t.text),
   /** How long the function of a step ran. */
   runMs: t.whole,
@@ -98,7 +107,7 @@ const stepRequestFields = t.record({
   /** The date at which a wait ends, if it has no `forMs`. */
   untilMs: t.nullable(t.whole),
   signals: t.list(t.text),
-  /** The messages that a step or a save sends, or the children to create. */
+  /** The messages that a step, a save or a restart sends, or the children to create. */
   messages: t.list(sentMessage),
   /** Marks a save that has messages, which an older server would store without them. */
   sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
@@ -110,6 +119,10 @@ const stepRequestFields = t.record({
   restartsTimeout: t.since(WORKFLOWS_LEVEL, t.flag, false),
   /** Like `repairable`, except that a child's permanent failure is its ending. */
   reportsPermanent: t.since(WORKFLOWS_LEVEL, t.flag, false),
+  /** The version of the worker's workflow, or 0. Every write stores it. */
+  version: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
+  /** The messages that a step stores for the end of its job. */
+  endMessages: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(endMessage)), null),
 });
 export type StepRequest = t.Decoded<typeof stepRequestFields>;
 
@@ -134,7 +147,7 @@ const stepRequest: t.Codec<StepRequest> = {
 const stepResponse = t.record({
   /**
    * - `stored` means that the step has a value, or that the wait has its answer.
-   * - `suspended` means that the wait has no answer yet, and has ended the delivery.
+   * - `suspended` means that a restart, or a wait that has no answer yet, has ended the delivery.
    * - `fenced` means that the delivery had ended before, so that nothing was stored.
    * - `refused` means that nothing was stored, and that the job is still running.
    * - `dead` means that the request exceeded a limit, which has made the job dead.
@@ -148,6 +161,8 @@ const stepResponse = t.record({
   error: t.nullable(t.record({ code: t.token, message: t.text })),
   /** With `stored`, the failure that the step has instead of a value. */
   failure: stepErrorField,
+  /** With `stored`, whether the worker must start no further step, and release the job. */
+  isCancelling: t.since(WORKFLOW_VERSIONS_LEVEL, t.flag, false),
 });
 export type StepResponse = t.Decoded<typeof stepResponse>;
 
@@ -177,6 +192,8 @@ export const signalJobMethod = method("groups.signal_job", {
   value: t.nullable(t.text),
   /** A retry with the same id gets the same response, even if a wait has consumed the signal. */
   requestId: t.token,
+  /** With an id, a signal queues behind those of its name, and its repetition has no effect. */
+  signalId: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.text), null),
 }, {
   /** The job, or null if the group has no such job. */
   job: t.nullable(pinnedAddress),
@@ -238,9 +255,15 @@ export const stepFields = {
   children: t.nullable(t.list(childEntry)),
 } as const;
 
+const signalFields = { name: t.text, value: t.nullable(t.text), atMs: t.whole } as const;
+
 /** A signal that no wait has consumed yet. */
-export const storedSignal = t.record({ name: t.text, value: t.nullable(t.text), atMs: t.whole });
+export const storedSignal = t.record(signalFields);
 export type StoredSignal = t.Decoded<typeof storedSignal>;
+
+export const signalDigestField = t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.token), null);
+/** The same in a record, where it also has the digest of its name and its id. */
+export const recordedSignal = t.record({ ...signalFields, digest: signalDigestField });
 
 /** Returns a page of the steps of an unfinished job, with dates in place of log times. */
 export const jobTimelineMethod = readMethod("groups.job_timeline", {
@@ -257,6 +280,8 @@ export const jobTimelineMethod = readMethod("groups.job_timeline", {
   ),
   /** The `from` of the next page, or null on the last page. */
   next: t.nullable(t.whole),
+  /** Only the first page has it. */
+  lifetime: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(shownLifetime), null),
 }, STEPS);
 export type WireTimeline = ResponseOf<typeof jobTimelineMethod>;
 

@@ -15,6 +15,7 @@ import {
   PER_KEY_LEVEL,
   RETIRED_JOBS_LEVEL,
   START_TIMES_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../base/levels.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
@@ -167,6 +168,8 @@ export const changeJobsMethod = method(
     skipsOriginals: t.since(RETIRED_JOBS_LEVEL, t.flag, false),
     /** Whether to skip the dead children whose parents have been told of their deaths. */
     skipsReported: t.since(WORKFLOWS_LEVEL, t.flag, false),
+    /** Whether a running job with a version is cancelled without waiting for its running steps. */
+    force: t.since(WORKFLOW_VERSIONS_LEVEL, t.flag, false),
   },
   {
     changed: t.whole,
@@ -178,6 +181,10 @@ export const changeJobsMethod = method(
     originals: t.since(RETIRED_JOBS_LEVEL, t.whole, 0),
     /** The number of such children among the other jobs of a retry, whether they were skipped or not. */
     reported: t.since(WORKFLOWS_LEVEL, t.whole, 0),
+    /** The number of changed jobs that are cancelled only once their running steps are stored. */
+    cancelling: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
+    /** The number of dead jobs that were not retried, because their deaths have sent messages. */
+    cleanedUp: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
   },
   MANAGE,
 );

@@ -21,6 +21,7 @@ import {
   SUSPECT_JOBS_LEVEL,
   WORKER_IDENTITY_LEVEL,
   WORKER_WARNINGS_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../base/levels.ts";
 import { type SentMessage, sentMessage } from "./job_messages.ts";
@@ -40,6 +41,7 @@ import {
   harmlessBecause,
   unprotected,
 } from "../../../base/requests/effects.ts";
+import { versionedJob } from "./job_versions.ts";
 
 /**
  * The header that holds the time before which a job must not be delivered, in milliseconds since
@@ -233,6 +235,8 @@ export interface WorkResult extends Delivery {
   readonly stepsEnded?: boolean;
   /** Whether a rejection is no permanent failure for the job's parent, which waits for a repair. */
   readonly awaitsRepair?: boolean;
+  /** Whether `error` says that the handler does not match the job's record. A release holds the job. */
+  readonly isMismatch?: boolean;
 }
 
 const workResult = t.record<WorkResult>({
@@ -244,6 +248,7 @@ const workResult = t.record<WorkResult>({
   completion: t.since(JOB_RESULTS_LEVEL, t.nullable(jobCompletion), null),
   stepsEnded: t.since(WORKFLOWS_LEVEL, t.flag, false),
   awaitsRepair: t.since(WORKFLOWS_LEVEL, t.flag, false),
+  isMismatch: t.since(WORKFLOW_VERSIONS_LEVEL, t.flag, false),
 }, {
   toList: (
     result,
@@ -258,6 +263,7 @@ const workResult = t.record<WorkResult>({
     result.completion ?? null,
     result.stepsEnded ?? false,
     result.awaitsRepair,
+    result.isMismatch ?? false,
   ],
   fromList: (values) => ({
     sharePartition: values[0],
@@ -270,6 +276,7 @@ const workResult = t.record<WorkResult>({
     completion: values[7],
     stepsEnded: values[8],
     awaitsRepair: values[9],
+    isMismatch: values[10],
   }),
 });
 
@@ -297,6 +304,7 @@ const job = t.record({
   isInWait: t.since(JOB_HISTORY_LEVEL, t.flag, false),
   /** In a workflow, the number of steps and waits that the job had at its last interruption. */
   interruptedAfter: t.since(WORKFLOWS_LEVEL, t.nullable(t.whole), null),
+  versioned: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(versionedJob), null),
 }, {
   toList: (
     job,
@@ -315,6 +323,7 @@ const job = t.record({
     job.steps,
     job.isInWait,
     job.interruptedAfter,
+    job.versioned,
   ],
   fromList: (values) => ({
     sharePartition: values[0],
@@ -331,6 +340,7 @@ const job = t.record({
     steps: values[11],
     isInWait: values[12],
     interruptedAfter: values[13],
+    versioned: values[14],
   }),
 });
 export type WorkJob = t.Decoded<typeof job>;
@@ -394,6 +404,8 @@ export const workMethod = omittingLaterFields(
       acceptsEarly: t.since(EARLY_DELIVERY_LEVEL, t.flag, false),
       /** Whether the worker may get jobs that have a stored failure among their steps. */
       knowsFailures: t.since(WORKFLOWS_LEVEL, t.flag, false),
+      /** The version of the worker's workflow, or 0 if it has none. */
+      version: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
     },
     {
       jobs: t.list(job),
@@ -467,6 +479,13 @@ export const identifiedWorkMethod: typeof workMethod = {
   later: { since: WORKER_IDENTITY_LEVEL, act: "identify an HTTP worker" },
 };
 
+/** The same request for a worker with a version, which a server of an earlier release would ignore. */
+export const versionedWorkMethod: typeof workMethod = {
+  ...workMethod,
+  name: "groups.versioned_work",
+  later: { since: WORKFLOW_VERSIONS_LEVEL, act: "run a workflow with a version" },
+};
+
 /** A partition in which a group is reset. */
 export const resetPartition = t.record({
   topic: t.name,
@@ -494,6 +513,8 @@ export const deadJobsMethod = method(
     jobs: t.whole,
     /** The number of children among them whose parents had been told of their deaths. */
     reported: t.since(WORKFLOWS_LEVEL, t.whole, 0),
+    /** The number of jobs that were not revived, because their deaths have sent messages. */
+    cleanedUp: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
   },
   WORK,
 );

@@ -278,6 +278,7 @@ const worker = {
     knowsSteps: true,
     acceptsEarly: false,
     knowsFailures: false,
+    version: 0,
   },
 };
 
@@ -287,6 +288,7 @@ const workGroupRows: readonly Row[] = [
     note: "settings of a group without topics",
   }),
   row(CONSUME, protocol.identifiedWorkMethod, { ...worker, group: "mail", topics: [topic] }),
+  row(CONSUME, protocol.versionedWorkMethod, { ...worker, group: "mail", topics: [topic] }),
   row(INSPECT, protocol.describeWorkMethod, workGroup, { note: OWN_TOPICS }),
   row("inspect any", protocol.describeWorkMethod, settingsOnly, { note: "a group without topics" }),
   row(CONSUME, protocol.traceJobMethod, workGroup, { note: OWN_TOPICS }),
@@ -324,6 +326,8 @@ const jobRequest = async (user: UserSession) => ({
     action: "retry" as const,
     skipsOriginals: false,
     skipsReported: false,
+    force: false,
+    signalId: null,
     always: false,
     jobs: [],
     page: { texts: [], records: [], results: [], ids: [], unrecordedUntilMs: null },
@@ -383,6 +387,7 @@ const jobRows: readonly Row[] = [
       from: 0,
     }
   ), { note: OWN_TOPICS }),
+  row(INSPECT, protocol.jobVersionsMethod, jobRequest, { note: OWN_TOPICS }),
   row(INSPECT, protocol.jobStatisticsMethod, jobRequest, { note: OWN_TOPICS }),
   row(INSPECT, protocol.selectJobsMethod, jobRequest, { note: OWN_TOPICS }),
   row(INSPECT, protocol.selectJobsWithoutErrorsMethod, jobRequest, { note: OWN_TOPICS }),

@@ -425,6 +425,7 @@ const dataCases = [
     [`${WORK}/renew`, leased({ progress: 1 })],
     [`${WORK}/step`, leased({ name: "a", value: 1 })],
     [`${WORK}/save`, leased({ name: "b", value: 1 })],
+    [`${WORK}/version`, leased({ version: 1 })],
   ),
 ];
 

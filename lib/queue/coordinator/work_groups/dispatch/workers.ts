@@ -108,6 +108,7 @@ export type AssignedJob = WorkJob & {
   steps: string | null;
   isInWait: boolean;
   interruptedAfter: number | null;
+  versioned: WorkJob["versioned"];
 };
 
 export function jobOf(
@@ -131,6 +132,7 @@ export function jobOf(
     steps: null,
     isInWait: false,
     interruptedAfter: null,
+    versioned: null,
   };
 }
 

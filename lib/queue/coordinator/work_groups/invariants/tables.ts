@@ -9,7 +9,7 @@ import type { GroupMachine, SharePartition, WorkGroup } from "../../machine.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../failures/failure_log.ts";
 import { bytesOfMessage, bytesOfNotice, type CoordinatorOutbox } from "../outbox/outbox.ts";
 import { bytesOfId, bytesOfResult } from "../results/group_results.ts";
-import { isOpen, measured } from "../steps/job_record.ts";
+import { isOpen, lifetimeOf, measured } from "../steps/job_record.ts";
 import { PartitionRecords } from "../steps/record_table.ts";
 import { isUnfinished } from "../steps/step_context.ts";
 import { STATES } from "../table/job_states.ts";
@@ -95,16 +95,23 @@ function checkRecords(machine: GroupMachine, owner: SharePartition): number {
     assert(mayRun(owner, offset), "the record of a job is deleted when the job finishes");
     assert(bytes === measured(record).bytes, "the size of a record equals its content");
     assert(haveDistinctNames(steps), "a job stores each step once");
-    assert(haveDistinctNames(signals), "a job stores one signal of each name");
+    const withoutIds = signals.filter(({ digest }) => !digest);
+    assert(haveDistinctNames(withoutIds), "only signals with ids queue behind their name");
+    const { version, highestVersion, isCleanedUp } = lifetimeOf(record);
+    assert((version ?? 0) <= highestVersion, "the highest version of a job never falls");
+    const state = owner.table.at(offset)?.state;
+    assert(!isCleanedUp || state === "dead" || state === "copied", "a cleaned-up job stays dead");
     const waits = steps.filter((step) => isOpen(step) && step.children === null);
     assert(waits.length <= 1, "a job has one open wait for a time or a signal");
     counted.count(record, 1);
     items += 1 + steps.length;
   }
-  for (const total of ["bytes", "earlyBytes", "begunCount", "failedCount"] as const) {
+  for (
+    const total of ["bytes", "earlyBytes", "begunCount", "failedCount", "endMessageCount"] as const
+  ) {
     assert(stored[total] === counted[total], `${total} of a share partition equals its records`);
   }
-  for (const set of ["parents", "cancelled", "newChildren"] as const) {
+  for (const set of ["parents", "cancelled", "newChildren", "mismatched"] as const) {
     const isEqual = stored[set].symmetricDifference(counted[set]).size === 0;
     assert(isEqual, `${set} of a share partition equals its records`);
   }

@@ -33,13 +33,15 @@ export class JobAssignment {
     }
   }
 
-  /** A worker that knows stored failures comes first, so that the others postpone none that it could run. */
+  /** The newest workers come first, so that the others postpone no job that those could run. */
   private inServingOrder(): readonly PendingRequest[] {
-    const { queues: { waitingRequests }, steps: { failureDeliveries } } = this.options;
-    const comesLast = ({ request }: PendingRequest) =>
-      request.knowsSteps && !request.knowsFailures && failureDeliveries.concerns(request.group);
-    if (!waitingRequests.some(comesLast)) return waitingRequests;
+    const { queues: { waitingRequests }, steps: { postponedJobs } } = this.options;
+    const needsOrder = ({ request }: PendingRequest) =>
+      request.version !== waitingRequests[0].request.version ||
+      (request.knowsSteps && !request.knowsFailures && postponedJobs.hasFailures(request.group));
+    if (!waitingRequests.some(needsOrder)) return waitingRequests;
     return waitingRequests.toSorted((left, right) =>
+      right.request.version - left.request.version ||
       Number(right.request.knowsFailures) - Number(left.request.knowsFailures)
     );
   }
@@ -54,9 +56,9 @@ export class JobAssignment {
     const stepAllowance = this.options.steps.limits.allowance(group, round);
     if (stepAllowance === 0) this.options.marks?.reach("deliveries_held_back");
     const allowed = Math.min(wanted, this.options.limits.allowance(group), stepAllowance);
-    const { failureDeliveries } = this.options.steps;
-    pending.postpones = group.settings.steps && !pending.request.knowsFailures
-      ? failureDeliveries.postpone.bind(failureDeliveries)
+    const { postponedJobs } = this.options.steps;
+    pending.postpones = group.settings.steps
+      ? postponedJobs.postpone.bind(postponedJobs, pending.request)
       : null;
     const isJobWithheld = allowed > 0 &&
       this.options.supply().assign(group, pending, allowed, round);

@@ -1,9 +1,9 @@
 /** This module responds to the requests of workers, and records the leases that they receive. */
 
-import { idempotencyKeyOf } from "../../../client/workers/idempotency_key.ts";
+import { idempotencyKeyOf, restartKeyOf } from "../../../client/workers/idempotency_key.ts";
 import type { Delivery, WorkRequest, WorkResponse } from "../../../protocol/jobs/work.ts";
 import { type GroupLimits, mayPrefetch } from "../limits/group_limits.ts";
-import type { RecentDeliveries, Worker, Workers } from "../dispatch/workers.ts";
+import type { AssignedJob, RecentDeliveries, Worker, Workers } from "../dispatch/workers.ts";
 import { classesOfQueues } from "../table/job_states.ts";
 import { type EarlyDelivery } from "../dispatch/early_delivery.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
@@ -14,6 +14,8 @@ import { asDelivered } from "../steps/sent_origin.ts";
 import { type StepTracker } from "../steps/step_tracker.ts";
 import { DEFAULT_WORK_SETTINGS } from "../work_rules.ts";
 import type { PendingRequest, RequestQueues } from "./request_queues.ts";
+import { lifetimeOf } from "../steps/job_record.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
 
 export interface ResponsesOptions extends CoordinatorLeadership {
   readonly queues: RequestQueues;
@@ -56,17 +58,28 @@ export class Responses {
   /** Gives the jobs the headers that their worker gets, and records their leases. */
   private recordDeliveries({ request, worker, jobs }: PendingRequest, sinceMs: number): void {
     const wallMs = this.options.clock.wallMs();
-    jobs.forEach((job, index) => jobs[index] = asDelivered(request.group, job));
+    jobs.forEach((job, index) =>
+      jobs[index] = this.withState(request.group, asDelivered(request.group, job))
+    );
     for (const job of jobs) this.options.recentDeliveries.record(job, worker, wallMs);
     const leaseMs = this.leaseMsOf(request.group);
     // The messages that a job sends need its key, which would otherwise take a read of its partition.
     const leased = jobs.map((job) => {
       if (job.steps === null) return job;
       const { sharePartition, offset, delivery, timestampMs } = job;
-      const idempotencyKey = idempotencyKeyOf(request.group, job);
+      const idempotencyKey = job.versioned?.idempotencyKey ?? idempotencyKeyOf(request.group, job);
       return { sharePartition, offset, delivery, timestampMs, idempotencyKey };
     });
     this.options.workers.assign(worker, leased, { sinceMs, sequence: request.sequence, leaseMs });
+  }
+
+  /** Gives a restarted job its state as its value, and a key that derives from its original message. */
+  private withState(group: string, job: AssignedJob): AssignedJob {
+    const { sharePartition, offset, versioned } = job;
+    if (!versioned?.restarts) return job;
+    const { state } = lifetimeOf(this.options.machine.records.get(sharePartition, offset));
+    const idempotencyKey = restartKeyOf(idempotencyKeyOf(group, job), versioned.restarts);
+    return { ...job, value: utf8(state!), versioned: { ...versioned, idempotencyKey } };
   }
 
   /**
@@ -84,7 +97,7 @@ export class Responses {
         this.options.queues.waitingRequests.push(pending);
         continue;
       }
-      const { request: { group }, jobs } = pending;
+      const { request, jobs } = pending;
       for (const job of jobs.splice(0)) {
         const owner = this.options.machine.sharePartition(job.sharePartition);
         const existing = owner?.table.at(job.offset);
@@ -92,7 +105,7 @@ export class Responses {
         // An earlier entry that appeared to have failed may already have delivered this job.
         if (existing?.state !== "leased" || existing.deliveryId !== job.delivery) continue;
         job.attempt = existing.attempts;
-        this.options.steps.addRecord(group, job);
+        this.options.steps.addRecord(request, job);
         jobs.push(job);
       }
       this.recordDeliveries(pending, nowMs);
@@ -155,9 +168,9 @@ export class Responses {
     });
   }
 
-  private warningFor({ group, topics, knowsFailures }: WorkRequest, nowMs: number): string | null {
-    return this.deadRecords.warningFor(group, topics, nowMs) ??
-      (knowsFailures ? null : this.options.steps.failureDeliveries.warningFor(group));
+  private warningFor(request: WorkRequest, nowMs: number): string | null {
+    return this.deadRecords.warningFor(request.group, request.topics, nowMs) ??
+      this.options.steps.postponedJobs.warningFor(request);
   }
 
   private logOf(topic: string | null, jobs: readonly Delivery[]): WorkResponse["log"] {

@@ -1,6 +1,10 @@
 /** This module turns what workers report about their jobs into the changes of a round. */
 
-import { SUSPECT_JOBS_LEVEL, WORKFLOWS_LEVEL } from "../../../../base/levels.ts";
+import {
+  SUSPECT_JOBS_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
+  WORKFLOWS_LEVEL,
+} from "../../../../base/levels.ts";
 import { deliveryKeyOf, type Workers } from "../dispatch/workers.ts";
 import { JobChanges } from "../table/changes.ts";
 import { changeForOutcome, resolveAbandoned } from "../failures/retries.ts";
@@ -11,6 +15,8 @@ import type { PendingRequest } from "./request_queues.ts";
 import { recordInterruption } from "../failures/unreported.ts";
 import { reportsPermanent } from "../../../protocol/jobs/parent_link.ts";
 import type { WorkResult, WorkSettings } from "../../../protocol/jobs/work.ts";
+import { lifetimeOf } from "../steps/job_record.ts";
+import { MAX_MISMATCH_LENGTH } from "../../../protocol/jobs/job_versions.ts";
 
 export interface WorkerReportsOptions extends CoordinatorLeadership {
   readonly workers: Workers;
@@ -51,7 +57,8 @@ export class WorkerReports {
       });
       if (change === null) continue;
       changes.add(number, change.kind, offset, offset + 1, change);
-      changes.failures.addResult(result, worker);
+      const isHeldAgain = settings.steps && this.recordMismatch(result, changes);
+      if (!isHeldAgain) changes.failures.addResult(result, worker);
       if (outcome === "done") this.options.results.addCompletion(group, result, changes);
       else if (settings.steps) this.recordRunEnd(result, settings, changes);
       const messages = change.kind === "complete" ? result.completion?.messages : null;
@@ -59,6 +66,22 @@ export class WorkerReports {
         changes.steps.add("sent", { sharePartition: number, offset, delivery, messages });
       }
     }
+  }
+
+  /** Returns whether the job is held for the same reason again, which must not displace its errors. */
+  private recordMismatch(result: WorkResult, changes: JobChanges): boolean {
+    const { sharePartition, offset, delivery, outcome, error, isMismatch } = result;
+    if (outcome === "done" || this.options.level() < WORKFLOW_VERSIONS_LEVEL) return false;
+    const isHeld = outcome === "release";
+    // Any other release may be that of a job whose handler has not run.
+    if (isHeld && !isMismatch) return false;
+    const stored = lifetimeOf(this.options.machine.records.get(sharePartition, offset)).mismatch;
+    const mismatch = isMismatch && error !== null
+      ? { reason: error.message.slice(0, MAX_MISMATCH_LENGTH).toWellFormed(), isHeld }
+      : null;
+    if (stored?.reason === mismatch?.reason && stored?.isHeld === mismatch?.isHeld) return isHeld;
+    changes.steps.add("mismatches", { sharePartition, offset, delivery, mismatch });
+    return false;
   }
 
   private recordRunEnd(result: WorkResult, settings: WorkSettings, changes: JobChanges): void {

@@ -63,24 +63,30 @@ export function withoutReported(
   if (machine.records.isEmpty) return { kept: ranges, reported: 0 };
   const { kept, removed } = without(ranges, ({ sharePartition, state, stamp }, offset) => {
     const owner = machine.sharePartition(sharePartition);
-    return state === "dead" && owner?.group === group &&
-      isReportedChild(machine.records.get(sharePartition, offset), level) &&
+    const record = machine.records.get(sharePartition, offset);
+    return state === "dead" && owner?.group === group && !record?.lifetime?.isCleanedUp &&
+      isReportedChild(record, level) &&
       owner.table.at(offset)?.diedAtMs === stamp;
   });
   return { kept, reported: removed };
 }
 
-/** Counts such children among the dead jobs of a group that have no dead letter. */
-export function countReported(machine: GroupMachine, group: string, level: number): number {
-  let count = 0;
+/** Counts such children, and the jobs that refuse retries, among the dead jobs without a dead letter. */
+export function countDead(
+  machine: GroupMachine,
+  group: string,
+  level: number,
+): { readonly reported: number; readonly cleanedUp: number } {
+  const counts = { reported: 0, cleanedUp: 0 };
   for (const { number, table } of machine.sharePartitionsOf(group)) {
     for (const { from, to } of table.listIn(["dead"])) {
       for (const record of machine.records.within(number, from, to)) {
-        if (isReportedChild(record, level)) count += 1;
+        if (record.lifetime?.isCleanedUp) counts.cleanedUp += 1;
+        else if (isReportedChild(record, level)) counts.reported += 1;
       }
     }
   }
-  return count;
+  return counts;
 }
 
 function without(

@@ -30,6 +30,7 @@ import {
   MAX_CHANGED_JOBS,
   pauseWorkMethod,
   type RequestOf,
+  type ResponseOf,
   restoreFailuresMethod,
   restoreResultsMethod,
   saveFailuresMethod,
@@ -289,7 +290,9 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
     throw refusal("unavailable", "the group is being upgraded");
   }
   const stored = machine.group(name);
-  const addsOutcomes = request.action === "cancel" && count > 1 && stored?.settings.outcomes;
+  const cancelsMany = request.action === "cancel" && count > 1;
+  if (cancelsMany) coordinator.steps.requireRoomForEndMessages(name);
+  const addsOutcomes = cancelsMany && stored?.settings.outcomes;
   if (addsOutcomes && coordinator.steps.limits.pressureOn(stored) === "outbox_full") {
     const reason = `the outbox has no room for their outcomes until it has sent earlier ones to ` +
       `topic ${stored.settings.outcomes}. See trilog explain`;
@@ -297,7 +300,7 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   }
   const hold = coordinator.early.briefEndOfHold(name, `${request.action} jobs`);
   if (hold !== null) await hold;
-  let counts = { changed: 0, refused: 0, mayBeStale: false, originals: 0, reported: 0 };
+  let counts!: ResponseOf<typeof changeJobsMethod>;
   await coordinator.changeInRound((changes) => {
     const { jobs: others, originals } = request.skipsOriginals
       ? withoutOriginals(group.context(), request.jobs)
@@ -307,7 +310,13 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
       : { kept: others, reported: 0 };
     const jobs = request.skipsReported ? kept : others;
     const nowMs = replica.logTimeMs();
-    const applied = applyAction(machine.group(name)!, { ...request, jobs }, nowMs, changes);
+    const applied = applyAction(
+      machine.group(name)!,
+      machine.records,
+      { ...request, jobs },
+      nowMs,
+      changes,
+    );
     counts = { ...applied, originals, reported };
   }, group.checkOf(() => group.requireToConsume()));
   return counts;

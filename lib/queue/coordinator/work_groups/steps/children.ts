@@ -15,7 +15,6 @@ import {
   isRepairable,
   type ParentLink,
 } from "../../../protocol/jobs/parent_link.ts";
-import type { SharePartition } from "../table/work_group.ts";
 import type { OutboxMessage } from "../outbox/outbox.ts";
 import {
   bytesOfEnding,
@@ -144,28 +143,6 @@ function applyCancellation({ state }: StepContext, { token }: ParentLink, child:
     withFields(record ?? emptyRecord(owner.number, offset), { cancelledBy: token }),
   );
   owner.table.touch(offset);
-}
-
-/**
- * Cancels the children whose parents have asked for that, once they are scanned. In an ordered
- * group, a running child keeps its key until its attempt ends.
- */
-export function settleCancellations(context: StepContext, owner: SharePartition): void {
-  const { records, outbox } = context.state;
-  const pending = records.of(owner.number)?.cancelled;
-  // The records of a job's own children may not have been restored yet.
-  if (!pending?.size || outbox.withheld.topics.has(owner.topic)) return;
-  const isOrdered = context.state.group(owner.group)!.settings.ordered;
-  for (const offset of Float64Array.from(pending).sort()) {
-    const record = records.get(owner.number, offset)!;
-    const job = owner.table.at(offset);
-    if (job === null) continue;
-    // The cancellation was meant for a job of a deleted topic with the same name.
-    if (record.link === null) records.delete(owner.number, offset);
-    else if (record.link.token !== record.cancelledBy) {
-      records.set(withFields(record, { cancelledBy: null }));
-    } else if (job.state !== "leased" || !isOrdered) context.change(owner, "cancel", offset);
-  }
 }
 
 /** Returns whether a child reports its death only when it leaves the list of dead jobs. */

@@ -12,7 +12,7 @@ import type { Change } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";
 import { type ChangeContext, changedJob } from "../table/transitions.ts";
 import { defersDeath, LOST, noticesForChildren } from "./children.ts";
-import { type JobRecord, openChildSteps } from "./job_record.ts";
+import { type JobRecord, lifetimeOf, openChildSteps, withLifetime } from "./job_record.ts";
 import { groupJobOf, type StepContext, type StepState } from "./step_context.ts";
 import { sendAll } from "./step_writes.ts";
 
@@ -65,15 +65,35 @@ export function recordEndings(
     if (changedJob(jobs, change, entry) === null) continue;
     // A dead job has sent its outcome, and removing it from the list adds no further one.
     const wasDead = jobs.state === "dead" || jobs.state === "copied";
+    if (isDeath) cleanUpDead(context, owner, jobs);
     if (!wasDead) reportAll(context, entry, owner, jobs, state, change.successor);
     else reportRemovals(context, owner, jobs, state === "done" ? "dead" : state);
-    if (!isDeath) deleteRecords(context.state, owner, jobs.from, jobs.to, cancelsDead);
+    if (isDeath) continue;
+    for (
+      const { lifetime } of deleteRecords(context.state, owner, jobs.from, jobs.to, cancelsDead)
+    ) {
+      if (lifetime) sendAll(context, owner.group, lifetime.endMessages.map((one) => one.message));
+    }
   }
   if ((kind !== "lose" && kind !== "pass") || from > table.next || to <= table.next) return;
   const unscanned = { state, offset: table.next, count: to - table.next, attempts: 0, value: null };
   if (kind === "lose") sendOutcome(context, owner, unscanned, null);
   for (const { offset } of context.state.records.within(number, table.next, to)) {
     context.state.records.delete(number, offset);
+  }
+}
+
+/** Sends the messages that are due at a death. Their job cannot be retried, so its parent is told. */
+function cleanUpDead(context: StepContext, owner: SharePartition, { from, to }: JobRange): void {
+  const { records } = context.state;
+  for (const record of records.within(owner.number, from, to)) {
+    const all = lifetimeOf(record).endMessages;
+    const due = all.filter(({ ifDead }) => ifDead);
+    if (due.length === 0) continue;
+    sendAll(context, owner.group, due.map(({ message }) => message));
+    const endMessages = all.filter(({ ifDead }) => !ifDead);
+    const reported = { ...record, hasReportedDeath: record.link !== null };
+    records.set(withLifetime(reported, { endMessages, isCleanedUp: true }));
   }
 }
 

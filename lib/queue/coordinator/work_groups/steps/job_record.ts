@@ -8,13 +8,19 @@ import * as t from "../../../../base/encoding/codec.ts";
 import {
   type ChildEnding,
   type ChildEntry,
+  recordedSignal,
   stepErrorField,
   stepFields,
   type StoredSignal,
-  storedSignal,
 } from "../../../protocol/jobs/job_steps.ts";
 import { type ParentLink, parentLink } from "../../../protocol/jobs/parent_link.ts";
 import { WORKFLOWS_LEVEL } from "../../../../base/levels.ts";
+import {
+  type EndMessage,
+  type Lifetime,
+  lifetimeField,
+} from "../../../protocol/jobs/job_versions.ts";
+import { bytesOfSent } from "../../../protocol/jobs/job_messages.ts";
 
 /** All times of a stored step are log times. */
 export const storedStep = t.record({
@@ -36,7 +42,7 @@ export const jobRecord = t.record({
   sharePartition: t.whole,
   offset: t.whole,
   steps: t.list(storedStep),
-  signals: t.list(storedSignal),
+  signals: t.list(recordedSignal),
   /** The ids of the latest requests that have stored signals, oldest first. */
   signalRequests: t.list(t.token),
   link: t.nullable(parentLink),
@@ -48,6 +54,7 @@ export const jobRecord = t.record({
   interruptedAfter: t.since(WORKFLOWS_LEVEL, t.nullable(t.whole), null),
   /** Whether a repairable child has reported a permanent failure to its parent. */
   hasReportedDeath: t.since(WORKFLOWS_LEVEL, t.flag, false),
+  lifetime: lifetimeField,
 });
 export type JobRecord = t.Decoded<typeof jobRecord>;
 
@@ -56,6 +63,21 @@ const RECORD_BYTES = 200;
 const STEP_BYTES = 150;
 const CHILD_BYTES = 100;
 const NAME_BYTES = 24;
+const LIFETIME_BYTES = 100;
+export const SIGNAL_ID_BYTES = 40;
+
+const NEW_LIFETIME: Lifetime = {
+  version: null,
+  highestVersion: 0,
+  restarts: 0,
+  state: null,
+  isCleanedUp: false,
+  isCancelling: false,
+  mismatch: null,
+  endMessages: [],
+  signalIds: [],
+  restartedDelivery: 0,
+};
 
 export function emptyRecord(sharePartition: number, offset: number): JobRecord {
   return {
@@ -69,6 +91,7 @@ export function emptyRecord(sharePartition: number, offset: number): JobRecord {
     bytes: RECORD_BYTES,
     interruptedAfter: null,
     hasReportedDeath: false,
+    lifetime: null,
   };
 }
 
@@ -91,7 +114,9 @@ export function bytesOfChild({ group, topic }: Pick<ChildEntry, "group" | "topic
 }
 
 export function bytesOfStep(
-  step: Pick<StoredStep, "name" | "value" | "signals"> & Partial<StoredStep>,
+  step:
+    & Pick<StoredStep, "name" | "value" | "signals">
+    & Partial<Pick<StoredStep, "error" | "children">>,
 ): number {
   let bytes = STEP_BYTES + utf8Length(step.name) + textBytes(step.value) +
     bytesOfNames(step.signals);
@@ -110,7 +135,43 @@ export function bytesOfLink({ parent, token }: ParentLink): number {
   return STEP_BYTES + parent.group.length + parent.topic.length + token.length;
 }
 
-/** Returns the size of everything in a record but its steps. */
+export function bytesOfEndMessages(messages: readonly EndMessage[] | null): number {
+  return messages?.reduce((sum, { message }) => sum + bytesOfSent(message), 0) ?? 0;
+}
+
+function bytesOfLifetime(lifetime: Lifetime | null): number {
+  if (!lifetime) return 0;
+  const { state, mismatch, endMessages, signalIds } = lifetime;
+  return LIFETIME_BYTES + textBytes(state) + textBytes(mismatch?.reason ?? null) +
+    bytesOfEndMessages(endMessages) + signalIds.length * SIGNAL_ID_BYTES;
+}
+
+export function lifetimeOf(record: JobRecord | undefined): Lifetime {
+  return record?.lifetime ?? NEW_LIFETIME;
+}
+
+export function withLifetime(record: JobRecord, fields: Partial<Lifetime>): JobRecord {
+  const lifetime = { ...lifetimeOf(record), ...fields };
+  const addedBytes = bytesOfLifetime(lifetime) - bytesOfLifetime(record.lifetime);
+  return { ...record, lifetime, bytes: record.bytes + addedBytes };
+}
+
+/** Returns null for a job that has not begun, which takes the version of its next worker. */
+export function startingVersionOf(record: JobRecord | undefined): number | null {
+  return lifetimeOf(record).version ?? (record?.steps.length ? 0 : null);
+}
+
+/** Returns whether a worker with a version has run the job. */
+export function isVersioned(record: JobRecord | undefined): boolean {
+  return lifetimeOf(record).highestVersion > 0;
+}
+
+/** Returns whether an operator or the job's parent has asked for a cancellation that is pending. */
+export function awaitsCancellation(record: JobRecord): boolean {
+  return record.cancelledBy !== null || lifetimeOf(record).isCancelling;
+}
+
+/** Returns the size of everything in a record but its steps and its lifetime. */
 function bytesWithoutSteps({ signals, signalRequests, link }: JobRecord): number {
   return signals.reduce((sum, signal) => sum + bytesOfSignal(signal), RECORD_BYTES) +
     bytesOfNames(signalRequests) + (link === null ? 0 : bytesOfLink(link));
@@ -119,7 +180,8 @@ function bytesWithoutSteps({ signals, signalRequests, link }: JobRecord): number
 /** Returns a record with its size computed afresh, for one that comes from outside the log. */
 export function measured(record: JobRecord): JobRecord {
   const stepBytes = record.steps.reduce((sum, step) => sum + bytesOfStep(step), 0);
-  return { ...record, bytes: stepBytes + bytesWithoutSteps(record) };
+  const bytes = stepBytes + bytesWithoutSteps(record) + bytesOfLifetime(record.lifetime);
+  return { ...record, bytes };
 }
 
 export function withFields(

@@ -5,12 +5,23 @@ import * as t from "../../../../base/encoding/codec.ts";
 import { mixOf } from "../../../../base/encoding/mix.ts";
 import type { Packable } from "../../../../base/encoding/msgpack.ts";
 import type { StateReader } from "../../../../consensus/multiraft/snapshots/state_stream.ts";
-import { hasStoredFailure, isOpen, type JobRecord, jobRecord } from "./job_record.ts";
+import {
+  awaitsCancellation,
+  hasStoredFailure,
+  isOpen,
+  isVersioned,
+  type JobRecord,
+  jobRecord,
+  lifetimeOf,
+  startingVersionOf,
+} from "./job_record.ts";
 import { assert } from "../../../../base/assert.ts";
 
 const FRAME_BYTES = 64 * 1024;
 /** The table remembers this many of the requests that have stored signals for finished jobs. */
 export const MAX_FINISHED_SIGNALS = 10_000;
+/** One job adds this many of its signal ids to them. */
+const FINISHED_SIGNAL_IDS = 32;
 const storedRecords = t.list(jobRecord);
 const storedRequests = t.list(t.text);
 
@@ -19,35 +30,57 @@ export class PartitionRecords {
   readonly records = new Map<number, JobRecord>();
   /** The offsets of the jobs that have children without an ending. */
   readonly parents = new Set<number>();
-  /** The offsets of the children whose cancellation is pending. */
+  /** The offsets of the jobs whose cancellation is pending. */
   readonly cancelled = new Set<number>();
   /** The offsets of the children that have neither stored a step nor begun a wait. */
   readonly newChildren = new Set<number>();
+  /** The offsets of the jobs that their last handlers did not match. */
+  readonly mismatched = new Set<number>();
+  /** The number of begun jobs by their starting version. */
+  readonly versions = new Map<number, number>();
   bytes = 0;
   /** The size of the records that hold only signals, which have arrived before the first step. */
   earlyBytes = 0;
-  /** The number of jobs that have steps, waits or signals. */
+  /** The number of jobs that have steps, waits, signals or a version. */
   begunCount = 0;
   /** The number of jobs that have a stored failure. */
   failedCount = 0;
+  /** The number of messages that the ends of the jobs will send. */
+  endMessageCount = 0;
   /** The sum of a checksum of the fields that do not count towards `bytes`. */
   flagSum = 0;
 
   /** Adds a record to the derived values if `sign` is 1, and takes it out of them if it is -1. */
   count(record: JobRecord, sign: 1 | -1): void {
-    const { offset, bytes, steps, signals, link, cancelledBy, interruptedAfter } = record;
+    const { offset, bytes, steps, signals, link, interruptedAfter } = record;
+    const hasRun = steps.length > 0 || isVersioned(record);
     this.bytes += sign * bytes;
-    if (steps.length + signals.length > 0) this.begunCount += sign;
+    if (hasRun || signals.length > 0) this.begunCount += sign;
     if (hasStoredFailure(record)) this.failedCount += sign;
     this.flagSum += sign * (2 * ((interruptedAfter ?? -1) + 1) + Number(record.hasReportedDeath));
-    const isEarly = steps.length === 0 && link === null && interruptedAfter === null;
+    const isEarly = !hasRun && link === null && interruptedAfter === null;
     if (isEarly) this.earlyBytes += sign * bytes;
     const operation = sign === 1 ? "add" : "delete";
-    if (steps.length === 0 && link !== null) this.newChildren[operation](offset);
-    if (cancelledBy !== null) this.cancelled[operation](offset);
+    if (!hasRun && link !== null) this.newChildren[operation](offset);
+    if (awaitsCancellation(record)) this.cancelled[operation](offset);
     if (steps.some((step) => step.children !== null && isOpen(step))) {
       this.parents[operation](offset);
     }
+    const version = startingVersionOf(record);
+    if (version !== null) this.countVersion(version, sign);
+    if (!record.lifetime) return;
+    const { highestVersion, restarts, isCleanedUp, isCancelling, mismatch, endMessages } =
+      record.lifetime;
+    const flags = 4 * restarts + 2 * Number(isCleanedUp) + Number(isCancelling);
+    this.flagSum += sign * mixOf(version ?? 0, highestVersion, flags);
+    this.endMessageCount += sign * endMessages.length;
+    if (mismatch !== null) this.mismatched[operation](offset);
+  }
+
+  private countVersion(version: number, sign: 1 | -1): void {
+    const count = (this.versions.get(version) ?? 0) + sign;
+    if (count === 0) this.versions.delete(version);
+    else this.versions.set(version, count);
   }
 }
 
@@ -105,19 +138,27 @@ export class RecordTable {
   }
 
   /** Deletes the record of a finished job. The senders of its signals may still repeat them. */
-  finish({ sharePartition, offset, signalRequests }: JobRecord): void {
+  finish({ sharePartition, offset, signalRequests, lifetime }: JobRecord): void {
     const { finishedSignals } = this;
     this.delete(sharePartition, offset);
-    for (const id of signalRequests) finishedSignals.add(requestKey(sharePartition, offset, id));
+    const ids = lifetime?.signalIds.slice(-FINISHED_SIGNAL_IDS).concat(signalRequests);
+    for (const id of ids ?? signalRequests) {
+      finishedSignals.add(requestKey(sharePartition, offset, id));
+    }
     while (finishedSignals.size > MAX_FINISHED_SIGNALS) {
       finishedSignals.delete(finishedSignals.values().next().value!);
     }
   }
 
-  /** Returns whether a request has stored a signal for a job, as far as that is remembered. */
+  /**
+   * Returns whether a request has stored a signal for a job, as far as that is remembered. The
+   * digest of a signal with an id is also the id of its request.
+   */
   hasSignalRequest(sharePartition: number, offset: number, requestId: string): boolean {
-    return this.get(sharePartition, offset)?.signalRequests.includes(requestId) ??
-      this.finishedSignals.has(requestKey(sharePartition, offset, requestId));
+    const record = this.get(sharePartition, offset);
+    if (!record) return this.finishedSignals.has(requestKey(sharePartition, offset, requestId));
+    return record.signalRequests.includes(requestId) ||
+      lifetimeOf(record).signalIds.includes(requestId);
   }
 
   deleteAll(sharePartition: number): void {

@@ -25,6 +25,7 @@ export function recordFrom(sharePartition: number, saved: SavedRecord): JobRecor
     ...fields,
     interruptedAfter,
     hasReportedDeath,
+    lifetime: saved.lifetime ? { ...saved.lifetime, restartedDelivery: 0 } : null,
   });
 }
 

@@ -1,6 +1,10 @@
 /** PURE. This module converts, divides and validates the records and messages in a backup. */
 
-import { bytesOfSent, MAX_SENT_BYTES } from "../../../protocol/jobs/job_messages.ts";
+import {
+  bytesOfSent,
+  MAX_SENT_BYTES,
+  type SentMessage,
+} from "../../../protocol/jobs/job_messages.ts";
 import { MAX_RESULT_BYTES } from "../../../protocol/jobs/job_results.ts";
 import {
   type ChildEnding,
@@ -17,11 +21,20 @@ import { PARENT_HEADER } from "../../../protocol/jobs/parent_link.ts";
 import type { SavedRecord, StepsPage } from "../../../protocol/backups/step_backups.ts";
 import { problemOfJson } from "../results/result_batch.ts";
 import { recordFrom } from "./restored_steps.ts";
+import {
+  type Lifetime,
+  MAX_SIGNAL_IDS,
+  MAX_STEP_VALUE_BYTES,
+} from "../../../protocol/jobs/job_versions.ts";
+import { SIGNAL_ID_BYTES } from "./job_record.ts";
 
 /** A page of this size fits into a frame and into a log entry, and so does one larger item. */
 const PAGE_BYTES = 256 * 1024;
 /** Signals can arrive, and can become the values of waits, after a record has reached its limit. */
-const MAX_SAVED_RECORD_BYTES = MAX_RECORD_BYTES + 2 * MAX_SIGNALS_BYTES;
+const MAX_SAVED_RECORD_BYTES = MAX_RECORD_BYTES + 2 * MAX_SIGNALS_BYTES +
+  MAX_SIGNAL_IDS * SIGNAL_ID_BYTES;
+/** A signal that ends a wait is accepted beyond the limit. */
+const MAX_SAVED_SIGNALS = 2 * MAX_SIGNALS + 1;
 
 /** Divides items into pages. An item that exceeds the size of a page gets a page of its own. */
 export function* pagesOfItems<Item>(
@@ -64,10 +77,9 @@ export function problemOfPage(page: StepsPage): string | null {
   if (invalid) {
     return `the record of job ${topic}/${invalid.partition}/${invalid.offset} is invalid`;
   }
-  const isValidMessage = (message: StepsPage["messages"][number]) =>
-    bytesOfSent({ ...message, topic }) <= MAX_SENT_BYTES &&
-    message.headers.every(({ key }) => key !== PARENT_HEADER);
-  if (!messages.every(isValidMessage)) return `a message for topic ${topic} is invalid`;
+  if (!messages.every((message) => isValidMessage({ ...message, topic }))) {
+    return `a message for topic ${topic} is invalid`;
+  }
   if ([...messages, ...children].some(({ child }) => child && child.link.parent.group !== group)) {
     return "a child belongs to another group's job";
   }
@@ -82,15 +94,26 @@ function isValidRecord(record: SavedRecord): boolean {
       { signals, signal },
     ) => [...signals ?? [], ...signal === null ? [] : [signal]]),
   ];
-  return steps.length <= MAX_STEPS && signals.length <= MAX_SIGNALS &&
+  return steps.length <= MAX_STEPS && signals.length <= MAX_SAVED_SIGNALS &&
     bytesOfSavedRecord(record) <= MAX_SAVED_RECORD_BYTES &&
     new Set(steps.map(({ name }) => name)).size === steps.length &&
     names.every((name) => problemOfStepName(name) === null) &&
-    [...steps, ...signals].every(({ value }) => isValidValue(value)) &&
+    signals.every(({ value }) => isValidValue(value)) &&
+    steps.every(({ value }) => isValidValue(value, MAX_STEP_VALUE_BYTES)) &&
     steps.every(({ kind, value, error }) =>
       error === null || (kind === "step" && value === null)
     ) &&
-    steps.every(hasValidChildren);
+    steps.every(hasValidChildren) && (!record.lifetime || isValidLifetime(record.lifetime));
+}
+
+function isValidLifetime({ restarts, state, endMessages }: Lifetime): boolean {
+  return (restarts > 0) === (state !== null) && isValidValue(state, MAX_STEP_VALUE_BYTES) &&
+    endMessages.every(({ message }) => isValidMessage(message));
+}
+
+function isValidMessage(message: Omit<SentMessage, "childGroup">): boolean {
+  return bytesOfSent(message) <= MAX_SENT_BYTES &&
+    message.headers.every(({ key }) => key !== PARENT_HEADER);
 }
 
 function hasValidChildren({ kind, children, token, endedAtMs }: SavedRecord["steps"][number]) {
@@ -114,6 +137,6 @@ function isValidEnding({ value, error }: ChildEnding): boolean {
 }
 
 /** Workers receive values inside a larger JSON text, which an invalid one would corrupt. */
-function isValidValue(value: string | null): boolean {
-  return value === null || problemOfJson(value, MAX_RESULT_BYTES) === null;
+function isValidValue(value: string | null, maxBytes = MAX_RESULT_BYTES): boolean {
+  return value === null || problemOfJson(value, maxBytes) === null;
 }

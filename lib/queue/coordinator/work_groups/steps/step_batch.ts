@@ -7,13 +7,20 @@ import * as t from "../../../../base/encoding/codec.ts";
 import {
   BACKDATED_STATE_LEVEL,
   SAVE_MESSAGES_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../../base/levels.ts";
 import { storedLogTime } from "../../../../base/time/time_kinds.ts";
 import { sentMessage } from "../../../protocol/jobs/job_messages.ts";
-import { notice, STEP_KINDS, stepErrorField } from "../../../protocol/jobs/job_steps.ts";
+import {
+  notice,
+  signalDigestField,
+  stepErrorField,
+  WRITE_KINDS,
+} from "../../../protocol/jobs/job_steps.ts";
 import { type ParentLink, parentLink } from "../../../protocol/jobs/parent_link.ts";
 import { bytesOfLink } from "./job_record.ts";
+import { endMessage, mismatch } from "../../../protocol/jobs/job_versions.ts";
 
 const jobFields = { sharePartition: t.whole, offset: t.whole } as const;
 
@@ -30,7 +37,7 @@ export type ChildOrigin = t.Decoded<typeof childOrigin>;
 const stepWrite = t.record({
   ...jobFields,
   delivery: t.whole,
-  kind: t.word(...STEP_KINDS),
+  kind: t.word(...WRITE_KINDS),
   name: t.text,
   value: t.nullable(t.text),
   runMs: t.whole,
@@ -47,6 +54,8 @@ const stepWrite = t.record({
   endsAtDate: t.since(BACKDATED_STATE_LEVEL, t.flag, false),
   sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
   error: stepErrorField,
+  version: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
+  endMessages: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(endMessage)), null),
 }, {
   toList: (
     write,
@@ -66,6 +75,8 @@ const stepWrite = t.record({
     write.endsAtDate,
     write.sendsWithSave,
     write.error,
+    write.version,
+    write.endMessages,
   ],
   fromList: (values) => ({
     sharePartition: values[0],
@@ -83,6 +94,8 @@ const stepWrite = t.record({
     endsAtDate: values[12],
     sendsWithSave: values[13],
     error: values[14],
+    version: values[15],
+    endMessages: values[16],
   }),
 });
 export type StepWrite = t.Decoded<typeof stepWrite>;
@@ -92,6 +105,7 @@ const signalWrite = t.record({
   name: t.text,
   value: t.nullable(t.text),
   requestId: t.token,
+  digest: signalDigestField,
 });
 export type SignalWrite = t.Decoded<typeof signalWrite>;
 
@@ -102,6 +116,10 @@ const runEnd = t.record({
   cause: t.word("interrupted", "permanent"),
 });
 export type RunEnd = t.Decoded<typeof runEnd>;
+
+/** Says why the handler of a delivery did not match its job's record, or with null that it did. */
+const mismatchWrite = t.record({ ...jobFields, delivery: t.whole, mismatch: t.nullable(mismatch) });
+export type MismatchWrite = t.Decoded<typeof mismatchWrite>;
 
 /** A dead job whose unconsumed signals go to its rerun. */
 const signalTransfer = t.record({ from: t.record(jobFields), to: t.record(jobFields) });
@@ -130,9 +148,12 @@ export const entrySteps = t.record({
   routes: t.list(
     t.record({ topic: t.name, raftGroupIds: t.list(t.token), keylessPartition: t.whole }),
   ),
-  /** These two follow the signals, and are null instead of empty. */
+  /** The remaining parts follow the signals, and are null instead of empty. */
   runEnds: t.since(WORKFLOWS_LEVEL, t.nullable(t.list(runEnd)), null),
   transfers: t.since(WORKFLOWS_LEVEL, t.nullable(t.list(signalTransfer)), null),
+  mismatches: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(mismatchWrite)), null),
+  /** The running jobs that are cancelled when their deliveries end. */
+  cancellations: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(t.record(jobFields))), null),
 });
 export type EntrySteps = t.Decoded<typeof entrySteps>;
 type Part = keyof EntrySteps;
@@ -169,6 +190,8 @@ export class StepBatch {
       routes: [],
       runEnds: null,
       transfers: null,
+      mismatches: null,
+      cancellations: null,
     };
     const parts = this.parts as Record<Name, ItemOf<Name>[] | null>;
     (parts[part] ??= []).push(item);

@@ -24,6 +24,7 @@ export interface StepState {
 /** The application of one log entry. */
 export interface StepContext {
   readonly state: StepState;
+  readonly index: number;
   readonly timeMs: LogMs;
   readonly level: number;
   /** Changes the state of one job as a consequence of the entry. */

@@ -8,13 +8,13 @@ import { MAX_QUEUES } from "../job_metrics.ts";
 import type { OutboxFailure } from "../outbox/outbox_sender.ts";
 import { type DeadRecords, deadRecordsOf } from "./dead_records.ts";
 import type { StepLimits } from "./step_limits.ts";
-import type { FailureDeliveries } from "./failure_deliveries.ts";
+import type { PostponedJobs } from "./postponed_jobs.ts";
 
 /** A coordinator partition that this broker leads. */
 export interface LedPartition {
   readonly machine: GroupMachine;
   readonly limits: StepLimits;
-  readonly failureDeliveries: FailureDeliveries;
+  readonly postponedJobs: PostponedJobs;
   /** The oldest failure to send the messages or notices of each group. */
   readonly failures: ReadonlyMap<string, OutboxFailure>;
   readonly logTimeMs: number;
@@ -36,7 +36,7 @@ export function stepFamilies(partitions: readonly LedPartition[], nowMs: number)
     return [...names].map((name) => {
       const group = machine.group(name);
       const hasProblem = failures.has(name) || dropped.has(name) ||
-        partition.failureDeliveries.countOf(name) > 0 ||
+        partition.postponedJobs.countOf(name) > 0 ||
         (dead.get(name)?.ratio ?? 0) >= DEAD_RECORDS_WARNING_RATIO ||
         (group !== undefined && partition.limits.pressureOn(group) !== null);
       return { partition, name, group, dead: dead.get(name), hasProblem };
@@ -55,7 +55,7 @@ export function stepFamilies(partitions: readonly LedPartition[], nowMs: number)
 
 function addRecords(
   collector: MetricCollector,
-  { machine, limits, failureDeliveries }: LedPartition,
+  { machine, limits, postponedJobs }: LedPartition,
   group: WorkGroup,
   dead: DeadRecords | undefined,
 ): void {
@@ -66,7 +66,7 @@ function addRecords(
   if (dead?.ratio) collector.add("trilog_jobs_dead_records_ratio", labels, dead.ratio);
   collector.add("trilog_jobs_records_limit_bytes", labels, maxRecordsBytes);
   collector.add("trilog_jobs_records_used_ratio", labels, machine.records.bytes / maxRecordsBytes);
-  const postponed = failureDeliveries.countOf(group.name);
+  const postponed = postponedJobs.countOf(group.name);
   if (postponed > 0) collector.add("trilog_jobs_need_newer_worker", labels, postponed);
   const pressure = limits.pressureOn(group);
   if (pressure === null) return;

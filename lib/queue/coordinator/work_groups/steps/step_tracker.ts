@@ -4,7 +4,7 @@
  */
 
 import { type ErrorCode, TrilogError } from "../../../../base/errors.ts";
-import { counted, groupedNumber } from "../../../../base/text/units.ts";
+import { counted } from "../../../../base/text/units.ts";
 import { visible } from "../../../../base/text/visible.ts";
 import {
   BACKDATED_STATE_LEVEL,
@@ -13,45 +13,40 @@ import {
   SAVE_MESSAGES_LEVEL,
 } from "../../../../base/levels.ts";
 import { bytesOfAllSent } from "../../../protocol/jobs/job_messages.ts";
-import { MAX_RESULT_BYTES } from "../../../protocol/jobs/job_results.ts";
-import {
-  type Notice,
-  type StepRequest,
-  type StepResponse,
-  WAKE_SIGNAL,
-} from "../../../protocol/jobs/job_steps.ts";
+import type { Notice, StepRequest, StepResponse } from "../../../protocol/jobs/job_steps.ts";
 import type { Delivery, WorkRequest } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../../machine.ts";
 import type { Round } from "../dispatch/round.ts";
 import type { AssignedJob, Workers } from "../dispatch/workers.ts";
 import { bytesOfNotice } from "../outbox/outbox.ts";
-import { problemOfJson } from "../results/result_batch.ts";
 import type { Change, JobChanges } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";
 import { roundedDueTime } from "../work_rules.ts";
-import { bytesOfChild, bytesOfSignal, bytesOfStep, isOpen, stepNamed } from "./job_record.ts";
+import {
+  awaitsCancellation,
+  bytesOfEndMessages,
+  bytesOfSignal,
+  isOpen,
+  isVersioned,
+  lifetimeOf,
+  stepNamed,
+} from "./job_record.ts";
 import { RoundWrites } from "./round_writes.ts";
 import type { ChildOrigin, SignalWrite, StepWrite } from "./step_batch.ts";
 import { hasSteps, isUnfinished } from "./step_context.ts";
 import { StepLimits } from "./step_limits.ts";
-import { answerOf, deliveredSteps } from "./step_views.ts";
+import { answerOf, deliveredSteps, versionedJobOf } from "./step_views.ts";
 import { isWokenBy, wakeRequestOf } from "./wake_signal.ts";
-import { FailureDeliveries } from "./failure_deliveries.ts";
+import { PostponedJobs } from "./postponed_jobs.ts";
 import { recordInterruption } from "../failures/unreported.ts";
+import { RecordGrowth } from "./record_growth.ts";
+import { MAX_STEP_VALUE_BYTES } from "../../../protocol/jobs/job_versions.ts";
 
 export interface StepTrackerOptions extends CoordinatorLeadership {
   readonly workers: Workers;
   readonly level: () => number;
   readonly schedule: () => void;
-}
-
-/** What the writes of one round add to a record, which the table does not show yet. */
-interface Growth {
-  /** What each step adds, by its name, because a request and its repetition may share a round. */
-  readonly steps: Map<string, { readonly count: number; readonly bytes: number }>;
-  signals: number;
-  signalBytes: number;
 }
 
 export const FENCED: StepResponse = {
@@ -60,6 +55,7 @@ export const FENCED: StepResponse = {
   attempt: 0,
   error: null,
   failure: null,
+  isCancelling: false,
 };
 /** An upper bound for the encoded size of a write without its texts and messages. */
 const WRITE_BYTES = 400;
@@ -70,6 +66,8 @@ export function refused(code: ErrorCode, message: string): StepResponse {
 
 /** Returns the start of an error message about a request. */
 export function actionOf({ kind, name }: Pick<StepRequest, "kind" | "name">): string {
+  if (kind === "version") return "Cannot store the version of the job";
+  if (kind === "restart") return "Cannot restart the job";
   const verb = { step: "store step", cursor: "save cursor", children: "create the children of" };
   return `Cannot ${kind === "sleep" || kind === "signal" ? "begin wait" : verb[kind]} ${
     visible(name)
@@ -79,15 +77,16 @@ export function actionOf({ kind, name }: Pick<StepRequest, "kind" | "name">): st
 export class StepTracker {
   readonly writes: RoundWrites;
   readonly limits: StepLimits;
-  readonly failureDeliveries: FailureDeliveries;
-  private readonly growth = new WeakMap<Round, Map<string, Growth>>();
+  readonly postponedJobs: PostponedJobs;
+  private readonly growth: RecordGrowth;
   private derived: [sharePartition: number, change: Change][] = [];
 
   constructor(private readonly options: StepTrackerOptions) {
     const { machine, schedule } = options;
     this.writes = new RoundWrites(schedule);
     this.limits = new StepLimits(machine, options.leaderLimits);
-    this.failureDeliveries = new FailureDeliveries(machine);
+    this.growth = new RecordGrowth(options, this.limits);
+    this.postponedJobs = new PostponedJobs(machine);
     machine.onDerivedChange = (sharePartition, change) => {
       if (!options.isOver()) this.derived.push([sharePartition, change]);
     };
@@ -111,6 +110,16 @@ export class StepTracker {
       "client library or its HTTP API";
     // Workers take `unsupported_version` for an upgrade in progress, and would retry for ever.
     throw new TrilogError("invalid_argument", `Cannot work as group ${group}: ${reason}`);
+  }
+
+  /** Throws `unavailable` if a mass cancellation must wait for room in the outbox. */
+  requireRoomForEndMessages(name: string): void {
+    const group = this.options.machine.group(name);
+    if (group === undefined || this.limits.pressureOn(group) !== "outbox_full") return;
+    if (this.limits.total(group, ({ endMessageCount }) => endMessageCount) === 0) return;
+    const reason =
+      "the outbox has no room for the messages that their ends send. See trilog explain";
+    throw new TrilogError("unavailable", `Cannot cancel jobs: ${reason}`);
   }
 
   /** Throws if a reset would discard steps, which would then run again, or signals. */
@@ -139,14 +148,15 @@ export class StepTracker {
   }
 
   /** Gives a job that is being delivered what its record holds, if its group has steps. */
-  addRecord(group: string, job: AssignedJob): void {
+  addRecord({ group, version }: WorkRequest, job: AssignedJob): void {
     const { machine } = this.options;
     if (!hasSteps(machine, group)) return;
     const record = machine.records.get(job.sharePartition, job.offset);
     job.steps = deliveredSteps(record);
     job.isInWait = record?.steps.some(isOpen) ?? false;
     job.interruptedAfter = record?.interruptedAfter ?? null;
-    if (record !== undefined) this.failureDeliveries.onDelivered(job);
+    if (version > 0) job.versioned = versionedJobOf(record, version);
+    if (record !== undefined) this.postponedJobs.onDelivered(job);
   }
 
   /** Returns the producer's timestamp of a running job, or null if an earlier leader delivered it. */
@@ -166,15 +176,16 @@ export class StepTracker {
       ? request.error.name.length + request.error.message.length
       : 0;
     const textLength = signals.reduce((sum, { length }) => sum + length, name.length + errorLength);
-    const valueBytes = Math.min(3 * (value?.length ?? 0), MAX_RESULT_BYTES);
+    const valueBytes = Math.min(3 * (value?.length ?? 0), MAX_STEP_VALUE_BYTES);
     const writes = (forMs ?? untilMs) === null ? 1 : 2;
-    const bytes = writes * WRITE_BYTES + 3 * textLength + valueBytes + bytesOfAllSent(messages);
+    const bytes = writes * WRITE_BYTES + 3 * textLength + valueBytes + bytesOfAllSent(messages) +
+      bytesOfEndMessages(request.endMessages);
     return this.writes.submit(bytes, (round) => {
       const refusal = this.refusalOf(request, round);
       if (refusal !== null) return () => refusal;
       const wake = wakeRequestOf(this.options.machine.records.get(sharePartition, offset), request);
       // The signal stays stored, so a job that it made dead would die again after every retry.
-      const wakes = wake !== null && this.exceededLimitOf(wake, round) === null;
+      const wakes = wake !== null && this.growth.exceededLimitOf(wake, round) === null;
       if (wake !== null && !wakes) round.marks?.reach("wake_without_room");
       // A write that seems to be fenced is made too, because only its entry proves the leadership.
       for (const one of wakes ? [wake, { ...request, forMs: 0 }] : [request]) {
@@ -192,7 +203,7 @@ export class StepTracker {
     const outcome = await this.writes.submit(WRITE_BYTES + bytesOfSignal(signal), (round) => {
       const wasStored = isStored();
       if (wasStored) round.marks?.reach("signal_repeated");
-      const problem = wasStored ? null : this.problemOfSignal(signal, round);
+      const problem = wasStored ? null : this.growth.problemOfSignal(signal, round);
       if (problem === null) round.changes.steps.add("signals", signal);
       const wakes = problem === null && !wasStored &&
         isWokenBy(machine.records.get(sharePartition, offset), signal.name);
@@ -221,15 +232,6 @@ export class StepTracker {
     return job?.state === "leased" && job.deliveryId === delivery ? job : null;
   }
 
-  private growthOf({ sharePartition, offset }: StepRequest | SignalWrite, round: Round): Growth {
-    return this.growth.getOrInsertComputed(round, () => new Map())
-      .getOrInsert(`${sharePartition}/${offset}`, {
-        steps: new Map(),
-        signals: 0,
-        signalBytes: 0,
-      });
-  }
-
   /** Returns the response to a request that must not be stored. Past a limit, its job becomes dead. */
   private refusalOf(request: StepRequest, round: Round): StepResponse | null {
     const { sharePartition, offset, delivery, kind, name } = request;
@@ -238,7 +240,7 @@ export class StepTracker {
       const error = levelTooLowError("send messages with a save", SAVE_MESSAGES_LEVEL, level);
       return refused(error.code, error.message);
     }
-    const problem = this.exceededLimitOf(request, round);
+    const problem = this.growth.exceededLimitOf(request, round);
     const job = this.runningJob(request);
     if (job === null) return problem === null ? null : FENCED;
     const stored = stepNamed(this.options.machine.records.get(sharePartition, offset), name);
@@ -258,89 +260,26 @@ export class StepTracker {
     return { ...FENCED, status: "dead", attempt: job.attempts, error };
   }
 
-  private exceededLimitOf(request: StepRequest, round: Round): string | null {
-    const { sharePartition, offset, kind, name, value, messages } = request;
-    const problem = value === null ? null : problemOfJson(value, MAX_RESULT_BYTES);
-    if (problem !== null) {
-      return `${problem}. Store the data elsewhere, and return a reference to it`;
-    }
-    const record = this.options.machine.records.get(sharePartition, offset);
-    const stored = stepNamed(record, name);
-    if (stored !== undefined && kind !== "cursor") return null;
-    const children = kind === "children" ? messages : [];
-    const added = {
-      count: stored === undefined ? 1 : 0,
-      bytes: children.reduce(
-        (sum, { childGroup, topic }) => sum + bytesOfChild({ group: childGroup!, topic }),
-        bytesOfStep(request) - (stored === undefined ? 0 : bytesOfStep(stored)),
-      ),
-    };
-    const { steps } = this.growthOf(request, round);
-    let count = (record?.steps.length ?? 0) + added.count;
-    let bytes = (record?.bytes ?? 0) + added.bytes;
-    for (const [other, step] of steps) {
-      if (other === name) continue;
-      count += step.count;
-      bytes += step.bytes;
-    }
-    const { stepsPerJob, stepBytesPerJob } = round.limits;
-    const advice = "Divide the work among child jobs";
-    if (count > stepsPerJob) {
-      return `a job has at most ${groupedNumber(stepsPerJob)} steps. ${advice}`;
-    }
-    if (bytes > stepBytesPerJob) {
-      return `the steps of a job have at most ${groupedNumber(stepBytesPerJob)} bytes. ${advice}`;
-    }
-    steps.set(name, added);
-    return null;
-  }
-
-  private problemOfSignal(signal: SignalWrite, round: Round): string | null {
-    const { records } = this.options.machine;
-    const action = `Cannot send signal ${visible(signal.name)}`;
-    const { signals: stored = [], steps = [] } =
-      records.get(signal.sharePartition, signal.offset) ?? {};
-    if (stored.some(({ name }) => name === signal.name)) return null;
-    // The signal that ends a wait needs no room, or jobs that all wait could never free any.
-    const awaited = steps.findLast((step) => isOpen(step) && step.signals !== null)?.signals ?? [];
-    if (signal.name === WAKE_SIGNAL && (steps.findLast(isOpen)?.untilMs ?? null) !== null) {
-      return null;
-    }
-    if (awaited.includes(signal.name) && !stored.some(({ name }) => awaited.includes(name))) {
-      return null;
-    }
-    if (records.bytes >= this.limits.maxRecordsBytes) {
-      round.marks?.reach("early_signal_refused");
-      return `${action}: the records of jobs have reached their limit. See trilog explain`;
-    }
-    const { signalsPerJob, signalBytesPerJob } = round.limits;
-    const growth = this.growthOf(signal, round);
-    const bytes = stored.reduce((sum, one) => sum + bytesOfSignal(one), bytesOfSignal(signal));
-    if (
-      stored.length + growth.signals >= signalsPerJob ||
-      bytes + growth.signalBytes > signalBytesPerJob
-    ) {
-      return `${action}: a job holds at most ${signalsPerJob} signals and ` +
-        `${groupedNumber(signalBytesPerJob)} bytes that it has not consumed. Send it again later`;
-    }
-    growth.signals += 1;
-    growth.signalBytes += bytesOfSignal(signal);
-    return null;
-  }
-
   private responseTo(request: StepRequest): StepResponse {
     const { sharePartition, offset, delivery, kind, name } = request;
-    const step = stepNamed(this.options.machine.records.get(sharePartition, offset), name);
-    if (step?.suspendedDelivery === delivery) return { ...FENCED, status: "suspended" };
+    const record = this.options.machine.records.get(sharePartition, offset);
+    const step = stepNamed(record, name);
+    const ended = kind === "restart"
+      ? lifetimeOf(record).restartedDelivery
+      : step?.suspendedDelivery;
+    if (ended === delivery) return { ...FENCED, status: "suspended" };
     const job = this.runningJob(request);
     if (job === null) return FENCED;
+    const { attempts: attempt } = job;
+    const isCancelling = isVersioned(record) && awaitsCancellation(record!);
+    if (kind === "version") return { ...FENCED, status: "stored", attempt, isCancelling };
     if (step?.kind !== kind || isOpen(step)) {
       return refused("invalid_argument", `${actionOf(request)}: another step has taken its name`);
     }
     const { workers, clock } = this.options;
     if (request.restartsTimeout) workers.restartTimeout(request, clock.monotonicMs());
-    const { attempts: attempt } = job;
-    return { status: "stored", value: answerOf(step), attempt, error: null, failure: step.error };
+    const failure = step.error;
+    return { status: "stored", value: answerOf(step), attempt, error: null, failure, isCancelling };
   }
 }
 
@@ -355,8 +294,18 @@ function writeOf(
   const untilMs = deadlineOf(request, round);
   const isDate = request.forMs === null || time.clusterSteps.lagMs === 0;
   const endsAtDate = level() >= BACKDATED_STATE_LEVEL && untilMs !== null && isDate;
-  const { sequence, sendsWithSave, error } = request;
-  return { ...write, sequence, untilMs, origin, endsAtDate, sendsWithSave, error };
+  const { sequence, sendsWithSave, error, version, endMessages } = request;
+  return {
+    ...write,
+    sequence,
+    untilMs,
+    origin,
+    endsAtDate,
+    sendsWithSave,
+    error,
+    version,
+    endMessages,
+  };
 }
 
 function deadlineOf({ forMs, untilMs }: StepRequest, { nowMs, time }: Round): number | null {

@@ -3,10 +3,20 @@
 import type { Dates } from "../../../../base/time/dates.ts";
 import {
   type ChildEntry,
+  isWaitKind,
   stepErrorJson,
   type WireTimeline,
 } from "../../../protocol/jobs/job_steps.ts";
-import { bytesOfStep, isOpen, type JobRecord, type StoredStep } from "./job_record.ts";
+import {
+  awaitsCancellation,
+  bytesOfStep,
+  isOpen,
+  type JobRecord,
+  lifetimeOf,
+  startingVersionOf,
+  type StoredStep,
+} from "./job_record.ts";
+import type { ShownLifetime, VersionedJob } from "../../../protocol/jobs/job_versions.ts";
 
 /** A page of a timeline ends at this size, so that the response fits into a frame. */
 const PAGE_BYTES = 256 * 1024;
@@ -41,6 +51,30 @@ export function deliveredSteps(record: JobRecord | undefined): string {
   return `[${texts.join(",")}]`;
 }
 
+/** Returns what a delivery tells a worker of some version. */
+export function versionedJobOf(record: JobRecord | undefined, workerVersion: number): VersionedJob {
+  const { version, highestVersion, restarts, mismatch } = lifetimeOf(record);
+  const open = record?.steps.filter(isOpen) ?? [];
+  return {
+    version: startingVersionOf(record) ?? workerVersion,
+    // That write also ends a hold, which would otherwise be shown until the next step is stored.
+    needsVersion: version === null || highestVersion < workerVersion || mismatch !== null,
+    restarts,
+    idempotencyKey: null,
+    openWaits: open.flatMap(({ name, kind }) => isWaitKind(kind) ? [{ name, kind }] : []),
+  };
+}
+
+function shownLifetimeOf(record: JobRecord): ShownLifetime {
+  const lifetime = lifetimeOf(record);
+  return {
+    ...lifetime,
+    version: startingVersionOf(record),
+    isCancelling: awaitsCancellation(record),
+    endMessages: lifetime.endMessages.map(({ message: { topic }, ifDead }) => ({ topic, ifDead })),
+  };
+}
+
 export function timelinePage(
   record: JobRecord | undefined,
   from: number,
@@ -61,5 +95,6 @@ export function timelinePage(
     signals: record?.signals.map((signal) => ({ ...signal, atMs: dateOf(signal.atMs)! })) ?? [],
     steps,
     next: end < (record?.steps.length ?? 0) ? end : null,
+    lifetime: from === 0 && record?.lifetime ? shownLifetimeOf(record) : null,
   };
 }

@@ -1,4 +1,4 @@
-/** MACHINE. This module applies the steps, cursors and waits of running jobs, and signals. */
+/** MACHINE. This module applies the steps, cursors, waits and restarts of running jobs. */
 
 import { STABLE_SENT_KEYS_LEVEL } from "../../../../base/levels.ts";
 import { MAX_JOB_TIME_MS } from "../../../protocol/jobs/delays.ts";
@@ -7,22 +7,27 @@ import type { Change } from "../table/changes.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { hasTimedOut, noticesForChildren } from "./children.ts";
 import {
+  awaitsCancellation,
   emptyRecord,
   isOpen,
+  isVersioned,
   type JobRecord,
+  lifetimeOf,
+  measured,
+  openChildSteps,
+  startingVersionOf,
   stepNamed,
   type StoredStep,
   withFields,
+  withLifetime,
   withoutStep,
   withStep,
 } from "./job_record.ts";
-import type { RunEnd, SignalTransfer, SignalWrite, StepWrite } from "./step_batch.ts";
-import { groupJobOf, hasSteps, isUnfinished, type StepContext } from "./step_context.ts";
+import type { MismatchWrite, RunEnd, StepWrite } from "./step_batch.ts";
+import { groupJobOf, hasSteps, type StepContext } from "./step_context.ts";
 import { reportsPermanent } from "../../../protocol/jobs/parent_link.ts";
 import type { Delivery } from "../../../protocol/jobs/work.ts";
-
-/** A job remembers the ids of this many requests that have stored signals. */
-const MAX_SIGNAL_REQUESTS = 32;
+import { isWaitKind, type StepKind } from "../../../protocol/jobs/job_steps.ts";
 
 /** Returns a job with its record, or null unless the delivery is running in a group with steps. */
 function runningJobOf({ state }: StepContext, { sharePartition, offset, delivery }: Delivery) {
@@ -40,13 +45,22 @@ export function applyWrite(context: StepContext, write: StepWrite): void {
   const { offset, delivery, kind } = write;
   const running = runningJobOf(context, write);
   if (running === null) return;
-  const { owner, job, record } = running;
+  const { owner, job } = running;
+  const record = withWorker(running.record, write.version);
+  if (record !== running.record) state.records.set(record);
+  if (kind === "version") return;
+  const endsRun = kind === "restart" || isWaitKind(kind);
+  // A job that is being cancelled must neither create children nor send the messages of its run.
+  if (endsRun && isVersioned(record) && awaitsCancellation(record)) {
+    return context.change(owner, "release", offset, { delivery });
+  }
+  if (kind === "restart") return applyRestart(context, owner, record, write);
   const stored = stepNamed(record, write.name);
   if (stored === undefined ? kind === "children" && write.origin === null : stored.kind !== kind) {
     return;
   }
   if (stored !== undefined && !isOpen(stored) && kind !== "cursor") return;
-  const step = stored ?? newStep(write, job.attempts, context.timeMs);
+  const step = stored ?? newStep(write, kind, job.attempts, context.timeMs);
   if (kind !== "step" && kind !== "cursor") return applyWait(context, owner, record, step, write);
   if (isOvertaken(write, step)) return;
   const lastSave = kind === "cursor" ? { delivery, sequence: write.sequence } : null;
@@ -54,9 +68,53 @@ export function applyWrite(context: StepContext, write: StepWrite): void {
     context.level >= STABLE_SENT_KEYS_LEVEL;
   const token = isCounted ? String(Number(step.token ?? 0) + 1) : step.token;
   const ended = withEnd(step, write, context.timeMs, lastSave, token);
-  state.records.set(withStep(record, ended));
+  state.records.set(withEndMessages(withStep(record, ended), write));
   if (kind === "step" || write.sendsWithSave) sendAll(context, owner.group, write.messages);
   if (kind === "step") context.change(owner, "advance", offset, { delivery });
+}
+
+/** Stores a worker's version. Its write also shows that its handler matches the record. */
+function withWorker(record: JobRecord, version: number): JobRecord {
+  const { version: stored, highestVersion, mismatch } = lifetimeOf(record);
+  const matched = mismatch === null ? record : withLifetime(record, { mismatch: null });
+  if (!version || (stored !== null && version <= highestVersion)) return matched;
+  return withLifetime(matched, {
+    version: startingVersionOf(record) ?? version,
+    highestVersion: Math.max(version, highestVersion),
+  });
+}
+
+function withEndMessages(record: JobRecord, { endMessages }: StepWrite): JobRecord {
+  if (!endMessages) return record;
+  return withLifetime(record, { endMessages: [...lifetimeOf(record).endMessages, ...endMessages] });
+}
+
+/** Begins a job again with a new state. Like an ending, it cancels the job's open children. */
+function applyRestart(
+  context: StepContext,
+  owner: SharePartition,
+  record: JobRecord,
+  { offset, delivery, value: state, messages }: StepWrite,
+): void {
+  const { records, outbox } = context.state;
+  const parent = groupJobOf(owner, offset);
+  for (const notice of noticesForChildren("cancel", parent, openChildSteps(record))) {
+    outbox.addNotice(notice);
+  }
+  sendAll(context, owner.group, messages);
+  const restarts = lifetimeOf(record).restarts + 1;
+  const emptied = measured({ ...record, steps: [], interruptedAfter: null });
+  records.set(
+    withLifetime(emptied, { version: null, restarts, state, restartedDelivery: delivery }),
+  );
+  context.change(owner, "advance", offset, { delivery });
+  context.change(owner, "release", offset, { delivery });
+}
+
+/** It must precede the change that ends the delivery. */
+export function applyMismatch(context: StepContext, write: MismatchWrite): void {
+  const record = runningJobOf(context, write)?.record;
+  if (record) context.state.records.set(withLifetime(record, { mismatch: write.mismatch }));
 }
 
 /** Records how a run ends. It must precede the change that ends the delivery. */
@@ -112,8 +170,8 @@ export function sendAll(
   }
 }
 
-function newStep(write: StepWrite, attempt: number, timeMs: number): StoredStep {
-  const { name, kind, runMs, untilMs, messages, origin } = write;
+function newStep(write: StepWrite, kind: StepKind, attempt: number, timeMs: number): StoredStep {
+  const { name, runMs, untilMs, messages, origin } = write;
   const children = kind !== "children" ? null : messages.map(({ topic, childGroup }) => (
     { group: childGroup!, topic, partition: null, offset: null, isSent: false, ending: null }
   ));
@@ -225,33 +283,4 @@ function sendChildren({ state }: StepContext, owner: SharePartition, write: Step
     };
     state.outbox.add({ sender: owner.group, topic, key, value, headers, child });
   });
-}
-
-/** Stores a signal unless its job has one of that name, and wakes the job if it awaits the signal. */
-export function applySignal(context: StepContext, signal: SignalWrite): void {
-  const { state, timeMs } = context;
-  const { sharePartition, offset, name, value, requestId } = signal;
-  const owner = state.sharePartition(sharePartition);
-  if (!owner || !hasSteps(state, owner.group) || !isUnfinished(owner, offset)) return;
-  const record = state.records.get(sharePartition, offset) ?? emptyRecord(sharePartition, offset);
-  if (record.signalRequests.includes(requestId)) return;
-  if (record.signals.some((stored) => stored.name === name)) return;
-  state.records.set(withFields(record, {
-    signals: [...record.signals, { name, value, atMs: timeMs }],
-    signalRequests: [...record.signalRequests, requestId].slice(-MAX_SIGNAL_REQUESTS),
-  }));
-  owner.table.touch(offset);
-  const isAwaited = record.steps.some((step) => isOpen(step) && step.signals?.includes(name));
-  if (isAwaited) context.change(owner, "wake", offset);
-}
-
-/** Gives a rerun the unconsumed signals of its original, unless it has ones of the same names. */
-export function applyTransfer(context: StepContext, { from, to }: SignalTransfer): void {
-  const { records, limits } = context.state;
-  for (const { name, value } of records.get(from.sharePartition, from.offset)?.signals ?? []) {
-    const count = records.get(to.sharePartition, to.offset)?.signals.length ?? 0;
-    if (count >= limits.signalsPerJob) return;
-    const requestId = `rerun-${from.sharePartition}-${from.offset}-${count}`;
-    applySignal(context, { ...to, name, value, requestId });
-  }
 }

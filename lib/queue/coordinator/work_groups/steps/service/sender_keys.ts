@@ -5,10 +5,14 @@ import { sleep } from "../../../../../base/time/clock.ts";
 import { SENT_ORIGINS_LEVEL, STABLE_SENT_KEYS_LEVEL } from "../../../../../base/levels.ts";
 import type { BatchRecord } from "../../../../batch/batch_reader.ts";
 import type { Client } from "../../../../client/client.ts";
-import { idempotencyKeyOf, stepKeyOf } from "../../../../client/workers/idempotency_key.ts";
+import {
+  idempotencyKeyOf,
+  restartKeyOf,
+  stepKeyOf,
+} from "../../../../client/workers/idempotency_key.ts";
 import type { Delivery, SentMessage, StepRequest } from "../../../../protocol/mod.ts";
-import type { SharePartition } from "../../../machine.ts";
-import { stepNamed } from "../job_record.ts";
+import type { GroupMachine, SharePartition } from "../../../machine.ts";
+import { lifetimeOf, stepNamed } from "../job_record.ts";
 import { asDelivered, isStableKeyRequest, withOrigins } from "../sent_origin.ts";
 import { isUnfinished } from "../step_context.ts";
 import type { GroupCall } from "../../service/group_call.ts";
@@ -36,7 +40,7 @@ export async function withOriginsOfSender(
   const owner = group.partition.machine.sharePartition(sender.sharePartition);
   if (owner?.group !== group.name || !isUnfinished(owner, sender.offset)) return messages;
   const key = group.coordinator.steps.idempotencyKeyOf(sender) ??
-    await readKey(client, owner, sender.offset);
+    await readKey(client, group.partition.machine, owner, sender.offset);
   if (key === null) return messages;
   return withOrigins(messages, stepKeyOf(key, stepName), requestsIn(group, given));
 }
@@ -64,22 +68,29 @@ function requestsIn(group: GroupCall, given: readonly SentMessage[]): boolean[] 
   return given.map(({ headers }) => headers.some(isStableKeyRequest));
 }
 
-async function readKey(client: Client, owner: SharePartition, offset: number) {
+async function readKey(
+  client: Client,
+  machine: GroupMachine,
+  owner: SharePartition,
+  offset: number,
+) {
   const record = await Promise.race([
     readJob(client, owner, offset).catch(
       ignoreBecause("the caller allows for an unreadable job", undefined),
     ),
     sleep(client.clock, READ_TIMEOUT_MS),
   ]);
-  return record ? keyOfStoredJob(owner, record) : null;
+  return record ? keyOfStoredJob(machine, owner, record) : null;
 }
 
 /** Returns the idempotency key that the workers of a job derive. */
 export function keyOfStoredJob(
-  { group, topic, partition }: SharePartition,
+  { records }: GroupMachine,
+  { group, number, topic, partition }: SharePartition,
   record: BatchRecord,
 ): string {
-  return idempotencyKeyOf(group, asDelivered(group, { ...record, topic, partition }));
+  const key = idempotencyKeyOf(group, asDelivered(group, { ...record, topic, partition }));
+  return restartKeyOf(key, lifetimeOf(records.get(number, record.offset)).restarts);
 }
 
 /** Returns the message of a job, or undefined if retention has deleted it. */

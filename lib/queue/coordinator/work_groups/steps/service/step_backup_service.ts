@@ -1,7 +1,12 @@
 /** This module serves the methods that back up and restore groups with steps and the outbox. */
 
 import { TrilogError } from "../../../../../base/errors.ts";
-import { JOB_STEPS_LEVEL, levelOf, WORKFLOWS_LEVEL } from "../../../../../base/levels.ts";
+import {
+  JOB_STEPS_LEVEL,
+  levelOf,
+  WORKFLOW_VERSIONS_LEVEL,
+  WORKFLOWS_LEVEL,
+} from "../../../../../base/levels.ts";
 import type { Call } from "../../../../../consensus/net/rpc.ts";
 import { CLUSTER } from "../../../../access/access.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../../../client/client.ts";
@@ -57,6 +62,7 @@ export function serveStepBackups(options: JobServiceOptions): void {
     const maxItems = Math.max(1, Math.min(limit, options.limits.pageSpans));
     const page = pauses.view(cutId)?.page(index, maxItems) ?? null;
     if (page !== null && levelOf(call.caller) < WORKFLOWS_LEVEL) requireNoStoredFailure(page);
+    if (page !== null && levelOf(call.caller) < WORKFLOW_VERSIONS_LEVEL) requireNoVersions(page);
     return { page };
   });
   handle(restoreStepsMethod, async (partition, { page }, call) => {
@@ -76,6 +82,16 @@ function requireNoStoredFailure({ records }: ViewPage): void {
   if (!records.some(({ record }) => record.steps.some(({ error }) => error !== null))) return;
   const reason =
     "an unfinished job has a failed step, which this release would save as a success. " +
+    "Use the release of the servers";
+  throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
+}
+
+/** Only the reason for a stopped job may be omitted, because its next attempt stores it again. */
+function requireNoVersions({ records }: ViewPage): void {
+  const isAffected = ({ record: { lifetime } }: ViewPage["records"][number]) =>
+    lifetime !== null && (lifetime.highestVersion > 0 || lifetime.signalIds.length > 0);
+  if (!records.some(isAffected)) return;
+  const reason = "an unfinished job has a version or signal ids, which this release would omit. " +
     "Use the release of the servers";
   throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
 }

@@ -5,48 +5,47 @@ import {
   CHILD_TIMEOUTS_LEVEL,
   levelTooLowError,
   REPAIRABLE_CHILDREN_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../../../base/levels.ts";
-import { visible } from "../../../../../base/text/visible.ts";
 import { stepKeyOf } from "../../../../client/workers/idempotency_key.ts";
-import { formatJobAddress } from "../../../../client/jobs/job_address.ts";
 import {
   bytesOfAllSent,
   childHeaderIn,
   childTokenOf,
   clippedStepError,
   deliverNoticesMethod,
+  type EndMessage,
   hasChildTimeout,
+  isWaitKind,
   jobTimelineMethod,
+  jobVersionsMethod,
   MAX_DELAY_MS,
-  MAX_RESULT_BYTES,
   MAX_SIGNALS,
-  noSuchWorkGroup,
+  MAX_STEP_VALUE_BYTES,
+  problemOfEndMessage,
   problemOfStepName,
-  type ResponseOf,
   retentionConflict,
   signalJobMethod,
-  type SignalRequest,
   type StepRequest,
   type StepResponse,
   storeStepsMethod,
-  WAKE_SIGNAL,
 } from "../../../../protocol/mod.ts";
 import { inQueueTerms, queueKindOf } from "../../../../protocol/jobs/queue_terms.ts";
 import type { GroupMachine, SharePartition } from "../../../machine.ts";
-import { problemOfJson } from "../../results/result_batch.ts";
-import { bytesOfEnding, stepNamed } from "../job_record.ts";
+import { bytesOfEnding, bytesOfEndMessages, stepNamed } from "../job_record.ts";
 import type { ChildOrigin } from "../step_batch.ts";
 import { isUnfinished, ownerOf } from "../step_context.ts";
 import { actionOf, FENCED, refused } from "../step_tracker.ts";
 import { timelinePage } from "../step_views.ts";
 import { serveChildStates, withDeadChildren } from "./child_states.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "../../service/group_call.ts";
-import { locateJob } from "../../results/job_status_service.ts";
 import { relevantNotices } from "./relevant_notices.ts";
 import { keyOfStoredJob, readJob, withOriginsOfSave, withOriginsOfSender } from "./sender_keys.ts";
 import { messageWith, type SentMessages, stepsDisabledError } from "./sent_messages.ts";
 import { bytesOfValue, FIELD_BYTES, withSpace } from "./step_space.ts";
+import { signalJob } from "./signal_service.ts";
+import { versionCountsOf } from "../version_counts.ts";
 
 export interface StepServiceOptions extends JobServiceOptions {
   readonly sentMessages: SentMessages;
@@ -84,6 +83,10 @@ export function serveSteps(options: StepServiceOptions): void {
     const page = timelinePage(record, from, context);
     return await withDeadChildren(options.client, { ...address, group: group.name }, record, page);
   });
+  handle(jobVersionsMethod, (group) => {
+    const { partition: { machine }, coordinator: { steps } } = group;
+    return versionCountsOf(machine, steps.postponedJobs, group.current().group.name);
+  });
   serveChildStates(options);
   options.handle(deliverNoticesMethod, async (partition, { notices }) => {
     const { steps, registration } = await options.coordinatorOf(partition);
@@ -105,9 +108,10 @@ function store(
   // A value beyond the limit makes its job dead, and is not stored.
   const valueBytes = Math.min(
     bytesOfValue(value ?? request.error?.message ?? null),
-    MAX_RESULT_BYTES,
+    MAX_STEP_VALUE_BYTES,
   );
-  const bytes = (isRepeated ? 0 : FIELD_BYTES) + valueBytes + bytesOfAllSent(messages);
+  const bytes = (isRepeated ? 0 : FIELD_BYTES) + valueBytes + bytesOfAllSent(messages) +
+    bytesOfEndMessages(request.endMessages);
   const store = () => coordinator.steps.store(request, origin);
   return withSpace(partition, bytes, store, bytesOfAllSent(messages) > 0).catch(
     (thrown) => {
@@ -134,25 +138,33 @@ async function checkedStep(
 ): Promise<CheckedStep> {
   const { machine } = group.partition;
   const { principal } = group.call;
-  const { sharePartition, offset, kind, name } = given;
+  const { sharePartition, offset, kind } = given;
+  const hasName = kind !== "version" && kind !== "restart";
+  const name = hasName ? given.name : "";
   const owner = machine.sharePartition(sharePartition);
   if (owner?.group !== group.name) return FENCED;
-  const nameProblem = problemOfStepName(name);
+  const nameProblem = hasName ? problemOfStepName(name) : null;
   if (nameProblem !== null) return refused("invalid_argument", `Cannot use a step: ${nameProblem}`);
   const action = actionOf(given);
   try {
     if (!machine.group(group.name)!.settings.steps) throw stepsDisabledError(action, group.name);
-    const request = normalized(given, action);
+    const request = normalized(given, name, action);
+    if (request.version > 0) requireOptions(options, group, request, action);
     const isRepeated = stepNamed(machine.records.get(sharePartition, offset), name) !== undefined;
     if (isRepeated && !request.sendsWithSave) {
-      return { request: { ...request, messages: [], error: null }, origin: null };
+      return {
+        request: { ...request, messages: [], error: null, endMessages: null },
+        origin: null,
+      };
     }
     requireOptions(options, group, request, action);
     await requireRetention(options, group, owner, request, action);
-    if (kind === "step" && request.messages.length === 0) return { request, origin: null };
+    const sendsNothing = request.messages.length === 0 && request.endMessages === null;
+    if ((kind === "step" || !hasName) && sendsNothing) return { request, origin: null };
     const messages = await options.sentMessages.accepted(principal, request.messages, action);
-    if (kind === "step" || kind === "cursor") {
-      const marked = kind === "step"
+    if (!isWaitKind(kind)) {
+      const endMessages = await acceptedEndMessages(options, group, request, action);
+      const marked = kind !== "cursor"
         ? await withOriginsOfSender(
           options.client,
           group,
@@ -162,7 +174,7 @@ async function checkedStep(
           request.messages,
         )
         : await withOriginsOfSave(options.client, group, request, messages);
-      return { request: { ...request, messages: marked }, origin: null };
+      return { request: { ...request, messages: marked, endMessages }, origin: null };
     }
     if (kind !== "children") return { request: { ...request, messages }, origin: null };
     const origin = await originOf(options, machine, owner, request);
@@ -177,6 +189,23 @@ async function checkedStep(
   }
 }
 
+/** Their origins differ from those of the step's other messages, which may be equal. */
+async function acceptedEndMessages(
+  { client, sentMessages }: StepServiceOptions,
+  group: GroupCall,
+  request: StepRequest,
+  action: string,
+): Promise<EndMessage[] | null> {
+  const { name, endMessages } = request;
+  if (endMessages === null) return null;
+  const given = endMessages.map(({ message }) => ({ ...message, childGroup: null }));
+  const problem = given.map(problemOfEndMessage).find((one) => one !== null);
+  if (problem !== undefined) throw new TrilogError("invalid_argument", `${action}: ${problem}`);
+  const accepted = await sentMessages.accepted(group.call.principal, given, action);
+  const marked = await withOriginsOfSender(client, group, request, `${name}\nend`, accepted, given);
+  return marked.map((message, at) => ({ message, ifDead: endMessages[at].ifDead }));
+}
+
 /** Names the queues of a job and its children, because workers pass a refusal on as it is. */
 function inTermsOfJobs(owner: SharePartition, { messages }: StepRequest, refusal: string): string {
   const topicsByGroup = new Map(messages.map(({ childGroup, topic }) => [childGroup, topic]));
@@ -189,10 +218,15 @@ function inTermsOfJobs(owner: SharePartition, { messages }: StepRequest, refusal
 }
 
 /** Returns a request without the fields that its kind does not use. Throws `invalid_argument`. */
-function normalized(request: StepRequest, action: string): StepRequest {
+function normalized(request: StepRequest, name: string, action: string): StepRequest {
   const { kind, forMs, untilMs, signals, messages } = request;
   const invalid = (reason: string) => new TrilogError("invalid_argument", `${action}: ${reason}`);
-  const hasDeadline = kind !== "step" && kind !== "cursor";
+  const hasDeadline = isWaitKind(kind);
+  const isRestart = kind === "restart";
+  if (!request.version && (isRestart || kind === "version" || request.endMessages?.length)) {
+    throw invalid("that needs a workflow with a version");
+  }
+  if (isRestart && request.value === null) throw invalid("a restart needs a state");
   if (kind === "sleep" && (forMs ?? untilMs) === null) throw invalid("a sleep needs a duration");
   if (kind === "signal" && (signals.length === 0 || signals.length > MAX_SIGNALS)) {
     throw invalid(`a wait accepts 1 to ${MAX_SIGNALS} signals`);
@@ -210,17 +244,19 @@ function normalized(request: StepRequest, action: string): StepRequest {
   const isSuccess = kind === "step" && error === null;
   return {
     ...request,
+    name,
+    endMessages: isSuccess && request.endMessages?.length ? request.endMessages : null,
     sendsWithSave,
     error,
     repairable: kind === "children" && request.repairable,
     reportsPermanent: kind === "children" && request.reportsPermanent,
     restartsTimeout: !hasDeadline && request.restartsTimeout,
-    value: isSuccess || kind === "cursor" ? request.value : null,
+    value: isSuccess || isRestart || kind === "cursor" ? request.value : null,
     runMs: kind === "step" ? request.runMs : 0,
     forMs: hasDeadline ? forMs : null,
     untilMs: hasDeadline ? untilMs : null,
     signals: kind === "signal" ? signals : [],
-    messages: isSuccess || kind === "children" || sendsWithSave ? messages : [],
+    messages: isSuccess || isRestart || kind === "children" || sendsWithSave ? messages : [],
   };
 }
 
@@ -248,6 +284,9 @@ function laterOptionOf(request: StepRequest) {
     act: "create children",
     feature,
   });
+  if (request.version > 0) {
+    return { needed: WORKFLOW_VERSIONS_LEVEL, act: "run a workflow", feature: "its version" };
+  }
   if (request.error !== null) {
     return { needed: WORKFLOWS_LEVEL, act: "store the failure of a step", feature: "that" };
   }
@@ -293,60 +332,7 @@ async function originOf(
   const holdsKey = record.key !== null && (machine.group(group)?.settings.ordered ?? false);
   return {
     token: childTokenOf(client.newRequestId(), request),
-    idempotencyKey: stepKeyOf(keyOfStoredJob(owner, record), name),
+    idempotencyKey: stepKeyOf(keyOfStoredJob(machine, owner, record), name),
     isUnderKey: holdsKey || (childHeaderIn(record.headers, group)?.isUnderKey ?? false),
   };
-}
-
-async function signalJob(
-  options: StepServiceOptions,
-  group: GroupCall,
-  request: SignalRequest,
-): Promise<ResponseOf<typeof signalJobMethod>> {
-  const { name: groupName, partition, coordinator, call: { principal, signal } } = group;
-  const { name, value, requestId } = request;
-  const { machine } = partition;
-  const mayProduce = (topic: string) => options.access.allows(principal, "produce", topic);
-  const topics = machine.sharePartitionsOf(groupName).map(({ topic }) => topic);
-  const topic = request.address?.topic ?? topics.find(mayProduce) ?? topics[0];
-  if (topic === undefined) throw noSuchWorkGroup(groupName);
-  options.access.authorize(principal, "produce", topic);
-  const problem = problemOfStepName(name);
-  if (problem !== null) {
-    throw new TrilogError("invalid_argument", `Cannot send a signal: ${problem}`);
-  }
-  const action = `Cannot send signal ${visible(name)}`;
-  const valueProblem = value === null ? null : problemOfJson(value, MAX_RESULT_BYTES);
-  if (valueProblem !== null) throw new TrilogError("value_too_large", `${action}: ${valueProblem}`);
-  if (!group.context().group.settings.steps) throw stepsDisabledError(action, groupName);
-  const current = () => group.context();
-  const lookup = {
-    ...options,
-    coordinator,
-    signal,
-    current,
-    mayRead: mayProduce,
-    isForSignal: true,
-  };
-  const job = await locateJob(lookup, request);
-  if (job === null) return { job, outcome: "finished" };
-  options.access.authorize(principal, "produce", job.topic);
-  if (name === WAKE_SIGNAL) options.access.authorize(principal, "consume", job.topic);
-  // A backup could otherwise lack this signal, and have the later step of the job that sent it.
-  return await coordinator.pauses.leases.whenResumed(async () => {
-    if (machine.outbox.withheld.topics.has(job.topic)) {
-      const reason = "its topic is closed until `trilog cluster restore` has finished";
-      throw new TrilogError("unavailable", `${action}: ${reason}`);
-    }
-    const owner = machine.group(groupName)?.sharePartitions.get(job.raftGroupId);
-    if (owner === undefined || job.offset >= owner.table.next) {
-      const reason = `group ${groupName} has not read job ${
-        formatJobAddress(job)
-      } yet. Try again later`;
-      throw new TrilogError("unavailable", `${action}: ${reason}`);
-    }
-    partition.requireSpace("send a signal to", value?.length ?? 0);
-    const write = { sharePartition: owner.number, offset: job.offset, name, value, requestId };
-    return { job, outcome: await coordinator.steps.signal(write) };
-  });
 }
