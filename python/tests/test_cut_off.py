@@ -7,6 +7,7 @@ from unittest import mock
 import pytest
 
 import trilog
+from trilog import _clock
 from trilog._supervisor.handler_process import Assignment
 from trilog._supervisor.leases import Leases
 from trilog._supervisor.ledger import Ledger
@@ -61,8 +62,9 @@ async def check_outage(has_option, healthy_seconds, outage):
 def test_only_the_option_aborts_a_job_a_lease_after_its_last_renewal(case):
     selector = SkippingSelector()
     loop = asyncio.SelectorEventLoop(selector)
+    loop.time = lambda: selector.now
     try:
-        with mock.patch("time.monotonic", lambda: selector.now):
+        with mock.patch.object(_clock, "monotonic", loop.time):
             loop.run_until_complete(check_outage(*case))
     finally:
         loop.close()

@@ -5,11 +5,12 @@ import os
 import re
 import sys
 import threading
-import time
 import traceback
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
+
+from . import _clock
 
 MAX_LINE_BYTES = 2 * 1024
 _HEAD_BYTES = 48 * 1024
@@ -95,7 +96,7 @@ class AttemptLog:
             return self._print(_lines_of(text))
         with self._lock:
             # Readers sort lines by time, so a clock that is set back must not reorder them.
-            self._last_ms = max(self._last_ms, int(time.time() * 1000))
+            self._last_ms = max(self._last_ms, int(_clock.wall() * 1000))
             for one in _lines_of(text):
                 line = Line(attempt, self._last_ms, one, self._cluster)
                 if not self._steps_to_replay:

@@ -5,10 +5,10 @@ never moves there by itself, because its addresses and leases may name other job
 """
 
 import logging
-import time
 from collections.abc import Collection
 from typing import Any
 
+from . import _clock as time
 from ._errors import TrilogError
 
 log = logging.getLogger("trilog")

@@ -3,10 +3,10 @@
 import dataclasses
 import math
 import re
-import time
 from collections.abc import AsyncIterator, Iterator
 from typing import Any, Generic
 
+from . import _clock as time
 from ._async_transport import AsyncTransport
 from ._cluster import ClusterRestoredError, cluster_of
 from ._definition import Definition, topic_exists

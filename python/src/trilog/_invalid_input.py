@@ -6,8 +6,8 @@ During a rolling deployment, a worker of another release may accept that input.
 import logging
 import math
 import random
-import time
 
+from . import _clock
 from ._errors import PermanentError, Release, awaiting_repair
 from ._json import time_of
 from ._options import Duration, Fields, seconds_of
@@ -31,13 +31,13 @@ class InvalidInputGrace:
 
     def release_of(self, job: Fields, refusal: str, consequence: str) -> Release | None:
         """Returns None once the grace has ended. `consequence` is what the job will do then."""
-        age = time.time() - _due_time(job)
+        age = _clock.wall() - _due_time(job)
         # A timestamp in the distant future would otherwise keep the job alive until then.
         if abs(age) >= self._grace:
             return None
         remaining = self._grace - age
-        if time.monotonic() - self._warned_at >= _WARNING_INTERVAL:
-            self._warned_at = time.monotonic()
+        if _clock.monotonic() - self._warned_at >= _WARNING_INTERVAL:
+            self._warned_at = _clock.monotonic()
             text = "Job %s was released, and will %s unless a worker accepts it within %ds: %s"
             shown = "".join(one if one.isprintable() else repr(one)[1:-1] for one in refusal)
             log.warning(text, job["address"], consequence, math.ceil(remaining), shown)

@@ -6,13 +6,13 @@ import inspect
 import math
 import subprocess
 import threading
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from datetime import datetime
 from typing import Any, Generic, TypeVar, overload
 
 from typing_extensions import TypeForm, Unpack
 
+from . import _clock, _timers
 from ._async_transport import AsyncTransport
 from ._attempt import Attempt
 from ._attempt_log import text_of
@@ -251,7 +251,7 @@ class Job(BaseJob[Input]):
                 try:
                     return self._run_step(name, run, output, begin_write)
                 except subprocess.CalledProcessError:
-                    time.sleep(SIGNAL_SECONDS)
+                    _clock.sleep(SIGNAL_SECONDS)
                     raise
             with self._order.idle(
                 patience, for_wait=True, is_behind=lambda: workflow.is_behind(name)
@@ -446,7 +446,7 @@ class AsyncJob(BaseJob[Input]):
                     try:
                         return await self._run_step(name, run, output)
                     except subprocess.CalledProcessError:
-                        await asyncio.sleep(SIGNAL_SECONDS)
+                        await _timers.sleep(SIGNAL_SECONDS)
                         raise
             if workflow.failed.must_defer:
                 await self._order.write(lambda: self._run(steps.defer_failures()))

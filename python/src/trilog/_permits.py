@@ -9,11 +9,10 @@ import contextlib
 import dataclasses
 import random
 import threading
-import time
 from collections import OrderedDict
 from collections.abc import Callable
 
-from . import _clock
+from . import _clock, _timers
 from ._requests import RESPONSE_TIMEOUT, Request, T
 
 #: Together, these leave half of the 256 descriptors that macOS allows by default.
@@ -31,7 +30,7 @@ def patience_of(long_poll: Request, waiting: int) -> float:
     assert long_poll.waiting_since is not None and long_poll.fields is not None
     if long_poll.short_poll_timeout is not None:
         return 0
-    age = time.monotonic() - long_poll.waiting_since
+    age = _clock.monotonic() - long_poll.waiting_since
     interval = min(max(_SHORTEST_INTERVAL_SECONDS, age), max(1, waiting / _SHORT_POLLS_PER_SECOND))
     return min(interval * random.uniform(0.75, 1.25), float(long_poll.fields["wait_seconds"]))
 
@@ -130,7 +129,7 @@ class AsyncPermits:
         loop = asyncio.get_running_loop()
         waiter: asyncio.Future[bool] = loop.create_future()
         self._waiters[waiter] = None
-        timer = loop.call_later(min(timeout, threading.TIMEOUT_MAX), _resolve, waiter, False)
+        timer = _timers.after(loop, min(timeout, threading.TIMEOUT_MAX), _resolve, waiter, False)
         try:
             return await waiter
         except asyncio.CancelledError:

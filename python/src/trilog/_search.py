@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 from typing_extensions import TypedDict
 
+from . import _clock
 from ._errors import invalid
 from ._json import convert, time_of
 from ._options import Fields, fields_of, require_key_not_none
@@ -135,7 +136,7 @@ def filter_fields(where: Mapping[str, Any], declaration: type = SearchFilter) ->
     for name in fields.keys() & {"since", "until", "ended_since", "ended_until"}:
         time = fields[name]
         if isinstance(time, timedelta):
-            time = datetime.now(timezone.utc) - time
+            time = datetime.fromtimestamp(_clock.wall(), timezone.utc) - time
         if not isinstance(time, datetime):
             raise invalid(f"use option {name}", "it is neither a datetime nor a timedelta")
         # A time without a zone is local to this program, and not to the server.

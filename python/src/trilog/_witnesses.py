@@ -11,7 +11,6 @@ import random
 import ssl
 import sys
 import threading
-import time
 
 from . import _clock
 from ._cluster import CLUSTER_HEADER
@@ -130,7 +129,7 @@ class _Listener:
         """A new report ends the pause, because it changes which servers can be witnesses."""
         silent = self._silence.silent
         while seconds > 0 and self._witnesses.are_needed:
-            time.sleep(min(seconds, _CHECK_SECONDS))
+            _clock.sleep(min(seconds, _CHECK_SECONDS))
             seconds -= _CHECK_SECONDS
             if self._silence.silent != silent:
                 seconds, self._pause = 0, _FIRST_PAUSE_SECONDS

@@ -2,8 +2,8 @@
 
 import logging
 import math
-import time
 
+from .. import _clock
 from .._attempt import Attempt
 from .._json import time_of
 from .._options import Fields
@@ -40,7 +40,7 @@ class Advice:
         is_label = "parent" in job or SENT_HEADER in job.get("headers", {})
         if job["id"] is None or is_label or self._queue.event:
             return
-        end = time.time() + wait.get("seconds", 0 if "children" in wait else math.inf)
+        end = _clock.application_time() + wait.get("seconds", 0 if "children" in wait else math.inf)
         if "until_ms" in wait:
             end = wait["until_ms"] / 1000
         try:

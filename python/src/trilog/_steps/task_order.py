@@ -12,6 +12,7 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
+from .. import _timers
 from .._errors import PermanentError
 from .._requests import T
 from .steps import SLOW_STEP_SECONDS
@@ -115,7 +116,7 @@ class TaskOrder:
         A step whose function is still running after `patience` seconds does not count. While
         `is_behind` returns True, another caller goes first.
         """
-        deadline = asyncio.get_running_loop().time() + patience
+        deadline = _timers.now(asyncio.get_running_loop()) + patience
         # A task that the handler has just created may not have called its step yet.
         while self._note_caller() or for_wait:
             await self._await_turn(math.inf)
@@ -125,7 +126,7 @@ class TaskOrder:
                 # The holder may let the handler go on.
                 async with self._held:
                     continue
-            if self._writes or (self._running and self._loop.time() < deadline):
+            if self._writes or (self._running and _timers.now(self._loop) < deadline):
                 await self._await_ending(math.inf if self._writes else deadline)
             elif self._running or not is_behind():
                 break
@@ -135,8 +136,8 @@ class TaskOrder:
     async def hold(self, is_held: Callable[[], bool], patience: float) -> None:
         """Waits while `is_held` returns True, which it asks again after `wake`."""
         self._note_caller()
-        deadline = self._loop.time() + patience
-        while is_held() and self._loop.time() < deadline:
+        deadline = _timers.now(self._loop) + patience
+        while is_held() and _timers.now(self._loop) < deadline:
             await self._await_ending(deadline)
 
     def wake(self) -> None:
@@ -150,9 +151,9 @@ class TaskOrder:
     async def _await_ending(self, deadline: float) -> None:
         self._ended.clear()
         if deadline == math.inf:
-            timer = self._loop.call_at(self._loop.time() + SLOW_STEP_SECONDS, self._on_slow_step)
+            timer = _timers.after(self._loop, SLOW_STEP_SECONDS, self._on_slow_step)
         else:
-            timer = self._loop.call_at(deadline, self._ended.set)
+            timer = _timers.at(self._loop, deadline, self._ended.set)
         try:
             await self._ended.wait()
         finally:

@@ -11,8 +11,8 @@ import itertools
 import math
 from collections.abc import Callable, Iterator
 from threading import Condition, get_ident
-from time import monotonic
 
+from .._clock import monotonic
 from .steps import SLOW_STEP_SECONDS, SUSPECTED_LOSER_PATIENCE
 
 #: The seconds between two results.

@@ -8,9 +8,9 @@ import logging
 import math
 import os
 import signal
-import time
 from collections.abc import Callable
 
+from .. import _clock
 from .._errors import TrilogError
 from .._options import Fields
 from .._worker import trilog_launcher
@@ -113,7 +113,7 @@ class Child:
             case "returned", _, name if name in self._hard_limits:
                 self._hard_limits.pop(name).cancel()
             case "hello", _:
-                self.loaded_at = time.monotonic()
+                self.loaded_at = _clock.monotonic()
             case "signals", numbers:
                 self.handled_signals = numbers
                 self._on_change()

@@ -1,9 +1,9 @@
 """Times the leases of a worker that has `abort_when_cut_off` on the worker's own clock."""
 
 import asyncio
-import time
 from collections.abc import Callable, Iterable
 
+from .. import _clock
 from .leases import Leases
 
 _CHECK_SECONDS = 0.1
@@ -28,7 +28,7 @@ class Deadlines:
             asyncio.get_running_loop().call_later(_CHECK_SECONDS, self._check)
 
     def _check(self) -> None:
-        now, held = time.monotonic(), self._ends.keys() & self._leases.names
+        now, held = _clock.monotonic(), self._ends.keys() & self._leases.names
         expired = {name for name in held if self._ends[name] <= now}
         self._ends = {name: self._ends[name] for name in held - expired}
         self._schedule()

@@ -4,8 +4,8 @@ import asyncio
 import os
 import socket
 import sys
-import time
 
+from .. import _clock
 from .._errors import TrilogError
 from .._worker.interpreter import read_setup
 from .._worker.options import WorkerOptions
@@ -48,7 +48,7 @@ class _Embedded:
         self._process.link.read()
         # An application may exit without waiting for the worker that it has stopped.
         has_crashed = not self._has_finished and not self._process.is_retired
-        self._stop(time.monotonic() + LAST_POLL_SECONDS)
+        self._stop(_clock.monotonic() + LAST_POLL_SECONDS)
         self._supervisor.detach(self._process, _CRASH if has_crashed else None)
         await self._supervisor.finish()
         while self._process.link.has_unsent and self._is_parent_alive():  # noqa: ASYNC110

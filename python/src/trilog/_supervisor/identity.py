@@ -1,10 +1,10 @@
 """The identity with which a worker takes the jobs of one queue. Nothing here does I/O."""
 
 import math
-import time
 import uuid
 from collections.abc import Collection
 
+from .. import _clock as time
 from .._options import Fields
 
 #: The most jobs that one request can list.

@@ -3,10 +3,10 @@
 import asyncio
 import functools
 import math
-import time
 from collections import defaultdict
 from collections.abc import Callable
 
+from .. import _clock as time
 from .._options import Fields
 from .._worker.protocol import AT_ONCE, START_SECONDS, may_fail
 from .deadlines import Deadlines
@@ -20,7 +20,7 @@ from .turns import Turns
 #: The worker takes no jobs while this many outcomes are waiting to be reported.
 _MAX_UNREPORTED = 1_000
 #: A timer of asyncio may fire as early as the resolution of its clock.
-_CLOCK_SECONDS = 0.001 + time.get_clock_info("monotonic").resolution
+_CLOCK_SECONDS = 0.001 + time.RESOLUTION_SECONDS
 
 
 class Ledger:

@@ -3,9 +3,9 @@
 import asyncio
 import contextlib
 import math
-import time
 from dataclasses import dataclass, field
 
+from .. import _clock
 from .._attempt_log import Line, counted_lines
 from .._batches import batches
 from .._errors import TrilogError
@@ -107,7 +107,7 @@ class LogLines:
             self._warn(str(error))
 
     def _warn(self, reason: str) -> None:
-        if (now := time.monotonic()) - self._warned_at >= _WARNING_SECONDS:
+        if (now := _clock.monotonic()) - self._warned_at >= _WARNING_SECONDS:
             self._warned_at, queue = now, self._leases.queue.name
             self._leases.warn(
                 f"Cannot store log lines of queue {queue}, so they are dropped: {reason}"

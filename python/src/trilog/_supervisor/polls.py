@@ -4,9 +4,9 @@ import asyncio
 import contextlib
 import logging
 import math
-import time
 from collections.abc import Callable
 
+from .. import _clock
 from .._cluster import ClusterRestoredError, cluster_of
 from .._errors import TrilogError
 from .._options import Fields
@@ -128,7 +128,7 @@ class Polls:
                 self._log_warning(response["warning"])
 
     def _log_warning(self, line: str) -> None:
-        if (now := time.monotonic()) - self._warned_at >= _WARNING_INTERVAL_SECONDS:
+        if (now := _clock.monotonic()) - self._warned_at >= _WARNING_INTERVAL_SECONDS:
             self._warned_at = now
             self._leases.warn(line)
 

@@ -5,8 +5,8 @@ import contextlib
 import logging
 import os
 import signal
-import time
 
+from .. import _clock
 from .._errors import TrilogError
 from .._worker.options import WorkerOptions, grace_seconds_of
 from .._worker.stop import Stop
@@ -98,7 +98,7 @@ class Pool:
     def _start_missing(self) -> None:
         if self._stop.is_requested or self._awaits_change:
             return
-        if (delay := self._may_start_at - time.monotonic()) > 0:
+        if (delay := self._may_start_at - _clock.monotonic()) > 0:
             return self._wakeup.set_within(delay)
         # An import that fails for a port that an old process holds would wait for another change.
         if self._options.reload and any(one.is_exiting for one in self._children.values()):
@@ -127,7 +127,7 @@ class Pool:
             return
         if child.loaded_at is not None:
             self._log.write(logging.ERROR, f"Handler process {child.pid} has died {death}")
-            if time.monotonic() - child.loaded_at >= _STABLE_SECONDS:
+            if _clock.monotonic() - child.loaded_at >= _STABLE_SECONDS:
                 self._deaths = 0
             self._back_off()
         elif child.refusal is not None:
@@ -154,6 +154,6 @@ class Pool:
     def _back_off(self) -> None:
         if self._deaths > 0:
             delay = _SHORTEST_BACKOFF_SECONDS * 2 ** min(self._deaths - 1, 10)
-            self._may_start_at = time.monotonic() + min(delay, _LONGEST_BACKOFF_SECONDS)
+            self._may_start_at = _clock.monotonic() + min(delay, _LONGEST_BACKOFF_SECONDS)
         self._deaths += 1
         self._wakeup.set()

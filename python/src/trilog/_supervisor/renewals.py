@@ -1,9 +1,9 @@
 """Renews the leases of one queue, and sends the progress of its jobs with them."""
 
 import asyncio
-import time
 from collections.abc import Callable
 
+from .. import _clock
 from .._batches import batches
 from .._cluster import ClusterRestoredError
 from .._errors import TrilogError
@@ -70,7 +70,7 @@ class Renewals:
         limit = min(RESPONSE_TIMEOUT, max(1, leases.seconds / 4))
         path = leases.queue.lease_path("renew")
         request = Request("POST", path, {"jobs": items}, limit, limit * 4, cluster=cluster)
-        sent_at = time.monotonic()
+        sent_at = _clock.monotonic()
         try:
             response = await leases.transport.send(request)
         except TrilogError as error:

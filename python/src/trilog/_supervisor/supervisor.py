@@ -4,12 +4,12 @@ import asyncio
 import functools
 import logging
 import socket
-import time
 import traceback
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from .. import _clock
 from .._async_transport import AsyncTransport
 from .._connection import Connection
 from .._errors import TrilogError
@@ -117,7 +117,7 @@ class Supervisor:
     def _stop_unused_queues(self) -> None:
         for queue in self._queues.difference(self._declared.values()):
             if not queue.ledger.assignments:
-                queue.stop(time.monotonic() + LAST_POLL_SECONDS)
+                queue.stop(_clock.monotonic() + LAST_POLL_SECONDS)
 
     def fail_job(self, process: HandlerProcess, number: int, name: str, message: str) -> None:
         queue, assignment = self._assignments[process][number]

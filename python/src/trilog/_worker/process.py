@@ -9,9 +9,8 @@ import signal
 import socket
 import sys
 import threading
-import time
 
-from .._clock import monotonic
+from .. import _clock
 from .._errors import TrilogError
 from .._logs import log_to_stderr
 from .channel import Channel
@@ -78,7 +77,7 @@ def _serve(
     host.await_hooks()
     host.finish()
     host.close()
-    _exit_despite_threads(min(monotonic(), host.abort_at) + _THREADS_SECONDS)
+    _exit_despite_threads(min(_clock.monotonic(), host.abort_at) + _THREADS_SECONDS)
 
 
 def _exit_despite_threads(at: float) -> None:
@@ -91,7 +90,7 @@ def _exit_despite_threads(at: float) -> None:
             exiting.acquire()
 
     def exit_later() -> None:
-        time.sleep(max(0, at - monotonic()))
+        _clock.sleep(max(0, at - _clock.monotonic()))
         if exiting.acquire(blocking=False):
             atexit._run_exitfuncs()
             for stream in (sys.stdout, sys.stderr):

@@ -8,9 +8,9 @@ import itertools
 import queue
 import subprocess
 import threading
-import time
 from collections.abc import Callable
 
+from .. import _clock, _timers
 from .._async_transport import AsyncTransport
 from .._attempt import Attempt
 from .._errors import Release, awaiting_repair
@@ -103,7 +103,7 @@ class ThreadRunner:
                 try:
                     result = job._call(self._handler)
                 except subprocess.CalledProcessError:
-                    time.sleep(SIGNAL_SECONDS)
+                    _clock.sleep(SIGNAL_SECONDS)
                     raise
             if inspect.iscoroutine(result):
                 result.close()
@@ -177,7 +177,7 @@ class TaskRunner:
                 try:
                     result = await job._call(self._handler)
                 except subprocess.CalledProcessError:
-                    await asyncio.sleep(SIGNAL_SECONDS)
+                    await _timers.sleep(SIGNAL_SECONDS)
                     raise
             complete(attempt, job, result)
         except asyncio.CancelledError as error:

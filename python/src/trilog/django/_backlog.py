@@ -2,11 +2,11 @@
 
 import logging
 import math
-import time
 from typing import Any
 
 from django.db import Error
 
+from .. import _clock
 from ..outbox._table import Table
 
 log = logging.getLogger("trilog")
@@ -21,7 +21,7 @@ class OutboxBacklog:
 
     def check(self, connection: Any, queue: str) -> None:
         """Is called after a commit, so that its query neither delays nor fails a transaction."""
-        now = time.monotonic()
+        now = _clock.monotonic()
         # A test may run the callbacks of a commit inside its own transaction, and count queries.
         if connection.in_atomic_block:
             return

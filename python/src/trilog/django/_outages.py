@@ -4,13 +4,13 @@ import contextlib
 import logging
 import math
 import threading
-import time
 from collections.abc import Iterator
 from concurrent.futures import Future, wait
 from typing import Any
 
 from django.db import Error, InterfaceError, OperationalError, connections
 
+from .. import _clock
 from .._attempt import Attempt
 from .._errors import Release
 from .._job import Job
@@ -81,8 +81,8 @@ class DatabaseOutages:
         return probe.result()
 
     def _warn(self, queue: str, alias: str, reason: str) -> None:
-        if time.monotonic() - self._warned_at >= _WARNING_INTERVAL_SECONDS:
-            self._warned_at = time.monotonic()
+        if _clock.monotonic() - self._warned_at >= _WARNING_INTERVAL_SECONDS:
+            self._warned_at = _clock.monotonic()
             text = "The tasks of %s wait until database %s accepts connections: %s"
             log.warning(text, queue, alias, escaped(reason))
 

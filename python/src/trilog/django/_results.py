@@ -1,6 +1,5 @@
 """Builds the `TaskResult` of a row in the outbox, or of a job in the cluster."""
 
-import time
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
@@ -9,6 +8,7 @@ from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections
 from django.utils import timezone
 
+from .. import _clock
 from .._errors import TrilogError
 from .._json import convert, time_of
 from .._queue import Queue
@@ -87,7 +87,7 @@ def result_of_job(alias: str, id: ResultId, queue: Queue[Any, Any]) -> Any:
 def _read(id: ResultId, queue: Queue[Any, Any]) -> tuple[JobStatus[Any], Mapping[str, Any]]:
     """Returns the status, and the job with its input if that can be read."""
     for pause in _PAUSES_SECONDS:
-        time.sleep(pause)
+        _clock.sleep(pause)
         try:
             status = queue.job(id=id.job_id).status()
         except TrilogError as error:

@@ -3,7 +3,6 @@
 import functools
 import itertools
 import re
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -12,6 +11,7 @@ from django.core import checks
 from django.db import connections
 from django.utils import timezone
 
+from .. import _clock
 from .._errors import TrilogError
 from .._options import AddOptions, Fields, message_of, seconds_of
 from .._queue import Queue
@@ -158,7 +158,7 @@ class TrilogBackend(BaseTaskBackend):
         if task.priority != 0:
             options["priority"] = "high" if task.priority > 0 else "low"
         if task.run_after is not None:
-            options["delay"] = max(0, task.run_after.timestamp() - time.time())
+            options["delay"] = max(0, task.run_after.timestamp() - _clock.application_time())
         return options
 
 

@@ -30,7 +30,10 @@ class Database:
     def __init__(self, connect: Callable[[], Any], table: str) -> None:
         self._connect = connect
         self.table = table
-        self._permits = threading.Semaphore(_MAX_CONNECTIONS)
+        #: The timeout of a semaphore would read a clock that a test can freeze.
+        self._permits: queue.SimpleQueue[None] = queue.SimpleQueue()
+        for _ in range(_MAX_CONNECTIONS):
+            self._permits.put(None)
         self._calls: _Calls | None = None
 
     def run(self, action: str, statement: Callable[[Table], T]) -> T:
@@ -67,7 +70,9 @@ class Database:
     def _submit(self, statement: Callable[[Table], T]) -> Future[T] | None:
         """Returns None if no further connection may be opened."""
         if self._calls is None:
-            if not self._permits.acquire(timeout=1):
+            try:
+                self._permits.get(timeout=1)
+            except queue.Empty:
                 return None
             self._calls = calls = _Calls()
             name = "trilog-relay-database"
@@ -96,4 +101,4 @@ class Database:
                 # Python would warn of the coroutine of a connection that was refused.
                 if inspect.iscoroutine(closing := connection.close()):
                     closing.close()
-        self._permits.release()
+        self._permits.put(None)

@@ -3,9 +3,9 @@
 import dataclasses
 import logging
 import math
-import time
 from collections.abc import Callable
 
+from .. import _clock
 from .._batches import MAX_BATCH, batches
 from .._compat import refuses_request_ids
 from .._definition import Definition
@@ -174,5 +174,5 @@ class Mover:
 
 def _stopwatch() -> _Stopwatch:
     """Both clocks are read, because the monotonic one stops while the machine is suspended."""
-    monotonic, wall = time.monotonic(), time.time()
-    return lambda: max(time.monotonic() - monotonic, time.time() - wall)
+    monotonic, wall = _clock.monotonic(), _clock.wall()
+    return lambda: max(_clock.monotonic() - monotonic, _clock.wall() - wall)

@@ -2,13 +2,13 @@
 
 import logging
 import threading
-import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
 from typing_extensions import Self
 
+from .. import _clock
 from .._errors import TrilogError, invalid
 from .._event import BaseEvent
 from .._logs import enable_worker_log
@@ -134,16 +134,16 @@ class Relay:
 
     def _repeat(self) -> None:
         while not self._is_stopping:
-            pause = min(task.due_at for task in self._tasks) - time.monotonic()
+            pause = min(task.due_at for task in self._tasks) - _clock.monotonic()
             if self._sleep(max(0, pause)):
                 self._woken.clear()
                 # A backoff is kept, or a busy application would flood a failing server.
                 for task in self._tasks[: len(self._movers)]:
                     task.due_at = task.due_at if task.failures else 0
             for task in self._tasks:
-                if task.due_at <= time.monotonic() and not self._is_stopping:
+                if task.due_at <= _clock.monotonic() and not self._is_stopping:
                     pause = self._run(task)
-                    task.due_at = time.monotonic() + pause
+                    task.due_at = _clock.monotonic() + pause
 
     def _sleep(self, seconds: float) -> bool:
         """Returns whether the relay was woken."""

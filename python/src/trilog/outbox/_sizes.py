@@ -1,8 +1,8 @@
 """Refuses an input that is too large for its queue, while its transaction can still roll back."""
 
 import dataclasses
-import time
 
+from .. import _clock
 from .._definition import Definition
 from .._errors import TrilogError
 from .._requests import Request
@@ -26,9 +26,9 @@ def check_size(queue: Definition, text: str, action: str) -> None:
         return
     size, (limit, expires_at) = len(text.encode()), queue.cached_size_limit
     # A refusal never rests on the cache, because the user may just have followed its advice.
-    if size > limit or time.monotonic() >= expires_at:
+    if size > limit or _clock.monotonic() >= expires_at:
         limit = _limit_of(queue)
-        queue.cached_size_limit = limit, time.monotonic() + _CACHE_SECONDS
+        queue.cached_size_limit = limit, _clock.monotonic() + _CACHE_SECONDS
     if size > limit:
         reason = f"its input has {size:,} bytes as JSON, and the limit is {limit:,}"
         advice = "Store the data elsewhere and pass its id"

@@ -5,16 +5,15 @@ import contextlib
 import copy
 import itertools
 import json
-import time
 import uuid
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any
 
+from .. import _clock
 from .._attempt import Attempt
 from .._attempt_log import Line
-from .._clock import monotonic
 from .._definition import Definition
 from .._errors import TrilogError, awaiting_repair, invalid
 from .._json import convert, dumps
@@ -55,7 +54,7 @@ class Delivery(Attempt):
         self._owner = owner
         self.handler = owner.handler
         self.given_steps = owner.given_steps
-        self.started_at = monotonic()
+        self.started_at = _clock.monotonic()
         self.child_queues: dict[str, Definition] = {}
         self.wait: Fields = {}
         #: The route of the outcome, which is None after a wait, with its fields and its exception.
@@ -110,7 +109,7 @@ class LocalJob:
         self._job: Fields = {
             **{"id": None, "key": None, "idempotency_key": uuid.uuid4().hex, **job},
             **{"job": address, "address": address, "message": job["text"]},
-            "time": datetime.now(timezone.utc).isoformat(),
+            "time": datetime.fromtimestamp(_clock.application_time(), timezone.utc).isoformat(),
         }
 
     def deliveries(self) -> Iterator[Delivery]:
@@ -207,7 +206,7 @@ class LocalJob:
         wait = delivery.wait
         name, seconds = wait["name"], wait.get("seconds")
         if "until_ms" in wait:
-            seconds = max(0, wait["until_ms"] / 1000 - time.time())
+            seconds = max(0, wait["until_ms"] / 1000 - _clock.application_time())
         self.run.waits.append(Wait(name, seconds))
         if "children" in wait:
             outcomes = yield from self._run_children(delivery)

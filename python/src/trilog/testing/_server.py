@@ -2,14 +2,13 @@
 
 import contextlib
 import os
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from typing_extensions import Self
 
-from .. import _redirection
+from .. import _clock, _redirection
 from .._client import Client
 from .._errors import TrilogError
 from .._event import BaseEvent
@@ -101,13 +100,13 @@ class Server:
         It checks all queues, unless some are given. Delayed, suspended and dead jobs may remain.
         After `timeout` it raises `deadline_exceeded`, and names the queues that are busy.
         """
-        deadline = time.monotonic() + seconds_of("timeout", timeout)
+        deadline = _clock.monotonic() + seconds_of("timeout", timeout)
         self._move_rows()
         while activities := self._activities(queues):
-            if time.monotonic() >= deadline:
+            if _clock.monotonic() >= deadline:
                 message = f"Cannot wait until the queues are idle: {', and '.join(activities)}"
                 raise TrilogError("deadline_exceeded", message)
-            time.sleep(_POLL_SECONDS)
+            _clock.sleep(_POLL_SECONDS)
 
     def end_delays(self, *queues: BaseQueue[Any, Any] | str) -> int:
         """Ends the present delays, backoffs and sleeps, and lets other waits time out.
