@@ -6,6 +6,7 @@ import socket
 from typing import Any, cast
 
 from . import _clock
+from ._interruptions import is_interruption
 from ._pooling import NEXT_ADDRESS_SECONDS
 from ._waiting import Wait
 
@@ -45,6 +46,8 @@ def _begin(address: Any, pending: list[socket.socket]) -> str | None:
     except (BlockingIOError, InterruptedError):
         return None
     except OSError as error:
+        if is_interruption(error):
+            raise
         if len(pending) > count:
             pending.pop().close()
         return str(error)

@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 from . import _clock, _http
 from ._http import Limits
+from ._interruptions import is_interruption
 
 T = TypeVar("T")
 
@@ -59,5 +60,5 @@ class Wait:
                 return method(*arguments)
             except TimeoutError as error:
                 # With a number, it is the kernel that has given the connection up.
-                if error.errno is not None:
+                if error.errno is not None or is_interruption(error):
                     raise

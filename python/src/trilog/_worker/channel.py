@@ -37,14 +37,20 @@ class Channel:
         # A finalizer or a signal handler may log while its own thread holds the lock. A log line
         # therefore never waits for the lock, whose holder sends it instead.
         must_wait = message[0] != "line"
-        while (must_wait or self._unsent) and self._lock.acquire(must_wait):
-            must_wait = False
+        while must_wait or self._unsent:
+            acquired: list[bool] = []
             try:
+                # An alarm can raise between a call and an assignment, but not within `extend`.
+                acquired.extend(map(self._lock.acquire, [must_wait]))
+                if acquired != [True]:
+                    return
+                must_wait = False
                 while self._unsent:
                     with contextlib.suppress(OSError):
                         self._connection.sendall(self._unsent.popleft())
             finally:
-                self._lock.release()
+                if acquired == [True]:
+                    self._lock.release()
 
     def receive(self) -> Iterator[Message]:
         """Yields the messages until the supervisor ends."""
