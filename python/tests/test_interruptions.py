@@ -5,13 +5,11 @@ import signal
 import socket
 import sys
 
-import gevent
-import gevent.socket
 import pytest
 from senders import READ
 
 import trilog
-from trilog._interruptions import is_interruption
+from trilog._http import ResponseReader
 from trilog._worker.channel import Channel
 
 
@@ -43,13 +41,14 @@ def test_a_timeout_from_a_signal_handler_ends_a_call(mock_cluster, handler, meth
         assert client._transport.send(READ)["by"] == 0
 
 
-@pytest.mark.parametrize("own, limit", [(0.001, None), (None, 0.001)])
-def test_a_timeout_of_gevent_differs_from_that_of_its_socket(own, limit):
-    near, far = gevent.socket.socketpair()
-    near.settimeout(own)
-    with near, far, pytest.raises(TimeoutError) as raised, gevent.Timeout(limit, TimeoutError):
-        near.recv(1)
-    assert is_interruption(raised.value) == (limit is not None)
+@pytest.mark.parametrize("callback", [one for one in vars(ResponseReader) if one.startswith("on_")])
+def test_the_parser_swallows_no_interruption(monkeypatch, callback):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(ResponseReader, callback, interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        ResponseReader().feed(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}")
 
 
 def test_an_interruption_does_not_keep_the_lock_of_the_channel():

@@ -11,6 +11,7 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from typing_extensions import NotRequired, Required, get_type_hints, is_typeddict
 
+from ._interruptions import is_interruption
 from ._json import adapter_of, has_pydantic, hints_of, is_record
 
 _QUALIFIERS: tuple[Any, ...] = (Required, NotRequired)
@@ -87,6 +88,8 @@ def _is_kept(adapter: Any, value: Any) -> bool:
     try:
         # A validator may change its argument, which can be a part of the value to be stored.
         return bool(adapter.validate_python(copied := copy.deepcopy(value)) == copied)
-    except Exception:
+    except Exception as error:
+        if is_interruption(error):
+            raise
         # The application's validator can raise anything, and must not prevent the sending.
         return False

@@ -10,17 +10,9 @@ from types import FrameType
 
 
 def is_interruption(error: BaseException) -> bool:
-    """Returns whether a signal handler or a timeout of gevent has raised the error."""
+    """Returns whether a signal handler has raised the error."""
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
-    if any(_handles_signal(frame, caller) for caller, frame in itertools.pairwise(frames)):
-        return True
-    # gevent throws its sockets' timeouts in the same way, so only their text differs.
-    return (
-        isinstance(error, TimeoutError)
-        and error.errno is None
-        and not str(error).endswith("timed out")
-        and any(frame.f_globals.get("__name__", "").startswith("gevent.") for frame in frames)
-    )
+    return any(_handles_signal(frame, caller) for caller, frame in itertools.pairwise(frames))
 
 
 def _handles_signal(frame: FrameType, caller: FrameType) -> bool:

@@ -20,6 +20,7 @@ from typing_extensions import NotRequired, Required, get_type_hints, is_typeddic
 
 from ._aliases import with_validation_names, written_names
 from ._errors import TrilogError, invalid
+from ._interruptions import is_interruption
 
 MAX_VALUE_BYTES = 65_536
 #: A server refuses deeper values, and pickle cannot pass much deeper ones to the supervisor.
@@ -264,7 +265,9 @@ def adapter_of(kind: Any) -> Any:
     try:
         # The metadata of `Annotated` need not be hashable.
         return _cached_adapter(kind) if _is_hashable(kind) else _cached_adapter.__wrapped__(kind)
-    except Exception:
+    except Exception as error:
+        if is_interruption(error):
+            raise
         # Pydantic's errors about schemas have no common class.
         return None
 
