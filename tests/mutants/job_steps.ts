@@ -31,7 +31,7 @@ export const jobStepMutants: readonly Mutant[] = [
   },
   {
     name: "delivery-lacks-its-stored-steps",
-    file: `${GROUPS}/steps/step_views.ts`,
+    file: "lib/queue/protocol/jobs/delivered_steps.ts",
     find: "(step) => !isOpen(step)",
     put: '(step) => !isOpen(step) && step.kind !== "step"',
     breaks: "A stored step runs again in the next delivery.",

@@ -18,7 +18,7 @@ export const LIBRARIES: readonly Library[] = [
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Events": "EventTopic EventOptions Subscription SubscriptionOptions",
       "Steps, waits and children": "RunningStep StepContext StepOptions StepError StepFailure " +
-        "SaveOptions MessageToSend " +
+        "WorkflowStep SendAtEndOptions SignalOptions JobLifetime SaveOptions MessageToSend " +
         "Destination Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
         "ChildrenOptions ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep " +
         "TimelineChild PendingSignal",
@@ -62,6 +62,7 @@ export const LIBRARIES: readonly Library[] = [
     name: "trilog/testing",
     sections: {
       "Testing a handler": "runJob RunJobOptions JobRun ChildRun SentJobMessage",
+      "Testing a release": "replayJobs ReplayReport ReplayedJob ReplayError",
       "Testing with a server":
         "startServer TestServer TestServerOptions QueueSelection IdleOptions",
     },

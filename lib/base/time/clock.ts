@@ -68,7 +68,11 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
 const TIMER_STEP_MS = 2 ** 30;
 
 /** Like {@link Clock.after}, but for a delay of any length, including `Infinity`. */
-export function afterLongDelay(clock: Clock, delayMs: number, run: () => void): Timer {
+export function afterLongDelay(
+  clock: Pick<Clock, "after">,
+  delayMs: number,
+  run: () => void,
+): Timer {
   let timer: Timer;
   const wait = (remainingMs: number) => {
     timer = remainingMs <= TIMER_STEP_MS

@@ -247,13 +247,16 @@ export type {
   ReceivedSignal,
   RunningStep,
   SaveOptions,
+  SendAtEndOptions,
   SendOptions,
+  SignalOptions,
   StepContext,
   StepOptions,
   Stored,
   TimelineChild,
   TimelineStep,
   WaitForOptions,
+  WorkflowStep,
 } from "./steps/step_types.ts";
 export type { ValueOptions } from "./values/value_options.ts";
 export type { EventTopic } from "./events/event.ts";

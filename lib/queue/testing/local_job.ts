@@ -3,16 +3,15 @@
  * worker, so that names, values and messages are checked by the same rules.
  */
 
-import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { displayText, textOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { clockWithRealTurns, systemClock } from "../../base/time/system_clock.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import { groupedNumber } from "../../base/text/units.ts";
 import { visible } from "../../base/text/visible.ts";
 import { stepKeyOf } from "../client/workers/idempotency_key.ts";
 import { Job, type JobReport } from "../client/workers/job.ts";
-import { asError, PermanentError, reportedErrorOf } from "../client/workers/job_errors.ts";
+import { asError, reportedErrorOf } from "../client/workers/job_errors.ts";
 import { parsedJson } from "../client/jobs/job_json.ts";
 import { AttemptLog } from "../client/logs/attempt_log.ts";
 import { LogLimit } from "../client/logs/log_limit.ts";
@@ -21,15 +20,15 @@ import { JobSteps } from "../client/steps/job_steps.ts";
 import type { StepCall } from "../client/steps/step_host.ts";
 import { printWarning } from "../client/system_stderr.ts";
 import type { QueueHandler, QueueOptions } from "../client/queues/queue_types.ts";
-import { runnerOf } from "../client/queues/queue_worker.ts";
 import type { LogLine } from "../protocol/jobs/job_logs.ts";
 import { SENT_HEADER, type SentMessage } from "../protocol/jobs/job_messages.ts";
 import { isWaitKind, type StepResponse } from "../protocol/jobs/job_steps.ts";
 import { encodeChildHeader } from "../protocol/jobs/parent_link.ts";
 import { LocalRecord } from "./local_record.ts";
 import type { ChildRun, JobRun, SentJobMessage } from "./run_types.ts";
-
-const turnClock = clockWithRealTurns();
+import { type LocalQueue, startHandler, turnClock } from "./local_queue.ts";
+import { LocalLifetime } from "./local_lifetime.ts";
+import { replayRecord } from "./replay.ts";
 
 type Handler = QueueHandler<unknown, unknown>;
 type Summary = JobRun & { readonly logs: readonly string[] };
@@ -37,19 +36,12 @@ type Content = Pick<SentMessage, "key" | "value" | "headers">;
 /** The outcome of an attempt, or the wait that has ended it. */
 type DeliveryEnd = { readonly report: JobReport } | { readonly wait: StepCall };
 
-export interface LocalQueue {
-  readonly name: string;
-  /** The topic, if it does not have the same name. */
-  readonly topic?: string;
-  readonly declared: QueueOptions;
-  readonly handler: Handler;
-}
-
 /** What a job shares with its descendants. */
 export interface Surroundings {
   readonly checkSent: JobSteps["hooks"]["prepareTopics"];
   /** The signals that no wait has consumed, each with the JSON text of its value. */
   readonly signals: { readonly name: string; readonly value: string | null }[];
+  readonly maxRestarts: number;
   readonly handlers: ReadonlyMap<string, Handler>;
 }
 
@@ -70,9 +62,9 @@ export function hasResults(
 
 export class LocalJob {
   readonly record: LocalRecord;
+  readonly lifetime: LocalLifetime;
   givenSteps: ReadonlySet<string> = new Set();
   private readonly offset = nextOffset++;
-  private readonly timestampMs = systemClock.wallMs();
   private readonly childQueues = new Map<string, QueueOptions>();
   private readonly history = {
     errors: [] as Error[],
@@ -85,14 +77,18 @@ export class LocalJob {
   private attempt = 1;
   private resultText: string | null = null;
   private hasFailedPermanently = false;
+  private isCleanedUp = false;
   private interruptedAfter: number | null = null;
 
   constructor(
     private readonly surroundings: Surroundings,
     private readonly queue: LocalQueue,
-    private readonly content: Content,
+    content: Content,
   ) {
     this.record = new LocalRecord(queue.declared);
+    const address = { topic: queue.topic ?? queue.name, partition: 0, offset: this.offset };
+    const message = { ...content, ...address, timestampMs: systemClock.wallMs() };
+    this.lifetime = new LocalLifetime(queue, message);
   }
 
   async run(): Promise<Summary> {
@@ -107,41 +103,71 @@ export class LocalJob {
       if (outcome === "done") {
         this.send((job.steps as JobSteps | null)?.messages ?? []);
         this.resultText = value;
+        this.send(this.lifetime.end("done"));
+        await this.requireReplayable();
         return this.summary("done", parsedJson(value, this.queue.declared));
       }
       if ((job.steps as JobSteps | null)?.mayHaveUnstoredEffects) {
         this.interruptedAfter = this.record.size;
       }
+      if (outcome === "release" && end.report.isMismatch) throw heldError(end.report.error!);
       if (outcome === "release") continue;
       this.hasFailedPermanently = outcome === "reject" && !end.report.awaitsRepair;
-      if (outcome === "reject" || job.isLastAttempt) return this.summary("dead");
+      if (outcome === "reject" || job.isLastAttempt) return await this.die();
       this.attempt += 1;
     }
     const reason = `it has not ended after ${groupedNumber(MAX_DELIVERIES)} runs of its handler`;
     throw new TrilogError("invalid_argument", `Cannot run the job: ${reason}`);
   }
 
+  private async die(): Promise<Summary> {
+    const cleanUp = this.lifetime.end("dead");
+    this.send(cleanUp);
+    this.isCleanedUp = cleanUp.length > 0;
+    await this.requireReplayable();
+    return this.summary("dead");
+  }
+
+  /** A crash may precede any ending, so even a handler without waits must match its own record. */
+  private async requireReplayable(): Promise<void> {
+    const { lifetime: { message, versioned }, record: { delivered: steps }, givenSteps } = this;
+    if (!versioned?.version) return;
+    const record = { clock: turnClock, message, versioned, steps, givenSteps };
+    const { outcome, error } = await replayRecord(this.queue, record);
+    if (outcome === "held") throw heldError(error!);
+  }
+
+  /** Returns false if the job must not run again. */
+  private async restart({ value, messages }: StepCall): Promise<boolean> {
+    const { lifetime, record } = this;
+    await this.requireReplayable();
+    this.send(messages);
+    lifetime.restart(value!);
+    if (lifetime.states.length >= this.surroundings.maxRestarts) return false;
+    record.clear();
+    [this.attempt, this.interruptedAfter, this.givenSteps] = [1, null, new Set()];
+    return true;
+  }
+
   private summary(state: JobRun["state"], result?: unknown): Summary {
     const { values: steps, failures } = this.record;
     const hasFailures = this.queue.declared.workflow || Object.keys(failures).length > 0;
-    return { state, result, steps, ...hasFailures && { failures }, ...this.history };
+    const { queue: { declared }, lifetime } = this;
+    const versioned = declared.version !== undefined && {
+      endMessages: lifetime.unsent.map((one) => publicMessageOf(one, declared)),
+      restarts: lifetime.states.map((text) => parsedJson(text, declared)),
+    };
+    return { state, result, steps, ...hasFailures && { failures }, ...versioned, ...this.history };
   }
 
   /** Runs the handler once. */
   private deliver(): { job: Job; ended: Promise<DeliveryEnd> } {
-    const { queue: { name, declared, handler }, offset, timestampMs, attempt, history } = this;
+    const { queue: { name, declared }, lifetime: { message, versioned }, attempt, history } = this;
     let end!: (how: DeliveryEnd) => void;
     const ended = new Promise<DeliveryEnd>((resolve) => end = resolve);
     const keepsResults = hasResults(declared);
     const job = new Job(
-      {
-        ...this.content,
-        topic: this.queue.topic ?? name,
-        partition: 0,
-        offset,
-        timestampMs,
-        attempt,
-      },
+      { ...message, attempt, versioned },
       { group: name, retries: declared.retries ?? DEFAULT_RETRIES, keepsResults, values: declared },
       (report) => Promise.resolve(end({ report })),
       (value) => history.progress.push(parsedJson(value, declared)),
@@ -158,19 +184,15 @@ export class LocalJob {
         job,
         interruptedAfter: this.interruptedAfter,
         givenSteps: this.givenSteps,
+        versioned,
+        workerVersion: declared.version ?? 0,
         store: (call) => Promise.resolve(this.store(job, call, end)),
         warn: printWarning,
         prepareChild: ({ queue, declared }) => void this.childQueues.set(queue, declared),
       }, this.record.delivered);
       steps.hooks.prepareTopics = this.surroundings.checkSent;
     }
-    runnerOf(declared, handler)(job).then(
-      (result) => job.reportMovedOn(result),
-      (thrown) => {
-        const error = thrown ?? `The handler threw ${thrown}`;
-        return error instanceof PermanentError ? job.reject({ error }) : job.retry({ error });
-      },
-    ).catch(ignoreBecause("`ended` has the outcome of the attempt"));
+    startHandler(this.queue, job);
     return { job, ended };
   }
 
@@ -188,7 +210,9 @@ export class LocalJob {
       failure: error,
       isCancelling: false,
     };
-    const exceeded = this.record.exceededLimitOf(name, value);
+    this.record.lifetimeBytes = this.lifetime.bytes;
+    const exceeded = kind === "restart" ? null : this.record.exceededLimitOf(name, value) ??
+      this.lifetime.addEndMessages(call.endMessages ?? []);
     if (exceeded !== null) {
       const message = `Cannot store step ${visible(name)}: ${exceeded}`;
       return { ...response, status: "dead", error: { code: "value_too_large", message } };
@@ -211,7 +235,7 @@ export class LocalJob {
   /** Stores the answer of a wait, or returns false if it has none. */
   private async endWait(job: Job, wait: StepCall): Promise<boolean> {
     const { kind, name, forMs, untilMs } = wait;
-    if (!isWaitKind(kind)) return false;
+    if (!isWaitKind(kind)) return await this.restart(wait);
     const durationMs = forMs ?? (untilMs && Math.max(0, untilMs - systemClock.wallMs()));
     this.history.waits.push({ name, durationMs });
     let answer: unknown = undefined;
@@ -251,7 +275,8 @@ export class LocalJob {
       this.history.children.push({ queue: topic, data, ...run });
       const { errors } = run;
       const result = optionalJsonText(child.resultText) ?? undefined;
-      const awaitsRepair = repairable && !(reportsPermanent && child.hasFailedPermanently);
+      const awaitsRepair = repairable && !child.isCleanedUp &&
+        !(reportsPermanent && child.hasFailedPermanently);
       const isOpen = run.state === "suspended" || (run.state === "dead" && awaitsRepair);
       const state = !isOpen ? run.state : forMs === null ? "suspended" : "cancelled";
       const error = run.state === "dead"
@@ -278,6 +303,10 @@ export class LocalJob {
       : "it does not have steps. Declare it with client.workflow";
     throw new TrilogError("invalid_argument", `Cannot run a child in queue ${name}: ${reason}`);
   }
+}
+
+function heldError({ message }: { readonly message: string }): TrilogError {
+  return new TrilogError("invalid_argument", `${message}. A worker would hold this job`);
 }
 
 function publicMessageOf(

@@ -16,7 +16,7 @@ import {
   type StepKind,
 } from "../protocol/jobs/job_steps.ts";
 
-const OWN_CURSORS = [DEFAULTS_CURSOR, FAILURES_CURSOR];
+export const OWN_CURSORS: readonly string[] = [DEFAULTS_CURSOR, FAILURES_CURSOR];
 
 interface StoredEntry {
   readonly kind: StepKind;
@@ -28,6 +28,8 @@ export class LocalRecord {
   /** The steps that have ended, each with the JSON text of its value. */
   private readonly ended = new Map<string, StoredEntry>();
   private bytesOfChildren = 0;
+  /** The size of the last restart's state, and of the messages for the end of the job. */
+  lifetimeBytes = 0;
 
   constructor(private readonly options: ValueOptions) {}
 
@@ -66,6 +68,11 @@ export class LocalRecord {
     this.ended.set(name, { kind, value, error });
   }
 
+  clear(): void {
+    this.ended.clear();
+    this.bytesOfChildren = 0;
+  }
+
   preset(kind: "step" | "cursor", values: Readonly<Record<string, unknown>>): void {
     for (const [name, value] of Object.entries(values)) {
       this.set(name, kind, jsonOf(value, `${kind} ${name}`, undefined, this.options));
@@ -91,7 +98,7 @@ export class LocalRecord {
   }
 
   private bytesWithout(name: string | null): number {
-    let bytes = this.bytesOfChildren;
+    let bytes = this.bytesOfChildren + this.lifetimeBytes;
     for (const [other, step] of this.ended) {
       if (other !== name && step.kind !== "children") bytes += utf8Length(step.value ?? "");
     }

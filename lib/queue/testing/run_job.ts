@@ -6,11 +6,12 @@ import { systemClock } from "../../base/time/system_clock.ts";
 import { encodeJob } from "../client/jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../client/jobs/job_json.ts";
 import type { BaseQueue, QueueHandler, StepFailure } from "../client/mod.ts";
-import { requireKnownOptions } from "../client/options.ts";
+import { integerOption, requireKnownOptions } from "../client/options.ts";
 import { warnAboutUnknownFields } from "../client/warnings.ts";
 import { clippedStepError, problemOfStepName } from "../protocol/jobs/job_steps.ts";
-import { hasResults, LocalJob, type LocalQueue, type Surroundings } from "./local_job.ts";
+import { hasResults, LocalJob, type Surroundings } from "./local_job.ts";
 import type { JobRun, RunJobOptions } from "./run_types.ts";
+import type { LocalQueue } from "./local_queue.ts";
 
 const OPTION_NAMES = [
   "id",
@@ -21,7 +22,10 @@ const OPTION_NAMES = [
   "cursors",
   "signals",
   "children",
+  "version",
+  "maxRestarts",
 ];
+const DEFAULT_MAX_RESTARTS = 100;
 
 /**
  * Runs a job of a workflow, a queue or a subscription in this process, and resolves with what it has done. The
@@ -29,7 +33,8 @@ const OPTION_NAMES = [
  * wait's signals is given. As on a server, the handler starts again after each wait.
  *
  * A failing handler does not make the call reject. Only a mistake in the test does, such as an
- * invalid input or a child without a handler.
+ * invalid input or a child without a handler. So does a job with a version that would be held,
+ * because its handler takes another path in a replay. Its finished record is replayed once to find that.
  */
 export async function runJob<Input, Output, Data, Result>(
   queue: BaseQueue<Input, Output, Data, Result>,
@@ -41,13 +46,14 @@ export async function runJob<Input, Output, Data, Result>(
     throw invalid("its queue or its handler is missing. Call runJob(queue, handler, input)");
   }
   requireKnownOptions(options, OPTION_NAMES);
-  const { steps = {}, failures = {}, cursors = {}, signals = [], children = {}, ...addOptions } =
+  const { steps = {}, failures = {}, cursors = {}, signals = [], children = {}, ...others } =
     options;
+  const { version, maxRestarts = DEFAULT_MAX_RESTARTS, ...addOptions } = others;
   if (!Array.isArray(signals) || signals.some((one) => problemOfStepName(one?.name) !== null)) {
     throw invalid('its signals are not a list such as [{ name: "approved", value: 1 }]');
   }
   for (const signal of signals) {
-    warnAboutUnknownFields("option signals", signal, { name: true, value: true });
+    warnAboutUnknownFields("option signals", signal, { name: true, value: true, id: true });
   }
   const { name, declared, setup: { topic } } = queue;
   const text = jsonOf(data, "the job", undefined, declared);
@@ -56,7 +62,8 @@ export async function runJob<Input, Output, Data, Result>(
   }
   const surroundings: Surroundings = {
     checkSent: ({ messages }) => queue.checkSent(messages),
-    signals: signals.map(({ name, value }) => ({
+    maxRestarts: integerOption("maxRestarts", maxRestarts, 1),
+    signals: withoutRepetitions(signals).map(({ name, value }) => ({
       name,
       value: jsonOf(value, "the signal", undefined, declared),
     })),
@@ -64,6 +71,12 @@ export async function runJob<Input, Output, Data, Result>(
   };
   const { message } = encodeJob(text ?? "", addOptions, systemClock.wallMs());
   const job = new LocalJob(surroundings, { name, topic, declared, handler } as LocalQueue, message);
+  if (version !== undefined) {
+    if (integerOption("version", version, 0) > (declared.version ?? 0)) {
+      throw invalid("its version is higher than that of its workflow");
+    }
+    job.lifetime.version = version;
+  }
   job.record.preset("step", steps);
   for (const [step, given] of Object.entries(failures)) {
     if (Object.hasOwn(steps, step)) {
@@ -79,6 +92,12 @@ export async function runJob<Input, Output, Data, Result>(
   }
   const result = await validated(declared.output, run.result, "use the result of the job");
   return { ...run, result };
+}
+
+function withoutRepetitions(signals: NonNullable<RunJobOptions["signals"]>) {
+  return signals.filter(({ name, id }, at) =>
+    id === undefined || signals.findIndex((one) => one.name === name && one.id === id) === at
+  );
 }
 
 function failureOf(step: string, given: Partial<StepFailure>): StepFailure {

@@ -20,7 +20,13 @@ export interface RunJobOptions {
   /** The values that `job.saved` returns until the handler saves others, by name. */
   readonly cursors?: Readonly<Record<string, unknown>> | undefined;
   /** The signals that arrive, oldest first. The job and its children consume each one once. */
-  readonly signals?: readonly { readonly name: string; readonly value?: unknown }[] | undefined;
+  readonly signals?:
+    | readonly { readonly name: string; readonly value?: unknown; readonly id?: string }[]
+    | undefined;
+  /** The version with which the job has begun, to test an old path. Defaults to the workflow's. */
+  readonly version?: number | undefined;
+  /** The number of restarts after which the job stays `suspended`. Defaults to 100. */
+  readonly maxRestarts?: number | undefined;
   /** The handlers of children, by the name of their queue. The job's own queue has its own handler. */
   // deno-lint-ignore no-explicit-any
   readonly children?: Readonly<Record<string, (job: QueueJob<any>) => unknown>> | undefined;
@@ -42,14 +48,14 @@ export interface SentJobMessage {
 export interface JobRun<Result = unknown> {
   /**
    * A job stays `suspended` if it or a child waits, without a timeout, for a signal that is missing or
-   * for a dead child that awaits a repair.
+   * for a dead child that awaits a repair, and after `maxRestarts`.
    */
   readonly state: "done" | "dead" | "suspended";
   /** The result of a job that is done. */
   readonly result: Result | undefined;
   /** The errors of the failed attempts, oldest first. */
   readonly errors: readonly Error[];
-  /** The values of the stored steps and cursors, by name. */
+  /** The values of the steps and cursors that were stored since the last restart, by name. */
   readonly steps: Readonly<Record<string, unknown>>;
   /**
    * The stored failures by the names of their steps. A workflow stores those that it has caught. The
@@ -60,6 +66,10 @@ export interface JobRun<Result = unknown> {
   readonly waits: readonly { readonly name: string; readonly durationMs: number | null }[];
   /** The messages that a server would have appended. */
   readonly messages: readonly SentJobMessage[];
+  /** In a workflow with a version, the messages that the job's end or cancellation has yet to send. */
+  readonly endMessages?: readonly SentJobMessage[];
+  /** In a workflow with a version, the state of each restart. */
+  readonly restarts?: readonly unknown[];
   /** The values that the handler has passed to `job.progress`. */
   readonly progress: readonly unknown[];
   /** The lines of `job.log` that a history would have stored, oldest first. */

@@ -8,7 +8,7 @@ import {
   asDelivered,
   sentOriginOf,
   withOrigins,
-} from "../../../lib/queue/coordinator/work_groups/steps/sent_origin.ts";
+} from "../../../lib/queue/client/workers/sent_origin.ts";
 import { bytesOfSent, childHeaderIn, MAX_SENT_BYTES } from "../../../lib/queue/protocol/mod.ts";
 import { hasSources, LEVEL_4_RELEASE, sourcesOf } from "../../releases/builds.ts";
 import { World } from "../../support/backup_world.ts";

@@ -32,7 +32,13 @@ import { type DeclaredSubscriptions, declareEvent } from "./declarations.ts";
 import type { EventOptions, SubscriptionOptions } from "./event_types.ts";
 import { Subscription } from "./subscription.ts";
 
-const SUBSCRIPTION_OPTIONS = ["from", "output", "invalidInputGraceMs", ...QUEUE_SETTINGS];
+const SUBSCRIPTION_OPTIONS = [
+  "from",
+  "output",
+  "invalidInputGraceMs",
+  "version",
+  ...QUEUE_SETTINGS,
+];
 
 /**
  * A kind of event, such as `order-paid`. Use `client.event` to declare it. Its name is that of an

@@ -28,4 +28,6 @@ export interface SubscriptionOptions<Output = unknown, Result = Stored<Output>>
   readonly output?: StandardSchema<Output, Result> | undefined;
   /** For this long, a job whose data the validator refuses is left to workers of another release. */
   readonly invalidInputGraceMs?: number | undefined;
+  /** The version of the code of `event.workflow`, as in `client.workflow`. */
+  readonly version?: number | undefined;
 }

@@ -25,7 +25,7 @@ import { successorOf, supersededFields } from "./superseded.ts";
 import { numberOption, requireKnownOptions, signalOption } from "../options.ts";
 import type { JobHistory } from "../search/history_types.ts";
 import { publicHistoryOf, readJobHistory } from "../search/job_history.ts";
-import type { JobTimeline } from "../steps/step_types.ts";
+import type { JobTimeline, SignalOptions } from "../steps/step_types.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 
 const DEFAULT_RESULT_TIMEOUT_MS = 60_000;
@@ -151,12 +151,14 @@ export class JobHandle<Result = unknown> {
 
   /**
    * Sends a signal with any JSON value of up to 64 KiB, and resolves when it is durable. The job need
-   * not be waiting yet. Resolves with false, and stores nothing, if the job has a signal of this name
-   * that no wait has consumed. Rejects with `job_finished` if the job is finished.
+   * not be waiting yet. Without an `id`, it resolves with false and stores nothing if the job has a
+   * signal of this name that no wait has consumed. Rejects with `job_finished` if the job is finished.
    */
-  async signal(name: string, value?: unknown): Promise<boolean> {
+  async signal(name: string, value?: unknown, options: SignalOptions = {}): Promise<boolean> {
+    requireKnownOptions(options, ["id"]);
+    const { id: signalId = null } = options;
     const text = jsonOf(value, "the signal", MAX_RESULT_BYTES, this.source.values);
-    const signal = { name, value: text, requestId: this.source.client.newRequestId() };
+    const signal = { name, value: text, signalId, requestId: this.source.client.newRequestId() };
     return await this.call(({ client, group, target }) =>
       sendSignal(client, group, target, signal).catch((thrown) => {
         throw thrown instanceof TrilogError ? unwrapDiskFull(thrown) : thrown;

@@ -58,9 +58,10 @@ import { startWorker } from "./queue_worker.ts";
 import { withWorkflowDefaults } from "./workflow_defaults.ts";
 import { reportedWarning } from "../jobs/reported_children.ts";
 import { RERUN_OPTIONS } from "../rerun/rerun_message.ts";
+import { readUnfinished, type UnfinishedJob } from "../steps/unfinished_jobs.ts";
 
 /** The options that the cluster does not store. */
-const PROGRAM_OPTIONS = ["input", "output", "invalidInputGraceMs", "partitions"];
+const PROGRAM_OPTIONS = ["input", "output", "invalidInputGraceMs", "partitions", "version"];
 export const QUEUE_SETTINGS = SETTING_NAMES.filter((name) => name !== "topics" && name !== "from");
 
 /** @internal */
@@ -96,7 +97,7 @@ export class BaseQueue<
     requireKnownOptions(given, [...PROGRAM_OPTIONS, ...VALUE_OPTION_NAMES, ...QUEUE_SETTINGS]);
     const options = this.options = withWorkflowDefaults(given);
     const { input, output, invalidInputGraceMs = 0, partitions = 1, ...others } = options;
-    const { exactIntegers, strictValues, ...settings } = others;
+    const { exactIntegers, strictValues, version: _version, ...settings } = others;
     valueOptionsOf({ exactIntegers, strictValues });
     validDelayMs("option invalidInputGraceMs", invalidInputGraceMs);
     requireSchema("input", input);
@@ -108,6 +109,24 @@ export class BaseQueue<
   /** @internal */
   get declared(): QueueOptions<Input, Output, Data, Result> {
     return this.options;
+  }
+
+  /** @internal */
+  get surroundings(): Pick<QueueAccess, "clock"> & { readonly warn: (line: string) => void } {
+    return { clock: this.client.clock, warn: this.client.warn ?? printWarning };
+  }
+
+  /**
+   * Yields pages of the unfinished jobs for `replayJobs`. Unlike other calls, it creates nothing.
+   *
+   * @internal
+   */
+  async *unfinished(onWarning: (warning: string) => void): AsyncGenerator<UnfinishedJob[]> {
+    try {
+      yield* readUnfinished(pinnedOf(this.client), this.name, onWarning);
+    } catch (thrown) {
+      throw this.setup.ownError(thrown);
+    }
   }
 
   /**

@@ -19,12 +19,12 @@ import type {
   Destination,
   ParentJob,
   ReceivedSignal,
-  RunningStep,
   SaveOptions,
   SendOptions,
   StepOptions,
   Stored,
   WaitForOptions,
+  WorkflowStep,
 } from "../steps/step_types.ts";
 
 export const OPTION_HEADERS = [
@@ -93,6 +93,19 @@ export class QueueJob<Data = unknown> {
     return parent ? { group: parent.group, address: formatJobAddress(parent) } : null;
   }
 
+  /**
+   * The version of the workflow with which the job began or last restarted, or 0 if it began without
+   * one. A handler keeps the old path for the jobs of earlier versions.
+   */
+  get version(): number {
+    return (this.job.steps as JobSteps | null)?.version ?? 0;
+  }
+
+  /** How often the job has called `restart`. */
+  get restarts(): number {
+    return (this.job.steps as JobSteps | null)?.restarts ?? 0;
+  }
+
   /** The number of this attempt, starting at 1. It starts again whenever a new step is stored. */
   get attempt(): number {
     return this.job.attempt;
@@ -103,7 +116,7 @@ export class QueueJob<Data = unknown> {
     return this.job.isLastAttempt;
   }
 
-  /** A key for other systems, which is the same in every attempt of this job and of no other job. */
+  /** A key for other systems, which is the same in every attempt of this job until it restarts. */
   get idempotencyKey(): string {
     return this.job.idempotencyKey;
   }
@@ -128,7 +141,7 @@ export class QueueJob<Data = unknown> {
   }
 
   /**
-   * Runs `run` and stores its value, which is any JSON value of up to 64 KiB. Later attempts get that
+   * Runs `run` and stores its value, which is any JSON value of up to 256 KiB. Later attempts get that
    * value without running the function. The value has passed through JSON on the first run too. This
    * and the following methods need a workflow or `steps: true`, and a name that is unique in the job.
    * The first value to be stored counts, and a worker that has lost its job can store nothing more.
@@ -139,7 +152,7 @@ export class QueueJob<Data = unknown> {
    */
   step<Value>(
     name: string,
-    run: (step: RunningStep) => Value | Promise<Value>,
+    run: (step: WorkflowStep) => Value | Promise<Value>,
     options?: StepOptions,
   ): Promise<Stored<Value>> {
     if (this.job.steps === null) return awaitedLater(Promise.reject(this.failWithoutSteps()));
@@ -147,7 +160,28 @@ export class QueueJob<Data = unknown> {
     return this.steps.step(name, run, options) as Promise<Stored<Value>>;
   }
 
-  /** Stores a cursor, which is a JSON value that the job can overwrite, together with its messages. */
+  /**
+   * Lets the job go on without calling a stored step or wait, and returns whether the job has one of
+   * that name. If the handler calls it after all, it is replayed. It needs a workflow with a `version`.
+   */
+  waive(name: string): boolean {
+    return this.steps.waive(name);
+  }
+
+  /**
+   * Ends this run as a wait does, sends its messages, and begins the same job again with `state` as
+   * its data and no steps. The state is validated as an input, and has up to 256 KiB. The job keeps its
+   * id, key, parent, signals and messages for its end, takes the version of its next worker, and gets
+   * new idempotency keys. It needs a workflow with a `version`.
+   */
+  restart(state: Data): Promise<never> {
+    return this.call("restart", (steps) => steps.restart(state));
+  }
+
+  /**
+   * Stores a cursor, which is a JSON value that the job can overwrite, together with its messages. A
+   * job with a version may use cursors only inside a step.
+   */
   save(name: string, value: unknown, options: SaveOptions<Destination> = {}): Promise<void> {
     return this.call(name, (steps) => steps.save(name, value, options));
   }

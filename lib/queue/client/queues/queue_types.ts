@@ -38,6 +38,12 @@ export interface QueueOptions<
   readonly invalidInputGraceMs?: number | undefined;
   /** Checks the handler's value, as it is after a conversion to JSON, in the worker and in `result`. */
   readonly output?: StandardSchema<Output, Result> | undefined;
+  /**
+   * The version of a workflow's code, from 1. Raise it whenever a release adds, removes, renames or
+   * reorders steps or waits, and keep the old path for jobs with a lower `job.version`. A worker
+   * receives no job in which a higher version has done anything new. It needs feature level 8.
+   */
+  readonly version?: number | undefined;
   /** The number of partitions if the topic is created. Defaults to 1, which serves any number of workers. */
   readonly partitions?: number | undefined;
 }

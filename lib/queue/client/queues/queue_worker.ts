@@ -26,6 +26,7 @@ import { prepareSentTopics } from "./sent_topics.ts";
 import { printWarning } from "../system_stderr.ts";
 import { valueOptionsOf } from "../values/json_values.ts";
 import type { ValueOptions } from "../values/value_options.ts";
+import { WORKFLOW_VERSION } from "../workers/work_options.ts";
 
 const OPTION_NAMES = [
   "concurrency",
@@ -84,7 +85,7 @@ export function startWorker<Input, Output, Data, Result>(
   return new JobProcessor(
     client,
     [setup.topic],
-    { ...Object.fromEntries(defined), group: name },
+    { ...Object.fromEntries(defined), ...{ [WORKFLOW_VERSION]: queue.version }, group: name },
     runnerOf(queue, handler, grace, client),
     prepare,
     (thrown) => setup.ownError(thrown, "run the jobs of"),
@@ -106,6 +107,8 @@ export function runnerOf<Input, Output, Data, Result>(
   adviceByDeclaration.set(queue, advice);
   const checkedPaths = new Set<string>();
   return async (job: Job) => {
+    const steps = job.steps as JobSteps | null;
+    steps?.declare(queue.workflow === true, advice, queue.input);
     // A validator may change its argument, so each use gets a copy of its own.
     const input = () => job.value?.length ? job.json() : undefined;
     const validate = (given = input()) =>
@@ -119,8 +122,6 @@ export function runnerOf<Input, Output, Data, Result>(
         ? asPermanent(thrown)
         : void job.release({ delayMs }).catch(ignoreBecause("the worker handles a failed report"));
     }
-    const steps = job.steps as JobSteps | null;
-    steps?.declare(queue.workflow === true, advice);
     if (steps !== null && queue.input) {
       if (queue.workflow) data = await withStableDefaults(steps, input(), data);
       else watchDefaults(steps, input(), data, validate, checkedPaths);

@@ -3,12 +3,15 @@
 import { TrilogError } from "../../../base/errors.ts";
 import type { WorkSettings } from "../../protocol/mod.ts";
 import { WORKFLOW_TIMEOUT_MS } from "../jobs/omitted_settings.ts";
-import { requireKnownOptions } from "../options.ts";
+import { integerOption, requireKnownOptions } from "../options.ts";
 import type { QueueSettings } from "./queue_types.ts";
 
 const INPUT_GRACE_MS = 3_600_000;
 
-type Options = QueueSettings & { readonly invalidInputGraceMs?: number | undefined };
+type Options = QueueSettings & {
+  readonly invalidInputGraceMs?: number | undefined;
+  readonly version?: number | undefined;
+};
 
 /** Returns the options with which `workflow` declares a queue or a subscription. */
 export function asWorkflow<Given extends Options>(options: Given): Given {
@@ -19,6 +22,7 @@ export function asWorkflow<Given extends Options>(options: Given): Given {
 
 /** Adds the defaults of a workflow that do not depend on its stored settings. */
 export function withWorkflowDefaults<Given extends Options>(options: Given): Given {
+  if (options.version !== undefined) requireValidVersion(options.version, options);
   if (options.workflow !== true) return options;
   if (options.steps === false) throw refusal("steps");
   const { steps = true, resetOmitted = true, invalidInputGraceMs = INPUT_GRACE_MS } = options;
@@ -37,6 +41,13 @@ export function storedWorkflowDefaults(
     ...timeoutMs === undefined && !keepsTimeout && { timeoutMs: WORKFLOW_TIMEOUT_MS },
     ...history === undefined && !current?.history && { history: true },
   };
+}
+
+function requireValidVersion(version: number, { workflow }: Options): void {
+  integerOption("version", version, 1);
+  if (workflow === true) return;
+  const reason = "only a workflow has one. Use client.workflow or event.workflow";
+  throw new TrilogError("invalid_argument", `Cannot use option version: ${reason}`);
 }
 
 function refusal(option: string): TrilogError {

@@ -7,6 +7,7 @@ import {
   jobTimelineMethod,
   noSuchWorkGroup,
   type PinnedAddress,
+  problemOfSignalId,
   problemOfStepName,
   type ShownChild,
   type ShownLifetime,
@@ -45,11 +46,13 @@ export async function sendSignal(
   { address, id, createGroup }: JobTarget,
   signal: SignalToSend,
 ): Promise<boolean> {
-  const problem = problemOfStepName(signal.name);
+  const { signalId = null } = signal;
+  const problem = problemOfStepName(signal.name) ??
+    (signalId === null ? null : problemOfSignalId(signalId));
   if (problem !== null) {
     throw new TrilogError("invalid_argument", `Cannot send a signal: ${problem}`);
   }
-  const request = { group, address, id: address === null ? id : null, signalId: null, ...signal };
+  const request = { group, address, id: address === null ? id : null, ...signal, signalId };
   let isLost = false;
   const options = { deadlineMs: REQUEST_TIMEOUT_MS, onUnknownOutcome: () => isLost = true };
   const partition = coordinatorPartitionOf(group);

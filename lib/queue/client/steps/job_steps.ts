@@ -16,7 +16,7 @@ import { type QueueAdvice, StepAdvice } from "./step_advice.ts";
 import { StepCalls, type StepFunction } from "./step_calls.ts";
 import { StepError } from "./step_error.ts";
 import type { StepHost } from "./step_host.ts";
-import type { DeliveredStep } from "./step_names.ts";
+import { type DeliveredStep, invalidCall } from "./step_names.ts";
 import type {
   ChildOutcome,
   ChildrenOptions,
@@ -29,6 +29,8 @@ import type {
 } from "./step_types.ts";
 import { WaitCalls } from "./wait_calls.ts";
 import * as waits from "./waits.ts";
+import type { StandardSchema } from "../queues/standard_schema.ts";
+import { problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 
 /** What the rest of the library may attach to a run. */
 export type RunHooks = Pick<RunState, "trace" | "prepareTopics" | "onSuspended" | "advice">;
@@ -39,6 +41,8 @@ export class JobSteps {
   private readonly cursors: CursorCalls;
   private readonly waits: WaitCalls;
   private readonly ending: RunEnding;
+  private input: StandardSchema<unknown, unknown> | undefined;
+  private readonly waived: string[] = [];
   private callCount = 0;
 
   /** `delivered` is the JSON text of the steps that have ended. */
@@ -55,6 +59,27 @@ export class JobSteps {
       state.advice.stop();
       state.scopes.discard();
     };
+    if (!state.version.isStrict) return;
+    host.job.reasonToHold = (error, isFatal) => this.ending.reasonToHold(error, isFatal);
+  }
+
+  get version(): number {
+    return this.state.host.versioned?.version ?? 0;
+  }
+
+  get restarts(): number {
+    return this.state.host.versioned?.restarts ?? 0;
+  }
+
+  /** The names that the handler has used so far, for the report of a replay. */
+  get usage(): Record<"called" | "waived" | "cursorsOutsideSteps", readonly string[]> {
+    const { state: { names: { called } }, waived, cursors } = this;
+    return { called, waived, cursorsOutsideSteps: [...cursors.outsideSteps] };
+  }
+
+  /** Resolves when the handler has received every stored result that it has asked for. */
+  endOfReplay(): Promise<void> {
+    return this.state.order.turnOf(Infinity);
   }
 
   get hooks(): RunHooks {
@@ -62,7 +87,12 @@ export class JobSteps {
   }
 
   /** Is called before the handler runs, with what its program has declared. */
-  declare(isWorkflow: boolean, advice: QueueAdvice): void {
+  declare(
+    isWorkflow: boolean,
+    advice: QueueAdvice,
+    input?: StandardSchema<unknown, unknown>,
+  ): void {
+    this.input = input;
     this.state.isWorkflow = isWorkflow;
     this.state.advice = new StepAdvice(this.state.host, advice);
   }
@@ -95,6 +125,7 @@ export class JobSteps {
   }
 
   requeue(requeue: Requeue): Promise<unknown> {
+    if (this.state.scopes.timedOutCaller !== null) return Promise.resolve({});
     return this.ending.requeue(requeue);
   }
 
@@ -113,6 +144,22 @@ export class JobSteps {
   step(name: string, run: StepFunction, options?: StepOptions): Promise<unknown> {
     const race = new RaceWatch();
     return this.watched(name, this.steps.step(name, run, options, race), race);
+  }
+
+  waive(name: string): boolean {
+    const { state } = this;
+    state.checked(() => {
+      state.version.require("waive a step");
+      const problem = problemOfStepName(name);
+      if (problem !== null) throw invalidCall("waive step", name, problem);
+    });
+    this.waived.push(name);
+    state.uncalled.noteCall(name);
+    return state.names.has(name) || state.version.kindOfOpenWait(name) !== undefined;
+  }
+
+  restart(next: unknown): Promise<never> {
+    return this.waits.restart(next, this.input);
   }
 
   save(name: string, value: unknown, options: SaveOptions<Destination> = {}): Promise<void> {
@@ -158,10 +205,16 @@ export class JobSteps {
     const { state } = this;
     const call = state.failures.begin(name, race, state.scopes.isCalledByStep);
     this.callCount += 1;
-    if (state.openWait?.name === name) state.openWait.race ??= race;
+    if (state.openWait?.name === name && state.openWait.race === null) {
+      state.openWait.race = race;
+      if (state.isWorkflow) race.onRace(() => this.waits.reportRace(name));
+    }
     void result.then(() => {
       state.races.noteResult();
       state.failures.noteValue();
+      // An async function may hide the wait from its race.
+      const wait = state.isWorkflow ? state.openWait : null;
+      if (wait && !wait.race?.isCombined && race.hasHiddenRival) this.waits.reportRace(wait.name);
     }, (error) => {
       state.races.noteResult();
       const isLate = state.hasHandlerEnded || state.requested !== null;

@@ -14,6 +14,12 @@ import { invalidCall } from "./step_names.ts";
 /** The messages of one step, or of the attempt outside its steps. */
 export class Scope extends MessageList {
   state: "open" | "returned" | "threw" = "open";
+  /** Whether the step has failed at its timeout, although its function may still be running. */
+  hasTimedOut = false;
+  /** Whether a save has ended the step halfway, because the run is draining. */
+  hasYielded = false;
+  /** The messages of `sendAtEnd`, or null without any. */
+  atEnd: { readonly list: MessageList; readonly ifDead: boolean[] } | null = null;
   /** The number of messages that were sent after the run had read or saved a cursor. */
   countAfterCursor = 0;
   /** The number of those that a save has followed, so that a later run may skip their code. */
@@ -64,6 +70,17 @@ export class MessageScopes {
 
   get isCalledByStep(): boolean {
     return this.caller !== null && this.caller !== this.attempt;
+  }
+
+  /** The step whose function makes this call after its timeout, or null. */
+  get timedOutCaller(): Scope | null {
+    const scope = context.getStore();
+    return scope?.owner === this && scope.hasTimedOut ? scope : null;
+  }
+
+  /** A caller without a context counts as inside if any step is running. */
+  get isCalledOutsideSteps(): boolean {
+    return this.openSteps.size === 0 || this.caller === this.attempt;
   }
 
   get hasUnstoredSteps(): boolean {
@@ -132,7 +149,8 @@ export class MessageScopes {
 
   /** Returns the scope that `job.send` means. Throws `invalid_argument` if that is ambiguous. */
   implied(): Scope {
-    const { caller, openSteps } = this;
+    const { openSteps } = this;
+    const caller = this.caller ?? this.timedOutCaller;
     if (caller !== null) return caller;
     const [first = this.attempt, second] = openSteps;
     if (second === undefined) return first;
@@ -142,7 +160,8 @@ export class MessageScopes {
     throw new TrilogError("invalid_argument", `Cannot tell which step sends a message: ${reason}`);
   }
 
-  add(scope: Scope, outgoing: Outgoing): void {
+  /** With `atEnd`, the message waits for the end of the job. */
+  add(scope: Scope, outgoing: Outgoing, atEnd?: { readonly ifDead: boolean }): void {
     const { message } = outgoing;
     if (this.isJobDone) {
       return this.warn(`has discarded a message to ${message.topic}, because it was done already`);
@@ -150,6 +169,11 @@ export class MessageScopes {
     if (scope.state === "returned") {
       const reason = "its function has returned already. Await the code that sends the message";
       throw invalidCall("send a message in step", scope.stepName!, reason);
+    }
+    if (atEnd !== undefined) {
+      const { list, ifDead } = scope.atEnd ??= { list: new MessageList(), ifDead: [] };
+      list.add(outgoing);
+      return void ifDead.push(atEnd.ifDead);
     }
     scope.add(outgoing);
     if (this.hasUsedCursor) scope.countAfterCursor += 1;

@@ -26,6 +26,9 @@ const lastRejections = new WeakMap<object, object>();
 /** Each `reject` that a failed step has called. `Promise.all` and `Promise.race` share theirs. */
 const rejected = new WeakSet<object>();
 
+/** The number of calls that take part in each race, by its `resolve`. */
+const memberCounts = new WeakMap<object, number>();
+
 /** An application may pass one function of its own to many steps, which does not make them race. */
 function isBuiltIn(callback: Callback): callback is NonNullable<Callback> {
   return typeof callback === "function" && callback.name === "" &&
@@ -53,6 +56,8 @@ class WatchedPromise<Value> extends Promise<Value> {
   uses = 0;
   onUse: (() => void) | null = null;
   onConsumer: (() => void) | null = null;
+  /** Returns the watch for a promise that the application derives from this one. */
+  watchOfDerived: (() => RaceWatch) | null = null;
 
   override then<Fulfilled = Value, Rejected = never>(
     resolve?: ((value: Value) => Fulfilled | PromiseLike<Fulfilled>) | null,
@@ -62,6 +67,7 @@ class WatchedPromise<Value> extends Promise<Value> {
     let trace = null;
     if (isBuiltIn(resolve) && isBuiltIn(reject)) {
       trace = new Error();
+      memberCounts.set(resolve, (memberCounts.get(resolve) ?? 0) + 1);
       this.onConsumer?.();
       super.then(() => won.add(resolve), () => {
         lastRejections.set(resolve, reject);
@@ -71,7 +77,7 @@ class WatchedPromise<Value> extends Promise<Value> {
     this.reactions.push({ resolve, reject, trace });
     const derived = super.then(resolve, reject);
     this.uses = uses;
-    return derived;
+    return trace === null ? this.watchOfDerived?.().watched(derived) ?? derived : derived;
   }
 }
 // `Promise.race` would wrap a promise of any other class, and so hide its own callbacks.
@@ -89,12 +95,14 @@ Object.defineProperty(WatchedPromise.prototype, "constructor", {
 export class RaceWatch {
   private readonly reactions: Reaction[] = [];
   private promise: Pick<WatchedPromise<unknown>, "isObserved" | "uses" | "onUse"> | null = null;
+  private watchOfDerived: (() => RaceWatch) | null = null;
   private consumerListener: (() => void) | null = null;
 
   /** Returns the promise to give to the handler, whose rejection never counts as unhandled. */
   watched<Value>(result: Promise<Value>): Promise<Value> {
     const promise = new WatchedPromise<Value>((resolve, reject) => result.then(resolve, reject));
     promise.catch(ignoreBecause("the handler need not await a step"));
+    promise.watchOfDerived = this.watchOfDerived;
     promise.onConsumer = () => this.consumerListener?.();
     return this.promise = Object.assign(promise, { reactions: this.reactions, isObserved: false });
   }
@@ -151,6 +159,21 @@ export class RaceWatch {
   /** Whether only races use the step. Something that is not a step may have decided them. */
   get isRacing(): boolean {
     return this.isOnlyUsedBy((reaction) => consumerOf(reaction) === "race");
+  }
+
+  /** Whether the call is in a race whose other members are not calls themselves. */
+  get hasHiddenRival(): boolean {
+    return this.reactions.some((reaction) =>
+      consumerOf(reaction) === "race" && memberCounts.get(reaction.resolve!) === 1
+    );
+  }
+
+  /** Calls `listener` if a race takes the promise, or one that `then` has derived from it. */
+  onRace(listener: () => void): this {
+    const check = () => this.reactions.some((one) => consumerOf(one) === "race") && listener();
+    this.onConsumer(() => void Promise.resolve().then(check));
+    this.watchOfDerived = () => new RaceWatch().onRace(listener);
+    return this;
   }
 
   /** Whether this step and another are members of one race. */

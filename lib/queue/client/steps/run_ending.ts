@@ -7,14 +7,33 @@ import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { visible } from "../../../base/text/visible.ts";
 import type { Requeue } from "../workers/job.ts";
-import { PermanentError } from "../workers/job_errors.ts";
+import { asError, awaitsRepair, MismatchError, PermanentError } from "../workers/job_errors.ts";
 import type { Ending, RunState } from "./run_state.ts";
 import { StepError } from "./step_error.ts";
 
 const ignoreLostReport = ignoreBecause("the cluster delivers a job again if its report is lost");
 
 export class RunEnding {
+  private fatalError: unknown = null;
+
   constructor(private readonly state: RunState) {}
+
+  /**
+   * Returns why a job with a version must be held instead of failing its attempt, or null. A death may
+   * send the job's clean-up, so it needs a handler that has matched the record and accepted the state.
+   */
+  reasonToHold(error: unknown, isFatal: boolean): string | null {
+    const { uncalled, advice, host: { job, versioned } } = this.state;
+    const refusesState = versioned!.restarts > 0 && job.view === null && awaitsRepair(error);
+    const isMismatch = error instanceof MismatchError;
+    if (!refusesState && !(uncalled.hasRequired && (isFatal || isMismatch))) return null;
+    const cause = isMismatch ? this.fatalError : error;
+    const reason = cause == null ? uncalled.reason : "its handler fails before it has replayed " +
+      `${uncalled.hasRequired ? visible(uncalled.first.name) : "its state"}. Release code that ` +
+      `gets that far, or cancel the job. The error is: ${asError(cause).message}`;
+    advice.held(reason);
+    return reason;
+  }
 
   /** Runs a handler, and settles once it has nothing left to start, so that no step runs twice. */
   async run(handler: () => unknown): Promise<unknown> {
@@ -25,10 +44,17 @@ export class RunEnding {
         const end = () => Promise.resolve(resolve({ output }));
         if (!state.names.hasCalls) state.uncalled.noteReturnBeforeSteps();
         const isDone = state.requested === null && state.host.job.endReason === null;
-        return isDone ? state.afterFailedSteps(end) : end();
+        return isDone ? state.afterReplay(end) : end();
       };
-      state.scopes.runHandler(async () => await handler())
-        .then(finish, (error) => resolve({ error }));
+      const fail = (error: unknown) => {
+        const end = () => Promise.resolve(resolve({ error }));
+        const isFatal = error instanceof PermanentError || state.host.job.isLastAttempt;
+        if (!state.version.isStrict || !isFatal || state.hasHandlerEnded) return end();
+        // The job is held instead, unless another branch still calls the remaining entries.
+        this.fatalError = error;
+        return state.afterReplay(end);
+      };
+      state.scopes.runHandler(async () => await handler()).then(finish, fail);
     });
     state.uncalled.stop();
     state.advice.stopWatchingHandler();
@@ -91,6 +117,7 @@ export class RunEnding {
       state.advice.endedWithStoredFailure(error.step);
     }
     if (state.phase === "returned" || job.endReason !== null || state.mistake?.mayBeInStep) return;
+    if (state.version.isStrict && state.uncalled.hasRequired) return;
     const isReleased = (state.requested ?? step?.requeue)?.outcome === "release";
     const isDead = error instanceof PermanentError || (job.isLastAttempt && !isReleased);
     await (isDead ? failed.forgetDeferred() : failed.defer());

@@ -23,6 +23,7 @@ import { StepOrder } from "./step_order.ts";
 import { type Call, never, NO_FIELDS, patiently, resultOf } from "./step_requests.ts";
 import { TimerRaces } from "./timer_races.ts";
 import { UncalledSteps } from "./uncalled_steps.ts";
+import { RunVersion } from "./run_version.ts";
 
 /** What the handler has returned or thrown, or the step of a workflow that needs another run. */
 export type Ending = { readonly output: unknown } | {
@@ -69,6 +70,7 @@ export class RunState {
   readonly interruptions: Interruptions;
   readonly failed: FailedSteps;
   readonly uncalled: UncalledSteps;
+  readonly version: RunVersion;
   readonly races: TimerRaces;
   readonly scopes: MessageScopes = new MessageScopes((predicate) => this.warn(predicate));
   openWait: OpenWait | null = null;
@@ -104,7 +106,8 @@ export class RunState {
     );
     this.failed = new FailedSteps(deferred, (name, error) => this.storeFailure(name, error));
     const ofEarlierRuns = steps.filter(({ name }) => !host.givenSteps?.has(name));
-    this.uncalled = new UncalledSteps(host.clock, ofEarlierRuns);
+    this.uncalled = new UncalledSteps(host, ofEarlierRuns);
+    this.version = new RunVersion(host, this.uncalled);
   }
 
   get hasHandlerEnded(): boolean {
@@ -113,7 +116,7 @@ export class RunState {
 
   /** Whether the calling code is a workflow's handler, and is outside its steps. */
   get setsFailureAside(): boolean {
-    return this.isWorkflow && !this.scopes.isCalledByStep;
+    return this.isWorkflow && !this.scopes.isCalledByStep && this.scopes.timedOutCaller === null;
   }
 
   /** Runs a check of the handler's call. What it refuses fails the attempt, even if it is caught. */
@@ -122,14 +125,18 @@ export class RunState {
       return check();
     } catch (error) {
       if (error instanceof TrilogError && error.code === "invalid_argument") {
-        const mayBeInStep = this.scopes.caller !== this.scopes.attempt ||
-          this.mistake?.mayBeInStep === true;
-        this.mistake = { error: this.mistake?.error ?? error, mayBeInStep };
-        this.endRun({ error });
-        this.order.scheduleTurn();
+        this.noteMistake(error);
       }
       throw error;
     }
+  }
+
+  noteMistake(error: Error): void {
+    const mayBeInStep = this.scopes.caller !== this.scopes.attempt ||
+      this.mistake?.mayBeInStep === true;
+    this.mistake = { error: this.mistake?.error ?? error, mayBeInStep };
+    this.endRun({ error });
+    this.order.scheduleTurn();
   }
 
   replay({ name, position, value, error }: EndedStep): Promise<unknown> {
@@ -156,10 +163,11 @@ export class RunState {
     });
   }
 
-  /** Begins a new call once the handler has called every step whose failure is stored. */
-  afterFailedSteps<Value>(call: () => Promise<Value>): Promise<Value> {
-    if (!this.isWorkflow || !this.uncalled.hasFailure) return call();
-    return this.uncalled.hold(() => void this.reactToFailures()).then(call);
+  /** Begins a new call once the handler has called the stored entries that its job requires. */
+  afterReplay<Value>(call: () => Promise<Value>): Promise<Value> {
+    if (!this.isWorkflow || !this.uncalled.holdsCallsBack) return call();
+    const endOfReplay = () => this.order.turnOf(Infinity);
+    return this.uncalled.hold(endOfReplay, () => void this.reactToFailures()).then(call);
   }
 
   /** Is called when a job is done or suspended. A compensation is usually its newest step. */
@@ -286,7 +294,7 @@ export class RunState {
 
   private async write(call: Call, messages: readonly SentMessage[]): Promise<unknown> {
     const request = { ...NO_FIELDS, ...call, messages, restartsTimeout: this.isWorkflow };
-    return resultOf(this.host, await this.host.store(request));
+    return resultOf(this.host, await this.version.send(request));
   }
 
   private async storeFailure(name: string, error: StepFailure): Promise<void> {

@@ -5,11 +5,12 @@
 
 import type { Timer } from "../../../base/time/clock.ts";
 import { formatDuration } from "../../../base/text/units.ts";
-import { visible } from "../../../base/text/visible.ts";
+import { printable, visible } from "../../../base/text/visible.ts";
 import { SENT_HEADER } from "../../protocol/jobs/job_messages.ts";
 import { PARENT_HEADER } from "../../protocol/jobs/parent_link.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../jobs/job_ids.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
+import { HOLD_MS } from "../../protocol/jobs/job_versions.ts";
 
 /** What the runs of one declared queue share. */
 export class QueueAdvice {
@@ -17,6 +18,8 @@ export class QueueAdvice {
   /** Whether a step has failed whose promise may never settle. */
   hasBlockedStep = false;
   callCount = 0;
+  /** The time of the last warning about a held job. */
+  heldAtMs = -Infinity;
 }
 
 /** A run that has waited this long for a step or a limiter says so, because either may hang. */
@@ -71,6 +74,31 @@ export class StepAdvice {
       "timer",
       "seems to race a step with a timer, which cannot stop the step. The calls that follow the " +
         "timer wait for the step, and are dropped if it succeeds. Put the timeout inside the step",
+    );
+  }
+
+  /** A bad release holds thousands of jobs again and again, so one line a minute must do. */
+  held(reason: string): void {
+    const { job, clock, warn } = this.host;
+    if (clock.monotonicMs() - this.queue.heldAtMs < HOLD_MS) return;
+    this.queue.heldAtMs = clock.monotonicMs();
+    warn(`Job ${job.address} is held, and will be tried every minute: ${printable(reason)}`);
+  }
+
+  ignoredTimeout(step: string): void {
+    this.once(
+      "timeout",
+      `ignores the timeoutMs of step ${visible(step)}, because only the outermost steps of a ` +
+        "workflow have one",
+    );
+  }
+
+  replayedBeforeSave(step: string, cursor: string): void {
+    this.once(
+      "repeated name",
+      `has moved cursor ${visible(cursor)} right after replaying step ${visible(step)}, which ` +
+        "was stored before the cursor's first save. If a loop repeats that name, the step has run " +
+        "only once. Add the item to the name",
     );
   }
 

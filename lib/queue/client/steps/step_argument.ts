@@ -1,27 +1,47 @@
 /** This module builds the argument of a step's function. */
 
 import { stepKeyOf } from "../workers/idempotency_key.ts";
-import type { RunningStep } from "./step_types.ts";
+import type { WorkflowStep } from "./step_types.ts";
 
-const COMPUTE_KEY = Symbol("computeKey");
+const SOURCE = Symbol("source");
+
+interface Source {
+  readonly job: { readonly idempotencyKey: string; readonly signal: AbortSignal };
+  readonly name: string;
+  readonly timeout: { readonly signal: AbortSignal } | null;
+}
 
 /**
- * All steps share one getter. V8 allocates the getter of an object literal in the old generation,
+ * All steps share these getters. V8 allocates the getter of an object literal in the old generation,
  * from where it would keep its whole step alive until the next full collection.
  */
 const KEY_PROPERTY: PropertyDescriptor = {
   enumerable: true,
   configurable: true,
-  get(this: { [COMPUTE_KEY](): string }): string {
-    return this[COMPUTE_KEY]();
+  get(this: { [SOURCE](): Source }): string {
+    const { job, name } = this[SOURCE]();
+    return stepKeyOf(job.idempotencyKey, name);
+  },
+};
+
+/** It is not enumerable, because programs pass the whole argument on as the options of a request. */
+const SIGNAL_PROPERTY: PropertyDescriptor = {
+  configurable: true,
+  get(this: { [SOURCE](): Source }): AbortSignal {
+    const { job, timeout } = this[SOURCE]();
+    return (timeout ?? job).signal;
   },
 };
 
 export function stepArgument(
-  job: { readonly idempotencyKey: string },
+  job: Source["job"],
   name: string,
-  send: RunningStep["send"],
-): RunningStep {
-  const step = { send, [COMPUTE_KEY]: () => stepKeyOf(job.idempotencyKey, name) };
-  return Object.defineProperty(step, "idempotencyKey", KEY_PROPERTY) as typeof step & RunningStep;
+  send: WorkflowStep["send"],
+  sendAtEnd: WorkflowStep["sendAtEnd"],
+  timeout: Source["timeout"],
+): WorkflowStep {
+  const step = { send, [SOURCE]: () => ({ job, name, timeout }) };
+  Object.defineProperty(step, "idempotencyKey", KEY_PROPERTY);
+  Object.defineProperty(step, "sendAtEnd", { configurable: true, value: sendAtEnd });
+  return Object.defineProperty(step, "signal", SIGNAL_PROPERTY) as typeof step & WorkflowStep;
 }

@@ -10,7 +10,8 @@ export interface StepFailure {
   readonly message: string;
   /**
    * Whether an earlier try may have had its effect, because a crash, a timeout or a stopping worker
-   * has cut it off. Ask the other system before you compensate.
+   * has cut it off. In a job with a version, every error but a `PermanentError` counts too. Ask the
+   * other system before you compensate.
    */
   readonly mayHaveSucceeded: boolean;
 }

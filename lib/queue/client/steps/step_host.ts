@@ -5,6 +5,7 @@ import type { ValueOptions } from "../values/value_options.ts";
 import type { Job } from "../workers/job.ts";
 import type { ChildSource } from "./child_job.ts";
 import type { StepClock } from "./step_order.ts";
+import type { VersionedJob } from "../../protocol/jobs/job_versions.ts";
 
 export type StepCall = Omit<StepRequest, "sharePartition" | "offset" | "delivery">;
 
@@ -17,6 +18,9 @@ export interface StepHost {
   readonly isInWait?: boolean;
   /** The number of stored steps when a run was last cut off, if one ever was. */
   readonly interruptedAfter?: number | null;
+  /** It is present if the worker has a version, which is then `workerVersion`. */
+  readonly versioned?: VersionedJob | null;
+  readonly workerVersion?: number;
   /** The steps that a test has given. No run has stored them, so other steps may precede them. */
   readonly givenSteps?: ReadonlySet<string>;
   /** Sends a call to the coordinator, and repeats it until it has a response. */

@@ -24,6 +24,8 @@ export interface EndedStep extends DeliveredStep {
 export class StepNames {
   /** Whether the handler has called a step or a wait in this run. */
   hasCalls = false;
+  /** The last step or wait that the handler has called, if it was stored. */
+  lastReplayed: EndedStep | undefined;
   private readonly ended = new Map<string, EndedStep>();
   private readonly used = new Set<string>();
   private readonly failed = new Set<string>();
@@ -40,8 +42,7 @@ export class StepNames {
     if (problem !== null) throw new TrilogError("invalid_argument", `Cannot ${action}: ${problem}`);
     const ended = this.ended.get(name);
     if (ended !== undefined && ended.kind !== kind) {
-      const reason = "the job has stored this name for another kind of step. Choose a new name";
-      throw invalidCall(action, name, reason);
+      throw otherKindError(action, name);
     }
     if (this.used.has(name)) {
       const reason = this.failed.has(name)
@@ -54,7 +55,16 @@ export class StepNames {
     if (kind === "cursor") return ended;
     this.used.add(name);
     this.hasCalls = true;
-    return ended;
+    return this.lastReplayed = ended;
+  }
+
+  /** The steps and waits that the handler has called, in that order. */
+  get called(): string[] {
+    return [...this.used];
+  }
+
+  has(name: string): boolean {
+    return this.ended.has(name);
   }
 
   /** Lets the handler repeat a call that has failed. */
@@ -74,6 +84,11 @@ export class StepNames {
   setCursor(name: string, value: unknown): void {
     this.ended.set(name, { name, kind: "cursor", value, position: this.ended.size });
   }
+}
+
+export function otherKindError(action: string, name: string): TrilogError {
+  const reason = "the job has stored this name for another kind of step. Choose a new name";
+  return invalidCall(action, name, reason);
 }
 
 export function invalidCall(action: string, name: string, reason: string): TrilogError {

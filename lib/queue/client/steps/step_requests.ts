@@ -2,12 +2,12 @@
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import type { StepResponse } from "../../protocol/jobs/job_steps.ts";
 import { repeatDuringOutage } from "../connection/deadline.ts";
 import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import { awaitingRepair, PermanentError } from "../workers/job_errors.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
+import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
 
 export type Call = Partial<StepCall> & Pick<StepCall, "kind" | "name">;
 
@@ -44,7 +44,7 @@ export function resultOf(host: StepHost, { status, value, error }: StepResponse)
 /** Returns the JSON text of a value. A retry would return the same value, so a bad one is fatal. */
 export function storable(host: StepHost, value: unknown, owner: string): string | null {
   try {
-    return jsonOf(value, owner, MAX_RESULT_BYTES, host.values);
+    return jsonOf(value, owner, MAX_STEP_VALUE_BYTES, host.values);
   } catch (thrown) {
     throw fatal(host, toTrilogError(thrown).message);
   }

@@ -107,9 +107,9 @@ export class StepSender {
   }
 }
 
-function bytesOf({ name, value, error, signals, messages }: StepRequest): number {
+function bytesOf({ name, value, error, signals, messages, endMessages }: StepRequest): number {
   const texts = [name, value ?? "", error?.name ?? "", error?.message ?? "", ...signals];
   // A UTF-16 code unit takes at most three bytes.
   return texts.reduce((sum, { length }) => sum + 8 + 3 * length, STEP_OVERHEAD_BYTES) +
-    2 * bytesOfAllSent(messages);
+    2 * (bytesOfAllSent(messages) + bytesOfAllSent(endMessages?.map(({ message }) => message)));
 }

@@ -18,6 +18,7 @@ export class StepTry {
     private readonly job: Job,
     private readonly retries: number,
     public mayHaveSucceeded: boolean,
+    readonly timeoutMs: number,
   ) {}
 
   /** Throws if the function must not run. `earlier` is the final failure of an earlier run. */

@@ -32,6 +32,39 @@ export interface RunningStep extends StepContext {
   ): void;
 }
 
+/** What the function of a step receives, with the parts that concern workflows. */
+export interface WorkflowStep extends RunningStep {
+  /** Aborts at the step's `timeoutMs`, and whenever `job.signal` does. */
+  readonly signal: AbortSignal;
+  /**
+   * Stores a message with this step, and sends it exactly once when the job is done, cancelled,
+   * expired or lost. A dead job keeps it until the job is removed. A restart keeps it too, and all
+   * such messages of a job have at most 64 KiB. It needs a workflow with a `version`.
+   */
+  sendAtEnd<Input>(
+    this: void,
+    topic: Destination<Input>,
+    value: NoInfer<Input>,
+    options?: SendAtEndOptions,
+  ): void;
+}
+
+/** The options of `step.sendAtEnd`. */
+export interface SendAtEndOptions extends Omit<SendOptions, "delayMs" | "expiresInMs"> {
+  /** Whether the job's death sends the message too. That dead job then cannot be retried. */
+  readonly ifDead?: boolean | undefined;
+}
+
+/** The options of a signal. */
+export interface SignalOptions {
+  /**
+   * With an id, such as that of a webhook, the signal queues behind those of its name. A job
+   * remembers its last 1,000 ids, and a signal with the same name and id succeeds without an effect.
+   * It needs feature level 8.
+   */
+  readonly id?: string | undefined;
+}
+
 /** The options of `job.step`. */
 export interface StepOptions {
   /**
@@ -39,6 +72,11 @@ export interface StepOptions {
    * workflow's `retries`, and cannot be more.
    */
   readonly retries?: number | undefined;
+  /**
+   * In a workflow, the time after which one try fails with an error named `TimeoutError`, and
+   * `step.signal` aborts. A late value and its messages are discarded, but a late effect is possible.
+   */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** A value that JSON represents exactly. */

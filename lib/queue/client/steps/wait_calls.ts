@@ -1,4 +1,4 @@
-/** This module takes a wait from its call to its answer, or to the suspension of its job. */
+/** This module takes a wait or a restart from its call to its answer, or to the end of the delivery. */
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../base/errors.ts";
@@ -8,12 +8,18 @@ import type { ChildJob, ChildSource } from "./child_job.ts";
 import { messageOf } from "./message_list.ts";
 import { endedError, type OpenWait, type RunState } from "./run_state.ts";
 import type { StepCall } from "./step_host.ts";
-import { invalidCall } from "./step_names.ts";
-import { type Call, never, NO_FIELDS, patiently, resultOf } from "./step_requests.ts";
-import type { ChildOutcome, ChildrenOptions } from "./step_types.ts";
+import { type EndedStep, invalidCall, otherKindError } from "./step_names.ts";
+import { type Call, never, NO_FIELDS, patiently, resultOf, storable } from "./step_requests.ts";
+import type { ChildOutcome, ChildrenOptions, ReceivedSignal } from "./step_types.ts";
 import * as waits from "./waits.ts";
+import { parsedJson, validated } from "../jobs/job_json.ts";
+import type { StandardSchema } from "../queues/standard_schema.ts";
+import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 
 type Children = readonly ChildSource<unknown>[];
+
+/** Checks a call that has effects, and returns its messages. */
+type Preparation = () => Promise<readonly SentMessage[]>;
 
 export class WaitCalls {
   constructor(private readonly state: RunState) {}
@@ -28,13 +34,65 @@ export class WaitCalls {
     const isInStep = state.scopes.isCalledByStep;
     try {
       const ended = state.checked(() => this.claim(name, kind, isInStep));
-      if (ended !== undefined) return await state.replay(ended);
-      return await this.begin({ ...state.checked(fieldsOf), kind, name }, children);
+      if (ended !== undefined) return await this.replay(ended, fieldsOf);
+      const call = { ...state.checked(fieldsOf), kind, name };
+      state.uncalled.noteCall(name);
+      return await this.begin(call, children && (() => this.messagesOfChildren(name, children)));
     } catch (thrown) {
       // Only a step must unwind. A rejection that the handler does not await would end the process.
       if (!isInStep && state.hasHandlerEnded) return never();
       throw thrown;
     }
+  }
+
+  /** A handler would take a signal that it does not know for one that it does. */
+  private replay(ended: EndedStep, fieldsOf: () => waits.WaitFields): Promise<unknown> {
+    const { state } = this;
+    const signal = state.version.isStrict && ended.kind === "signal" &&
+      (ended.value as ReceivedSignal | null)?.name;
+    const isRefused = signal && !state.checked(fieldsOf).signals!.includes(signal) &&
+      state.uncalled.noteUnacceptedSignal(ended.name, signal);
+    return isRefused ? state.afterReplay(() => state.replay(ended)) : state.replay(ended);
+  }
+
+  async restart(
+    next: unknown,
+    input: StandardSchema<unknown, unknown> | undefined,
+  ): Promise<never> {
+    const { state, state: { host, scopes } } = this;
+    const isInStep = scopes.isCalledByStep;
+    try {
+      state.checked(() => this.requireRestartable(isInStep));
+      const value = storable(host, next, "the state of the restart") ?? "null";
+      await this.begin({ kind: "restart", name: "restart", value }, async () => {
+        const action = "restart the job with this state";
+        if (input) await validated(input, parsedJson(value, host.values), action);
+        return [];
+      });
+    } catch (thrown) {
+      if (isInStep || !state.hasHandlerEnded) throw thrown;
+    }
+    return never();
+  }
+
+  private requireRestartable(isInStep: boolean): void {
+    const { version, openWait } = this.state;
+    version.require("restart the job");
+    if (!isInStep && (openWait === null || this.isAbandoned(openWait))) return;
+    const reason = isInStep
+      ? "a step cannot do that. Move the call out of the step"
+      : `it is in wait ${visible(openWait!.name)}. Await that first`;
+    throw new TrilogError("invalid_argument", `Cannot restart the job: ${reason}`);
+  }
+
+  /** A wait begins only when no step is running, so it loses every race with one. */
+  reportRace(name: string): void {
+    const { state } = this;
+    const remedy = "which it can never win. Give the wait or the step a timeoutMs, or check for " +
+      "a signal between steps with timeoutMs: 0";
+    if (state.version.isStrict) {
+      state.noteMistake(invalidCall("begin wait", name, `it is in a race, ${remedy}`));
+    } else state.advice.once("raced wait", `has wait ${visible(name)} in a race, ${remedy}`);
   }
 
   async children(
@@ -73,18 +131,20 @@ export class WaitCalls {
     if (isInStep) {
       throw invalidCall("begin wait", name, "a step cannot wait. Move the wait out of the step");
     }
+    const openKind = this.state.version.kindOfOpenWait(name) ?? kind;
+    if (openKind !== kind) throw otherKindError("begin wait", name);
     const other = this.state.openWait;
     if (ended !== undefined || other === null || this.isAbandoned(other)) return ended;
     const reason = `the job is already in wait ${visible(other.name)}. Await one at a time`;
     throw invalidCall("begin wait", name, reason);
   }
 
-  private async begin(call: Call, children?: Children): Promise<unknown> {
+  private async begin(call: Call, prepare?: Preparation): Promise<unknown> {
     const { state } = this;
     const wait = state.openWait = { name: call.name, race: null, followsFailure: false };
     try {
-      const send = () => state.afterFailedSteps(() => this.sendWhenIdle(wait, call, children));
-      if (children) return await state.afterRaces(send);
+      const send = () => state.afterReplay(() => this.sendWhenIdle(wait, call, prepare));
+      if (prepare) return await state.afterRaces(send);
       // Any other wait has no effect, so it may leave behind a step that hangs.
       state.races.noteCall();
       return await send();
@@ -96,21 +156,26 @@ export class WaitCalls {
     }
   }
 
-  private async sendWhenIdle(wait: OpenWait, call: Call, children?: Children): Promise<unknown> {
+  private async sendWhenIdle(wait: OpenWait, call: Call, prepare?: Preparation): Promise<unknown> {
     const { state } = this;
     const isMoot = () => state.hasHandlerEnded || state.openWait !== wait || this.isAbandoned(wait);
     void state.failed.store();
-    const messages = children ? await this.messagesOfChildren(call.name, children) : [];
+    let messages = prepare ? await prepare() : [];
+    const ofRun = call.kind === "restart" ? state.scopes.attempt : null;
     for (let storing = null;; await storing) {
       if (isMoot()) return never();
       await state.idle();
       if (isMoot()) return never();
-      if ((storing = state.failed.store()) === null) break;
+      if ((storing = state.failed.store()) !== null) continue;
+      if (ofRun === null || ofRun.messages.length === messages.length) break;
+      messages = state.traced([...ofRun.messages]);
+      storing = state.prepare(ofRun);
     }
+    if (state.version.isCancelling) return await state.releaseAt(call.name);
     state.requireAttempt();
     if (state.requested !== null) throw endedError();
     const request = { ...NO_FIELDS, ...call, messages };
-    const sent = state.host.store(request);
+    const sent = state.version.send(request);
     state.sentWait = sent.then(
       ({ status }) => status === "suspended",
       ignoreBecause("the wait's caller gets the error", false),

@@ -15,6 +15,7 @@ import type { ValueOptions } from "../values/value_options.ts";
 import {
   awaitingRepair,
   awaitsRepair,
+  MismatchError,
   PermanentError,
   type ReportedError,
   reportedErrorOf,
@@ -23,6 +24,7 @@ import type { Message } from "../consumer/message.ts";
 import { requireKnownOptions } from "../options.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
 import { validDelayMs } from "../../protocol/jobs/delays.ts";
+import { HOLD_MS } from "../../protocol/jobs/job_versions.ts";
 
 /** Options that control when a job is delivered again. */
 export interface PauseOptions {
@@ -64,6 +66,8 @@ export interface JobReport {
   readonly isAbandoned: boolean;
   /** Whether a rejection is no permanent failure for the job's parent. */
   readonly awaitsRepair?: boolean;
+  /** Whether the error says that the handler does not match the job's record. */
+  readonly isMismatch?: boolean;
   /** The JSON text of the result. */
   readonly value?: string | null;
   /** Called once it is durable that this report has made the job dead. */
@@ -110,7 +114,10 @@ const OUTCOME_OPTIONS = { in: true, delayMs: true, error: true };
 const ABANDONED_MESSAGE = "The worker left its loop without reporting an outcome for the job";
 
 /** A job in the form in which its group delivers it. */
-type DeliveredJob = Omit<Message, "compression"> & { readonly attempt: number };
+type DeliveredJob = Omit<Message, "compression"> & {
+  readonly attempt: number;
+  readonly versioned?: { readonly idempotencyKey: string | null } | null;
+};
 
 /**
  * A message to process. Unless you report another outcome, the job is done when its handler
@@ -171,11 +178,23 @@ export class Job {
    */
   timeout: { readonly sinceMs: number; cancel(): void; restart(): void } | null = null;
   /**
-   * Whether the worker is stopping, and may not have the time for another step.
+   * Whether no further step may start, because the worker is stopping or the job is being cancelled.
    *
    * @internal
    */
   isDraining = false;
+  /**
+   * Returns the reason to hold the job instead of failing its attempt, or null.
+   *
+   * @internal
+   */
+  reasonToHold: ((error: unknown, isFatal: boolean) => string | null) | null = null;
+  /**
+   * Lets another job use this one's slot in its worker, and returns the function that regains one.
+   *
+   * @internal
+   */
+  vacateSlot: (() => (() => Promise<void>) | null) | null = null;
   /** @internal */
   observer: FailureObserver | null = null;
   /**
@@ -238,7 +257,7 @@ export class Job {
    * job and after a restore. Unlike the address, it differs after the topic is created again.
    */
   get idempotencyKey(): string {
-    return idempotencyKeyOf(this.context.group, this);
+    return this.delivered.versioned?.idempotencyKey ?? idempotencyKeyOf(this.context.group, this);
   }
 
   /** @internal */
@@ -481,6 +500,11 @@ export class Job {
     this.onTimeout?.();
   }
 
+  private hold(reason: string): Promise<void> {
+    const cause = new MismatchError(reason);
+    return this.end("release", { delayMs: HOLD_MS, error: cause.message }, cause);
+  }
+
   /** Sends the last log lines before the outcome, so that they are not left waiting. */
   private report(report: JobReport): Promise<void> {
     this.attemptLog?.end();
@@ -496,6 +520,9 @@ export class Job {
     const { delayMs = null } = options;
     const error = options.error == null ? null : reportedErrorOf(options.error);
     if (this.reported !== null) return this.reported;
+    const reason = outcome !== "release" &&
+      this.reasonToHold?.(cause, outcome === "reject" || this.isLastAttempt);
+    if (reason) return this.hold(reason);
     const observer = outcome === "release" ? null : this.observer;
     const onDead = observer === null ? undefined : () => observer.onDead(cause, this);
     const reported = this.reported = this.report({
@@ -504,6 +531,7 @@ export class Job {
       error,
       isAbandoned: false,
       awaitsRepair: outcome === "reject" && awaitsRepair(cause),
+      isMismatch: cause instanceof MismatchError,
       onDead,
     });
     this.onEnded?.(outcome, cause);

@@ -22,6 +22,13 @@ export function awaitsRepair(error: unknown): boolean {
   return repairable.has(error as object);
 }
 
+/** A handler has gone on without calling something that its job has stored. */
+export class MismatchError extends TrilogError {
+  constructor(reason: string) {
+    super("invalid_argument", `Cannot continue the job: ${reason}`);
+  }
+}
+
 /** The error of a failed attempt, in the form in which a worker reports it. */
 export interface ReportedError {
   readonly message: string;

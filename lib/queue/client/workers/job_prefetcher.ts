@@ -25,6 +25,7 @@ import {
   type SentMessage,
   type SettingsUpdate,
   type StepResponse,
+  versionedWorkMethod,
   type WorkJob,
   workMethod,
   type WorkRequest,
@@ -49,7 +50,7 @@ import { type StepClock, withSharedTurns } from "../steps/step_order.ts";
 import { RunningJobs } from "./running_jobs.ts";
 import { printWarning } from "../system_stderr.ts";
 import { StepSender } from "../steps/step_sender.ts";
-import type { WorkAccess, WorkOptions } from "./work_options.ts";
+import { versionOf, type WorkAccess, type WorkOptions } from "./work_options.ts";
 import { FairPrefetch } from "./fair_prefetch.ts";
 import { LeaseDeadlines } from "./lease_deadlines.ts";
 
@@ -262,6 +263,8 @@ export class JobPrefetcher {
       job,
       isInWait: delivered.isInWait,
       interruptedAfter: delivered.interruptedAfter,
+      versioned: delivered.versioned,
+      workerVersion: versionOf(this.options),
       store: (call) => this.storeStep(delivered, job, call),
       warn: this.access.warn ?? printWarning,
     }, delivered.steps!);
@@ -501,6 +504,7 @@ export class JobPrefetcher {
         completion,
         stepsEnded: outcome !== "done" && job.steps !== null && !steps?.mayHaveUnstoredEffects,
         awaitsRepair: report.awaitsRepair ?? false,
+        isMismatch: report.isMismatch ?? false,
         onDead,
         onRefused,
         resolve,
@@ -566,7 +570,7 @@ export class JobPrefetcher {
       knowsSteps: true,
       acceptsEarly: true,
       knowsFailures: true,
-      version: 0,
+      version: versionOf(this.options),
       // Request jobs from all partitions, starting at the first message.
       topics,
       partitionRefs: null,
@@ -589,7 +593,7 @@ export class JobPrefetcher {
       const response = await access.partitionRequest(
         COORDINATOR_TOPIC,
         this.coordinatorPartition,
-        workMethod,
+        fullRequest.version > 0 ? versionedWorkMethod : workMethod,
         fullRequest,
         { deadlineMs },
       );

@@ -21,6 +21,7 @@ import { printWarning } from "../system_stderr.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 import { Worker } from "./worker.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
+import { Slots } from "./slots.ts";
 
 /** The options of `client.process`. */
 export interface ProcessOptions extends WorkOptions {
@@ -270,9 +271,12 @@ export class JobProcessor {
   ): Promise<void> {
     try {
       if (prepare !== undefined) await this.untilStopped(prepare(this.stopping.signal));
+      const slots = new Slots(concurrency);
       const loops = await Promise.allSettled(
-        Array.from({ length: concurrency }, () => this.loop()),
+        Array.from({ length: concurrency }, () => this.loop(slots)),
       );
+      const detached = slots.endOfDetached();
+      if (detached !== null) await detached;
       await this.worker.stop();
       this.worker.announceUnreported(this.hasErrorCallback ? this.observer.onError : undefined);
       if (this.callbacks.size > 0) {
@@ -314,21 +318,34 @@ export class JobProcessor {
   }
 
   /** Handles one job after another until the worker is stopped. */
-  private async loop(): Promise<void> {
+  private async loop(slots: Slots): Promise<void> {
     for (let job = await this.worker.next(); job !== null; job = await this.worker.next()) {
-      await this.runHandler(job);
+      if (slots.take()) {
+        await this.runHandler(job, slots);
+        slots.release();
+      } else job.release().catch(ignoreBecause("the worker handles a failed report"));
+      const turn = slots.turnOfLoop();
+      if (turn !== null) await turn;
     }
   }
 
-  /** Resolves when the handler has ended, or when the worker no longer waits for it. */
-  private runHandler(job: Job): Promise<void> {
+  /** Resolves when the handler has ended or vacated its slot, or the worker no longer waits for it. */
+  private runHandler(job: Job, slots: Slots): Promise<void> {
     return new Promise((resolve) => {
       let timer: Timer | null = null;
+      let onEnded = resolve;
       const endWait = () => {
         timer?.cancel();
         this.running.delete(job);
-        resolve();
+        onEnded();
       };
+      if (job.steps !== null) {
+        job.vacateSlot = () => {
+          if (!slots.mayDetach || !this.running.has(job)) return null;
+          resolve();
+          return slots.detach(new Promise((end) => onEnded = end));
+        };
+      }
       this.running.set(job, endWait);
       job.observer = this.observer;
       job.onTimeout = () => timer = this.clock.after(TIMEOUT_GRACE_MS, endWait);

@@ -51,6 +51,19 @@ export interface WorkOptions extends ValueOptions {
   readonly name?: string;
 }
 
+/**
+ * The option by which a workflow gives its version to its worker. It is a symbol because any other
+ * worker would receive the jobs of that version without checking their records.
+ *
+ * @internal
+ */
+export const WORKFLOW_VERSION: unique symbol = Symbol("version");
+
+/** @internal */
+export function versionOf(options: WorkOptions & { readonly [WORKFLOW_VERSION]?: number }): number {
+  return options[WORKFLOW_VERSION] ?? 0;
+}
+
 /** The part of the client that a worker uses. */
 export interface WorkAccess extends PartitionRequests {
   /** The name that the application has given its client. */

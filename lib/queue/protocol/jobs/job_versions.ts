@@ -4,7 +4,6 @@ import * as t from "../../../base/encoding/codec.ts";
 import { WORKFLOW_VERSIONS_LEVEL } from "../../../base/levels.ts";
 import { partitionFields, readMethod, type ResponseOf } from "../method.ts";
 import { sentMessage } from "./job_messages.ts";
-import { MAX_RESULT_BYTES } from "./job_results.ts";
 import { utf8Length } from "../../../base/encoding/bytes.ts";
 
 /** The size of the value of a step or a cursor, and of the state of a restart. */
@@ -23,10 +22,6 @@ export function problemOfSignalId(id: unknown): string | null {
   const isValid = typeof id === "string" && id !== "" && id.isWellFormed() &&
     utf8Length(id) <= MAX_SIGNAL_ID_BYTES;
   return isValid ? null : `its id must be text of 1 to ${MAX_SIGNAL_ID_BYTES} bytes`;
-}
-
-export function maxStepValueBytes(level: number): number {
-  return level >= WORKFLOW_VERSIONS_LEVEL ? MAX_STEP_VALUE_BYTES : MAX_RESULT_BYTES;
 }
 
 /** A message that is sent when its job is finished, or with `ifDead` already when the job dies. */

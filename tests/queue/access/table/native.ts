@@ -327,7 +327,6 @@ const jobRequest = async (user: UserSession) => ({
     skipsOriginals: false,
     skipsReported: false,
     force: false,
-    signalId: null,
     always: false,
     jobs: [],
     page: { texts: [], records: [], results: [], ids: [], unrecordedUntilMs: null },
@@ -378,7 +377,7 @@ const jobRows: readonly Row[] = [
     },
   ),
   row("produce orders", protocol.signalJobMethod, async (user) => (
-    { ...await workGroup(user), address: null, id: "a", name: "go", value: null }
+    { ...await workGroup(user), address: null, id: "a", name: "go", value: null, signalId: null }
   ), { note: "the topic of the job; also `consume` for the signal `trilog-wake`" }),
   row(INSPECT, protocol.jobTimelineMethod, async (user) => (
     {

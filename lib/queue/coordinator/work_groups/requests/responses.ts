@@ -10,7 +10,7 @@ import type { CoordinatorLeadership } from "../../leadership.ts";
 import { longestLeaseMs } from "../../machine.ts";
 import { type ResultTracker } from "../results/result_tracker.ts";
 import { DeadRecordWarnings } from "../steps/dead_records.ts";
-import { asDelivered } from "../steps/sent_origin.ts";
+import { asDelivered } from "../../../client/workers/sent_origin.ts";
 import { type StepTracker } from "../steps/step_tracker.ts";
 import { DEFAULT_WORK_SETTINGS } from "../work_rules.ts";
 import type { PendingRequest, RequestQueues } from "./request_queues.ts";

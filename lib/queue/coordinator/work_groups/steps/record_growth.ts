@@ -3,7 +3,10 @@
 import { groupedNumber } from "../../../../base/text/units.ts";
 import { visible } from "../../../../base/text/visible.ts";
 import { type StepRequest, WAKE_SIGNAL } from "../../../protocol/jobs/job_steps.ts";
-import { MAX_END_MESSAGES_BYTES, maxStepValueBytes } from "../../../protocol/jobs/job_versions.ts";
+import {
+  MAX_END_MESSAGES_BYTES,
+  MAX_STEP_VALUE_BYTES,
+} from "../../../protocol/jobs/job_versions.ts";
 import type { Round } from "../dispatch/round.ts";
 import { problemOfJson } from "../results/result_batch.ts";
 import {
@@ -19,6 +22,8 @@ import {
 import type { SignalWrite } from "./step_batch.ts";
 import type { StepState } from "./step_context.ts";
 import type { StepLimits } from "./step_limits.ts";
+import { MAX_RESULT_BYTES } from "../../../protocol/jobs/job_results.ts";
+import { WORKFLOW_VERSIONS_LEVEL } from "../../../../base/levels.ts";
 
 /** What the writes of one round add to a record, which the table does not show yet. */
 interface Growth {
@@ -41,7 +46,9 @@ export class RecordGrowth {
   /** Returns the limit that a write exceeds, or else counts the write and returns null. */
   exceededLimitOf(request: StepRequest, round: Round): string | null {
     const { sharePartition, offset, kind, name, value, messages } = request;
-    const maxBytes = maxStepValueBytes(this.options.level());
+    const maxBytes = this.options.level() >= WORKFLOW_VERSIONS_LEVEL
+      ? MAX_STEP_VALUE_BYTES
+      : MAX_RESULT_BYTES;
     const problem = value === null ? null : problemOfJson(value, maxBytes);
     if (problem !== null) {
       return `${problem}. Store the data elsewhere, and return a reference to it`;

@@ -36,12 +36,13 @@ import { RoundWrites } from "./round_writes.ts";
 import type { ChildOrigin, SignalWrite, StepWrite } from "./step_batch.ts";
 import { hasSteps, isUnfinished } from "./step_context.ts";
 import { StepLimits } from "./step_limits.ts";
-import { answerOf, deliveredSteps, versionedJobOf } from "./step_views.ts";
+import { versionedJobOf } from "./step_views.ts";
 import { isWokenBy, wakeRequestOf } from "./wake_signal.ts";
 import { PostponedJobs } from "./postponed_jobs.ts";
 import { recordInterruption } from "../failures/unreported.ts";
 import { RecordGrowth } from "./record_growth.ts";
 import { MAX_STEP_VALUE_BYTES } from "../../../protocol/jobs/job_versions.ts";
+import { answerOf, deliveredSteps } from "../../../protocol/jobs/delivered_steps.ts";
 
 export interface StepTrackerOptions extends CoordinatorLeadership {
   readonly workers: Workers;

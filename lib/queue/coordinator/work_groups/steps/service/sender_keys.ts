@@ -13,7 +13,11 @@ import {
 import type { Delivery, SentMessage, StepRequest } from "../../../../protocol/mod.ts";
 import type { GroupMachine, SharePartition } from "../../../machine.ts";
 import { lifetimeOf, stepNamed } from "../job_record.ts";
-import { asDelivered, isStableKeyRequest, withOrigins } from "../sent_origin.ts";
+import {
+  asDelivered,
+  isStableKeyRequest,
+  withOrigins,
+} from "../../../../client/workers/sent_origin.ts";
 import { isUnfinished } from "../step_context.ts";
 import type { GroupCall } from "../../service/group_call.ts";
 import { QueueMessages } from "../../service/queue_messages.ts";

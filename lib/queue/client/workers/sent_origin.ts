@@ -5,20 +5,20 @@
  */
 
 import { createHash } from "node:crypto";
-import { displayText, utf8 } from "../../../../base/encoding/bytes.ts";
-import { ID_HEADER } from "../../../protocol/jobs/job_ids.ts";
+import { displayText, utf8 } from "../../../base/encoding/bytes.ts";
+import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
 import {
   bytesOfSent,
   MAX_SENT_BYTES,
   SENT_HEADER,
   type SentMessage,
   STABLE_KEY_REQUEST,
-} from "../../../protocol/jobs/job_messages.ts";
+} from "../../protocol/jobs/job_messages.ts";
 import {
   encodeKeyOnlyHeader,
   type GroupJob,
   isKeyOnlyHeader,
-} from "../../../protocol/jobs/parent_link.ts";
+} from "../../protocol/jobs/parent_link.ts";
 
 type Content = Omit<SentMessage, "childGroup">;
 
