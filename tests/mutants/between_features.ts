@@ -15,9 +15,9 @@ const CHANGES_TEST = "tests/queue/steps/changes_test.ts";
 export const betweenFeatureMutants: readonly Mutant[] = [
   {
     name: "awaited-signal-refused-at-limit",
-    file: STEP_TRACKER,
-    find: "awaited.includes(signal.name) && !stored",
-    put: "false && !stored",
+    file: "lib/queue/coordinator/work_groups/steps/record_growth.ts",
+    find: "awaited.includes(signal.name) &&",
+    put: "false &&",
     breaks: "Jobs that fill the records while they wait for signals can never get them.",
     killers: [STEP_LIMITS_TEST],
     filter: "early signals are refused",
@@ -25,7 +25,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   {
     name: "wake-signal-exceeds-step-limit",
     file: STEP_TRACKER,
-    find: "this.exceededLimitOf(wake, round) === null;",
+    find: "this.growth.exceededLimitOf(wake, round) === null;",
     put: "true;\n      const death = wake && this.refusalOf(wake, round);\n" +
       "      if (death !== null) return () => death;",
     breaks: "The wake signal makes a job dead that has no room for another step.",
@@ -34,7 +34,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "wake-signal-refused-at-limit",
-    file: STEP_TRACKER,
+    file: "lib/queue/coordinator/work_groups/steps/record_growth.ts",
     find: "signal.name === WAKE_SIGNAL &&",
     put: "false &&",
     breaks: "Sleeping jobs that fill the records cannot be woken.",

@@ -32,8 +32,8 @@ export const jobStepMutants: readonly Mutant[] = [
   {
     name: "delivery-lacks-its-stored-steps",
     file: "lib/queue/protocol/jobs/delivered_steps.ts",
-    find: "(step) => !isOpen(step)",
-    put: '(step) => !isOpen(step) && step.kind !== "step"',
+    find: "({ endedAtMs }) => endedAtMs !== null",
+    put: '({ endedAtMs, kind }) => endedAtMs !== null && kind !== "step"',
     breaks: "A stored step runs again in the next delivery.",
     ...MODEL,
   },
@@ -80,7 +80,7 @@ export const jobStepMutants: readonly Mutant[] = [
   {
     name: "failed-step-may-be-skipped",
     file: "lib/queue/client/steps/run_state.ts",
-    find: "!this.isWorkflow || !this.uncalled.hasFailure",
+    find: "!this.isWorkflow || !this.uncalled.holdsCallsBack",
     put: "true",
     breaks: "After a rollback that removes its failed step, a refunded order is shipped.",
     ...killedBy("generated", "a sample of generated workflows"),
