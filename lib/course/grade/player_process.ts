@@ -24,7 +24,7 @@ import {
   ungradedScenario,
 } from "./results.ts";
 import { awaitedLater } from "../../base/async/deferred.ts";
-import { usageOf } from "../../base/platform/deno_processor_time.ts";
+import { type ProcessUsage, usageOf } from "../../base/platform/deno_processor_time.ts";
 import { type Expiry, STARVATION_FACTOR, Watchdog } from "./watchdog.ts";
 
 /** The means by which the time of a player is measured. */
@@ -150,11 +150,12 @@ async function runPlayer(
     slowness: null,
     expiry: null,
   };
+  let simulatorPid: number | null = null;
   const watchdog = new Watchdog({
     clock: meter.clock,
     limitMs,
     totalMs: totalMs - spent.processorMs,
-    usage: () => meter.usageOf(process.pid),
+    usage: () => playerUsage(meter, process.pid, simulatorPid),
     onExpiry: (expiry) => {
       progress.expiry ??= expiry;
       kill(process);
@@ -170,6 +171,7 @@ async function runPlayer(
       const time = `${(report.atMs / 1_000).toFixed(3).padStart(9)} s`;
       for (const line of report.printed.split("\n")) onOutput?.(`${time}  ${line}`);
     } else if ("uncaught" in report) progress.uncaught = report.uncaught;
+    else if ("simulatorPid" in report) simulatorPid = report.simulatorPid;
     else if ("slowness" in report) progress.slowness = report.slowness;
     else if ("begin" in report) {
       const isReplay = report.begin === progress.run?.begin && report.seed <= progress.run.seed;
@@ -188,6 +190,17 @@ async function runPlayer(
     ? errorSummary(errorText) || `the submission ended the process with status ${code}`
     : expiryMessage(progress.expiry, options, progress.slowness);
   return { ...progress, reason };
+}
+
+/** Python sleeps while its simulator waits for a processor, so it is blocked only if both are. */
+export async function playerUsage(
+  meter: Meter,
+  pid: number,
+  simulatorPid: number | null,
+): Promise<ProcessUsage | null> {
+  const usage = await meter.usageOf(pid);
+  if (!usage?.isBlocked || simulatorPid === null) return usage;
+  return { ...usage, isBlocked: (await meter.usageOf(simulatorPid))?.isBlocked ?? true };
 }
 
 function startPlayer(

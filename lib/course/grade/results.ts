@@ -42,6 +42,7 @@ export interface SubmissionException {
  * processor time that the process has used so far.
  */
 export type PlayerReport =
+  | { readonly simulatorPid: number }
   | { readonly begin: string; readonly seed: number; readonly processorMs: number }
   | { readonly printed: string; readonly atMs: number }
   | { readonly uncaught: SubmissionException }

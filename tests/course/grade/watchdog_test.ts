@@ -6,6 +6,7 @@ import {
   usageInPs,
   usageOf,
 } from "../../../lib/base/platform/deno_processor_time.ts";
+import { playerUsage } from "../../../lib/course/grade/player_process.ts";
 import { Watchdog } from "../../../lib/course/grade/watchdog.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 
@@ -47,4 +48,10 @@ Deno.test("the processor time of a process is read from the system", async () =>
   assertEquals(usageInProcStat(stat), { processorMs: 1_500, isBlocked: false });
   assertEquals(usageInPs("S+    1:02.50"), { processorMs: 62_500, isBlocked: true });
   assertEquals([usageInProcStat(""), usageInPs("")], [null, null]);
+});
+
+Deno.test("Python is not stuck while its simulator waits for a processor", async () => {
+  const meter = { usageOf: (pid) => Promise.resolve({ processorMs: 0, isBlocked: pid !== 2 }) };
+  assertEquals(await expiryOf(() => playerUsage(meter, 1, 2)), ["starved", 100]);
+  assertEquals(await expiryOf(() => playerUsage(meter, 1, 3)), ["limit", 20]);
 });

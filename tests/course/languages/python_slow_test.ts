@@ -188,3 +188,17 @@ Deno.test(
     assert(Object.values(second.pages)[0].includes(/noise \S+/.exec(second.warnings[1])![0]));
   },
 );
+
+Deno.test("a missing await and a heartbeat in milliseconds are named", { ignore }, async () => {
+  const { byName } = await gradeFiles({
+    "task.py": solution("python", ["self.spawn(self.watch_deadline())", "self.watch_deadline()"]),
+    "value.py": solution(
+      "python",
+      inElection("reply = self.peers[peer].call({})", 'reply["term"]'),
+    ),
+    "unit.py": solution("python", ["sleep(0.001)", "sleep(100)"]),
+  }, { only: ["initial election"] });
+  assertMatch(failuresOf(byName.task)[0], /watch_deadline' was never awaited at raft.py:\d+/);
+  assertMatch(failuresOf(byName.value)[0], /reply has not been awaited/);
+  assertMatch(failuresOf(byName.unit)[0], /a timer at raft.py:\d+ lasts 10 s or more/);
+});

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from . import simulation
+from .findings import Unawaited
 from .server import Server
 from .submission import Submission
 
@@ -21,13 +22,15 @@ MAX_MEMORY_BYTES = 2 << 30
 
 
 class Host:
-    def __init__(self, submission: Submission, output: io.StringIO) -> None:
+    def __init__(self, submission: Submission, output: io.StringIO, unawaited: Unawaited) -> None:
+        self.unawaited = unawaited
         self.submission = submission
         self.output = output
         self.servers: dict[int, Server] = {}
 
     def answer(self, request: dict[str, Any]) -> dict[str, Any]:
         simulation.violations.clear()
+        self.unawaited.counts.clear()
         try:
             reply = self.run(request)
             if simulation.violations:
@@ -35,6 +38,7 @@ class Host:
                 raise simulation.violations[0]
         except BaseException as error:
             reply = {"error": self.submission.describe(error)}
+            reply["error"]["message"] += "".join(f"; {text}" for text in self.unawaited.counts)
         printed = self.output.getvalue()
         self.output.seek(0)
         self.output.truncate()
@@ -60,7 +64,10 @@ class Host:
             return {"waits": server.waits()}
         if kind == "mayRead":
             return {"mayRead": server.may_read(request["nowMs"] / 1000)}
-        return server.step(request)
+        step = server.step(request)
+        for text in self.unawaited.counts:
+            server.emit("warning", text.encode())
+        return {**step, "effects": server.effects}
 
 
 def start_player(command: dict[str, Any]) -> "subprocess.Popen[bytes]":
@@ -87,13 +94,22 @@ def limit_memory() -> None:
 def main() -> int:
     folder, entry, command = sys.argv[1:]
     grader = sys.stdout.buffer
+    request = sys.stdin.buffer.read().rstrip()
+    token = json.loads(request)["token"]
+
+    def report(**fields: object) -> None:
+        grader.write(f"\n{token} {json.dumps(fields)}\n".encode())
+        grader.flush()
+
     player = start_player(json.loads(command))
+    report(simulatorPid=player.pid)
     assert player.stdin is not None and player.stdout is not None
-    player.stdin.write(sys.stdin.buffer.read().rstrip() + b"\n")
+    player.stdin.write(request + b"\n")
     player.stdin.flush()
     limit_memory()
     sys.stdout = sys.stderr = output = io.StringIO()
-    host = Host(Submission(Path(folder), Path(entry)), output)
+    submission = Submission(Path(folder), Path(entry))
+    host = Host(submission, output, Unawaited(submission, lambda text: report(slowness=text)))
     simulation.install()
     for line in player.stdout:
         if line.startswith(b"@"):

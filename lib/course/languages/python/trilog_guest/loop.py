@@ -53,6 +53,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         self.turns = 0
         self.sleep = math.inf
         self.on_idle: Callable[[], None] = lambda: None
+        self.on_timer: Callable[[float], None] = lambda _: None
 
     def run_until_idle(self, on_idle: Callable[[], None]) -> float:
         """Return the seconds until the next timer, or raise the first unhandled exception."""
@@ -75,6 +76,10 @@ class SimulatedLoop(asyncio.BaseEventLoop):
             self.on_idle()
             self.stop()
         return []
+
+    def call_at(self, when: float, *args: Any, **options: Any) -> asyncio.TimerHandle:  # type: ignore[override]
+        self.on_timer(when - self.now)
+        return super().call_at(when, *args, **options)
 
     def time(self) -> float:
         return self.now

@@ -5,6 +5,7 @@ import contextlib
 import inspect
 import json
 import math
+import traceback
 from base64 import b64decode, b64encode
 from typing import Any
 
@@ -13,6 +14,9 @@ from course import Command, Message, Snapshot
 from .loop import Future, SimulatedLoop
 from .simulation import clock
 from .submission import MethodError, Submission, stack_of
+
+LONG_TIMER = 9.999
+"""No scenario waits ten seconds for a timer. The margin allows for rounding."""
 
 WAIT_KINDS = {
     "acquire": "lock",
@@ -73,6 +77,7 @@ class Server:
         self.modules = submission.modules
         self.raft: Any = None
         self.loop = SimulatedLoop()
+        self.loop.on_timer = self.check_timer
         self.open_calls: dict[int, Future] = {}
         self.effects: list[dict[str, Any]] = []
 
@@ -84,6 +89,17 @@ class Server:
         sleep = self.loop.run_until_idle(self.report_state)
         sleep_ms = None if sleep == math.inf else math.ceil(sleep * 1e6 - 0.01) / 1000
         return {"effects": self.effects, "sleepMs": sleep_ms}
+
+    def check_timer(self, delay: float) -> None:
+        if not LONG_TIMER < delay < math.inf:
+            return
+        stack = reversed(list(traceback.walk_stack(inspect.currentframe())))
+        for frame in self.submission.frames(stack)[:1]:
+            text = (
+                f"a timer at {frame['file']}:{frame['line']} lasts 10 s or more: "
+                "asyncio counts time in seconds, so 100 ms is 0.1"
+            )
+            self.emit("warning", text.encode())
 
     def may_read(self, now: float) -> bool:
         """Ask without running any task, because the scenario is in the middle of a check."""

@@ -1,6 +1,7 @@
 """Imports a submission, and finds its lines in exceptions and tasks."""
 
 import importlib.util
+import inspect
 import sys
 import traceback
 from collections.abc import Iterable, Iterator
@@ -74,10 +75,21 @@ class Submission:
         if isinstance(error, SyntaxError):
             message = error.msg
             frames = self.frames_at(error.filename or "", error.lineno or 1) + frames
+        if isinstance(error, TypeError | AttributeError):
+            message += "".join(f"; {name} has not been awaited" for name in self.unstarted(error))
         for path in (str(self.folder / "x")[:-1], str(self.folder)):
             message = message.replace(path, "")
         name = type(error).__name__
         return {"name": name, "message": message or name, "frames": frames}
+
+    def unstarted(self, error: BaseException) -> list[str]:
+        """Name the variables of the failing function that hold a coroutine which has never run."""
+        own = [step[0] for step in traceback.walk_tb(error.__traceback__) if self.frames([step])]
+        return [
+            name
+            for name, value in (own[-1].f_locals.items() if own else [])
+            if inspect.iscoroutine(value) and inspect.getcoroutinestate(value) == "CORO_CREATED"
+        ]
 
     def frames(self, stack: Iterable[tuple[FrameType, int]]) -> Frames:
         """Return the submission's part of a stack, innermost first."""
