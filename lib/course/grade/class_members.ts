@@ -18,6 +18,19 @@ const NO_SUBMISSION =
 /** Matches a teacher's tables, settings and scripts, which cannot hold a solution. */
 const TEACHER_FILE =
   /\.(csv|tsv|xlsx?|ods|jsonl?|ya?ml|toml|log|sh|bat|cmd|ps1)$|^(make|docker)file$/i;
+const DOCUMENT = /\.(pdf|docx?|odt|rtf|pptx?|md|txt|tex|html?)$/i;
+const TEACHER_WORD =
+  /^(rubrics?|syllabus|handout|instructions|roster|grading|grades|marking|criteria|slides|spec|assignment)$/i;
+const NEUTRAL_WORD = /^(|raft|lab|hw|homework|project|course|final|notes|guide|scheme|v)$/i;
+
+/** Any other word may be a name, and a student who hands in only a document must have a row. */
+function isTeacherFile(name: string): boolean {
+  if (!DOCUMENT.test(name)) return TEACHER_FILE.test(name);
+  // A long number may be a student's.
+  const words = name.replace(DOCUMENT, "").split(/[-_. ()]|(?<!\d)\d{1,4}(?!\d)/)
+    .filter((word) => !NEUTRAL_WORD.test(word));
+  return words.length > 0 && words.every((word) => TEACHER_WORD.test(word));
+}
 
 /** What the search for submissions needs besides a folder. */
 export interface Search {
@@ -44,7 +57,7 @@ export function membersOf(folder: string, { out, starters }: Search): Submission
     }
     const exported = students.find(([, uploads]) => uploads.some((one) => one.name === entry.name));
     if (exported === undefined) {
-      if (entry.isFile && TEACHER_FILE.test(entry.name)) return [];
+      if (entry.isFile && isTeacherFile(entry.name)) return [];
       return [{
         ...inspect(name, path, starters),
         isFolder: entry.isDirectory,

@@ -2,7 +2,13 @@
 
 import { basename, extname } from "@std/path";
 import { type Language, languageOf } from "../languages/language.ts";
-import { exceedsLimits, SOURCE_FILE, sourceText, type SubmittedFile } from "./submission_files.ts";
+import {
+  checkLimits,
+  exceedsLimits,
+  SOURCE_FILE,
+  sourceText,
+  type SubmittedFile,
+} from "./submission_files.ts";
 
 /** The parts of the course, each of which has its own entry module. */
 export type Part = "raft" | "keyValue";
@@ -58,16 +64,16 @@ export function entryModules(
   files: readonly SubmittedFile[],
   starters: readonly string[],
 ): EntryModules {
+  // The choice reads these files in the grader's own process, where no time limit applies.
+  checkLimits(files.filter(({ path }) => isEntry(path)));
   const isEdited = differsFrom(starters);
   const named = (part: Part) => files.filter(({ path }) => ENTRY_PATTERNS[part].test(path));
   const keyValue = choose("keyValue", named("keyValue"), isEdited);
   // Where no file with a Raft's name holds any work, the content of the others decides.
   const namedRafts = named("raft").filter(isEdited);
   const hasNamedRaft = namedRafts.length > 0;
-  const others = files.filter(({ path }) =>
-    SOURCE_FILE.test(path) && !isEntry(path) &&
-    (!hasNamedRaft || (COPY_NAME.test(path) && !namedRafts.every((raft) => needs(raft, path))))
-  );
+  const sources = files.filter(({ path }) => SOURCE_FILE.test(path) && !isEntry(path));
+  const others = hasNamedRaft ? copiesAmong(sources, namedRafts) : sources;
   const unnamed = exceedsLimits(others) ? [] : others.filter(definesRaft).filter(isEdited);
   const isUnnamedChosen = !hasNamedRaft && unnamed.length > 0;
   const raft = isUnnamedChosen
@@ -100,6 +106,16 @@ export function isOverlooked({ files, entries, ignored }: EntryModules, path: st
   const raft = files.find((file) => file.path === entries.raft[0]);
   return raft !== undefined && files.some((file) => file.path === path) && !isEntry(path) &&
     !ignored.includes(path) && !needs(raft, path);
+}
+
+/** Each candidate costs another reading of the Rafts, so the limits apply to all readings. */
+function copiesAmong(
+  sources: readonly SubmittedFile[],
+  rafts: readonly SubmittedFile[],
+): SubmittedFile[] {
+  const candidates = sources.filter(({ path }) => COPY_NAME.test(path));
+  if (exceedsLimits(candidates) || exceedsLimits(candidates.flatMap(() => rafts))) return [];
+  return candidates.filter(({ path }) => !rafts.every((raft) => needs(raft, path)));
 }
 
 function differsFrom(starters: readonly string[]): (file: SubmittedFile) => boolean {

@@ -4,9 +4,9 @@
  */
 
 import { dirname, extname, join } from "@std/path";
-import { unzipSync } from "fflate";
 import { systemErrorReason } from "../../terminal/system_errors.ts";
 import { filesInTar, isTar, type TarFile } from "./tar_archives.ts";
+import { filesInZip } from "./zip_archives.ts";
 
 export interface SubmittedFile {
   /** The path inside the submission, with `/` as its separator. */
@@ -91,13 +91,11 @@ function hasZipSignature(data: Uint8Array): boolean {
 
 /** Nothing is inflated until it is read. */
 function zipEntries(data: Uint8Array): SubmittedFile[] {
-  const files: SubmittedFile[] = [];
-  unzip(data, ({ name, size, originalSize }) => {
-    const read = () => unzip(data, (entry) => entry.name === name)[name];
-    files.push({ path: name, bytes: Math.max(size, originalSize), read });
-    return false;
-  });
-  return files;
+  return unzip(() => filesInZip(data)).map(({ name, bytes, read }) => ({
+    path: name,
+    bytes,
+    read: () => unzip(read),
+  }));
 }
 
 /** A tar archive has no index, so all of it is inflated, and the size limit applies to the result. */
@@ -121,11 +119,9 @@ function tarEntries(data: Uint8Array): SubmittedFile[] {
   }));
 }
 
-type EntryFilter = (entry: { name: string; size: number; originalSize: number }) => boolean;
-
-function unzip(data: Uint8Array, filter: EntryFilter): Record<string, Uint8Array> {
+function unzip<Value>(read: () => Value): Value {
   try {
-    return unzipSync(data, { filter });
+    return read();
   } catch (thrown) {
     throw new UnusableSubmission(
       `the zip file is damaged or encrypted: ${(thrown as Error).message}`,
@@ -138,13 +134,17 @@ export function exceedsLimits(sources: readonly SubmittedFile[]): boolean {
     sources.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_BYTES;
 }
 
-/** Copies the source files into a new folder. Throws `UnusableSubmission` if they are too large. */
-export function copySources(sources: readonly SubmittedFile[], to: string): void {
+export function checkLimits(sources: readonly SubmittedFile[]): void {
   if (exceedsLimits(sources)) {
     throw new UnusableSubmission(
       `the submission has more than ${MAX_FILES} modules, or more than 16 MiB of modules`,
     );
   }
+}
+
+/** Copies the source files into a new folder. Throws `UnusableSubmission` if they are too large. */
+export function copySources(sources: readonly SubmittedFile[], to: string): void {
+  checkLimits(sources);
   Deno.mkdirSync(to);
   for (const { path, read } of sources) {
     const target = join(to, path);

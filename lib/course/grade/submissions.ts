@@ -13,7 +13,7 @@ import { isOneSubmission, membersOf } from "./class_members.ts";
 import { DEFINED_NAMES, definesRaft, ENTRY_NAMES, type Part, RAFT_FILE } from "./entry_modules.ts";
 import { inspect, type Submission, unclearReason } from "./inspection.ts";
 import { copySources, type SubmittedFile, unusableReason } from "./submission_files.ts";
-import { wrappedClass } from "./wrapped_class.ts";
+import { isOneProject, wrappedClass } from "./wrapped_class.ts";
 
 /**
  * Returns the submissions in a folder, sorted by file name. `out` is the folder for the results,
@@ -38,6 +38,11 @@ export function submissionsIn(
         "if it is one student's, keep only one",
     );
     return wrapped.rows;
+  }
+  if (found.length > 1 && isOneProject(folder, found)) {
+    warn(
+      `${folder} is graded as a class; if it is one student's, name the subfolder with the solution`,
+    );
   }
   if (found.some(({ path, problem }) => path === folder || problem === null)) return found;
   const example = found.length === 0 ? "" : ` (${found[0].name}: ${found[0].problem})`;

@@ -3,12 +3,17 @@
  * export creates it. It warns if it leaves a folder with several solutions as one student's.
  */
 
-import { basename } from "@std/path";
+import { existsSync } from "@std/fs";
+import { basename, join } from "@std/path";
 import { isOneSubmission, membersOf, type Search } from "./class_members.ts";
 import { definesRaft, isOverlooked } from "./entry_modules.ts";
 import { unlessForbidden } from "./flat_export.ts";
 import { someOf, type Submission } from "./inspection.ts";
 import { ARCHIVE, SOURCE_FILE } from "./submission_files.ts";
+
+/** Matches the names that the folders of a project have, and that students do not have. */
+const PROJECT_PART =
+  /^(src|lib|docs?|tests?|dist|build|old|new|final|backup|(kv)?raft|kv|lab|hw|part|assignment|project|v)[-_ ]?(\d[a-d]?)?$/i;
 
 interface WrappedClass {
   /** The folder that holds the students' submissions. */
@@ -43,7 +48,15 @@ function classIn(wrapper: Submission, search: Search): WrappedClass | null {
     warnOfLeftOut(wrapper, solutions, search);
     return null;
   }
+  if (solutions.length > 1 && isOneProject(wrapper.path, solutions)) return null;
   return solutions.length > 1 ? { folder: wrapper.path, rows } : wrappedClass(rows, search);
+}
+
+/** A teacher may keep a class in a repository too, so `.git` alone does not decide. */
+export function isOneProject(folder: string, members: readonly Submission[]): boolean {
+  const parts = members.filter(({ name, isFolder }) => isFolder && PROJECT_PART.test(name));
+  return parts.length === members.length ||
+    (2 * parts.length >= members.length && existsSync(join(folder, ".git")));
 }
 
 /** An archive that was unpacked in place only repeats the folder of its name. */

@@ -339,3 +339,23 @@ Deno.test("the compiled form finds an installed Deno, or says what to install", 
   const missing = join(temporaryDirectory(), "deno");
   await assertRejects(() => installedDeno(missing), TrilogError, "npm install -g deno");
 });
+
+Deno.test("entry modules beyond the limits are refused without being read", () => {
+  const files = ["a/raft.ts", "b/raft.ts"].map((path) => ({ path, bytes: 15 << 20, read: null }));
+  assertMatch(inspect("zed", "zed", [], () => modulesAmong(files, [])).problem!, /16 MiB/);
+});
+
+Deno.test("neither a teacher's documents nor the folders of a project are students", () => {
+  const documents = { "rubric.pdf": "", "Lab 2 handout.docx": "", "bob_assignment.pdf": "" };
+  assertEquals(classOf({ "ann.ts": RAFT, ...documents })[0], ["ann", "bob_assignment"]);
+  assertEquals(classOf({ "ann/lab2/raft.ts": RAFT, "ann/lab3/raft.ts": RAFT }), [["ann"], ""]);
+  assertMatch(classOf({ "src/raft.ts": RAFT, "docs/a.md": "" })[1], /name the subfolder/);
+});
+
+Deno.test("a zip file is not inflated beyond the size that it declares", () => {
+  const zip = zipSync({ "raft.ts": new Uint8Array(2 ** 20) });
+  const view = new DataView(zip.buffer);
+  const index = view.getUint32(zip.length - 6, true);
+  view.setUint32(index + 24, 10, true);
+  assertMatch(rowsOf({ "ann.ts": RAFT, "zed.zip": zip })[1], /^zed: the zip file is damaged/);
+});
