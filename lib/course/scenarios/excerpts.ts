@@ -2,6 +2,7 @@
 
 import { pathToFileURL } from "node:url";
 import type { Excerpt } from "../../verify/failure/recording.ts";
+import { languageOf } from "../languages/language.ts";
 
 const MAX_EXCERPTS = 3;
 const LINES_BEFORE = 4;
@@ -43,10 +44,14 @@ function ownTextOf({ line, first, lines }: Excerpt): string {
 
 /**
  * Returns the start of the server's `handle` method. This excerpt is shown if no stack trace was
- * captured for a faulty response.
+ * captured for a faulty response. In Go, the handler is the method that `request` names.
  */
-export function handlerIn(path: string): Excerpt[] {
-  const isHandleDeclaration = (text: string) => /^\s*(?:public |async )*handle\s*\(/.test(text);
+export function handlerIn(path: string, request = ""): Excerpt[] {
+  const method = /^[^:]*:\s*"?\w+\.(\w+)/.exec(request)?.[1];
+  const declaration = languageOf(path) === "go" && method !== undefined
+    ? new RegExp(`^func\\s*\\([^)]*\\)\\s*${method}\\(`)
+    : /^\s*(?:public |async |def )*handle\s*\(/;
+  const isHandleDeclaration = (text: string) => declaration.test(text);
   return excerptAt(pathToFileURL(path).href, (lines) => lines.findIndex(isHandleDeclaration) + 1);
 }
 

@@ -134,7 +134,7 @@ function linesOfBrokenRule(
   if (event === null || raft === null) return [];
   const relevant = "answer" in event ? /vote/i : "isLeader" in event ? /lead|term/i : /./;
   const lines = excerptsOf(recorder?.stackAt(event) ?? "", relevant);
-  return lines.length === 0 && "answer" in event ? handlerIn(raft) : lines;
+  return lines.length === 0 && "answer" in event ? handlerIn(raft, event.request) : lines;
 }
 
 function textOf(thrown: unknown): string {

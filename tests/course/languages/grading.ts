@@ -1,6 +1,6 @@
 /** This module grades submissions that a test provides as texts. */
 
-import { assertStringIncludes } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { grade, type GradeOptions } from "../../../lib/course/grade/grading.ts";
 import type { GradedSubmission } from "../../../lib/course/grade/results.ts";
@@ -73,6 +73,11 @@ export async function checkMistake(language: Language, name: string): Promise<st
   const { byName } = await gradeFiles(files, { only: [scenario], seeds: 5 });
   const [failure = `${scenario} passed`] = failuresOf(byName.ann);
   assertStringIncludes(failure, ruleText(rule));
+  if (name === "vote_not_persisted") {
+    const handler = language === "go" ? ") RequestVote(" : "def handle(";
+    const line = locationOf(FILE_NAMES[language], solution(language, change), handler);
+    assertEquals(byName.ann.marks[0].where, line, failure);
+  }
   return failure;
 }
 
