@@ -9,6 +9,9 @@ import { TIME_UNIT_MS } from "./fleet.ts";
 import { RaftCluster } from "./raft_cluster.ts";
 import type { Scenario, World } from "./world.ts";
 
+/** The limit of the published courses for a burst of 11 commands on three servers. */
+const MAX_BURST_CALLS = 42;
+
 async function basicAgreement(world: World): Promise<void> {
   const cluster = new RaftCluster(world, 5);
   const commands = ["100", "200", "300"];
@@ -215,9 +218,10 @@ async function notTooManyCalls(world: World): Promise<void> {
     }
     const used = network.calls - before;
     check(
-      used <= (10 + 1 + 3) * 3,
+      used <= MAX_BURST_CALLS,
       "economy",
-      `replicating 10 entries took ${used} calls, which is too many`,
+      `replicating ${commands.length} commands took ${used} calls, but may take ` +
+        `${MAX_BURST_CALLS}: let commands and commit indexes share requests`,
     );
     return true;
   });
