@@ -194,6 +194,9 @@ export type CourseRule = keyof typeof COURSE_RULES;
 
 /** A failed check. The message says what was observed. */
 export class BrokenRule extends AssertionError {
+  /** The rule that the failed stage tests, if that is not the rule of its scenario. */
+  testedRule?: CourseRule;
+
   constructor(readonly rule: CourseRule, observation: string) {
     super(observation);
   }
@@ -205,6 +208,16 @@ export function check(
   observation: string,
 ): asserts condition {
   if (!condition) throw new BrokenRule(rule, observation);
+}
+
+/** Runs a stage of a scenario that tests another rule than the rest of it. */
+export async function testing(rule: CourseRule, stage: () => Promise<void>): Promise<void> {
+  try {
+    await stage();
+  } catch (thrown) {
+    if (thrown instanceof BrokenRule) thrown.testedRule = rule;
+    throw thrown;
+  }
 }
 
 /** Returns a rule as a sentence that ends with its source. */

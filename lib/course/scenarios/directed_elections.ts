@@ -4,6 +4,7 @@ import type { Timer } from "../../base/time/clock.ts";
 import { check } from "./course_rules.ts";
 import { DirectedCluster } from "./directed_cluster.ts";
 import { dropping, isBetween, touches } from "./directed_links.ts";
+import { twoCandidates, twoCandidatesAndRestart } from "./rival_candidates.ts";
 import type { Call } from "./tap.ts";
 import type { Scenario, World } from "./world.ts";
 
@@ -37,37 +38,23 @@ async function lateVotes(world: World): Promise<void> {
     await world.sleep(20);
     links.open();
   }
+  await voteAfterLaterTerm(cluster);
 }
 
-/**
- * Two candidates of one term ask in turn, and the second does not hear that the first has won. In
- * every other round, the third server does hear it. With `restarts`, that voter or the first
- * candidate restarts before the second asks.
- */
-async function twoCandidates(world: World, restarts: boolean): Promise<void> {
-  const cluster = new DirectedCluster(world, 3);
-  const { links } = cluster;
-  const isAsking = (id: number) =>
-    links.heldCalls.some(({ from, term }) => from === id && term === cluster.termOf(id));
-  for (let round = 0; round < 4; round += 1) {
-    const voter = await cluster.establishedLeader();
-    const oldTerm = cluster.termOf(voter);
-    const [first, second] = world.random.shuffled(cluster.others(voter));
-    links.gate = ({ from, term }) => from === voter ? "drop" : term > oldTerm ? "hold" : "pass";
-    const areRivals = () =>
-      isAsking(first) && isAsking(second) && cluster.termOf(first) === cluster.termOf(second);
-    if (await world.until(3_000, areRivals)) {
-      const isVoterTold = round % 2 === 0;
-      links.gate = ({ from, to }, leg) =>
-        leg === "response" || (isVoterTold && from === first && to === voter) ? "pass" : "hold";
-      links.release(({ from }) => from === first);
-      await world.sleep(5);
-      if (restarts) cluster.restart(round < 2 ? voter : first);
-      links.release(({ from }) => from === second);
-      await world.sleep(5);
-    }
-    links.open();
-  }
+/** A candidate receives the deciding vote just after another server has told it of a later term. */
+async function voteAfterLaterTerm(cluster: DirectedCluster): Promise<void> {
+  const { links, world } = cluster;
+  const voter = await cluster.establishedLeader();
+  const term = cluster.termOf(voter) + 1;
+  const [candidate, ahead] = cluster.others(voter);
+  links.gate = ({ from, to }) => from === ahead ? "hold" : to === ahead ? "drop" : "pass";
+  await world.until(5_000, () => cluster.termOf(ahead) > term);
+  links.gate = ({ from }, leg) => from === voter ? "drop" : leg === "request" ? "hold" : "pass";
+  await world.until(3_000, () => cluster.termOf(candidate) >= term);
+  links.release(({ from, to }) => from === ahead && to === candidate);
+  await world.sleep(5);
+  links.release(({ from, to }) => from === candidate && to === voter);
+  await world.sleep(20);
 }
 
 /** Repeats the first few requests of each link and term, if the receiver has left that term. */
@@ -163,17 +150,13 @@ async function learnedTerm(world: World): Promise<void> {
 export const directedElections: readonly Scenario[] = [
   { name: "an even split", rule: "majorityVotes", run: evenSplit },
   { name: "late votes", rule: "staleResponses", run: lateVotes },
-  { name: "two candidates", rule: "oneVote", run: (world) => twoCandidates(world, false) },
+  { name: "two candidates", rule: "oneVote", run: twoCandidates },
   { name: "old messages", rule: "staleRequests", run: oldMessages },
   { name: "a missed term", rule: "higherTerm", run: missedTerm },
   { name: "a deposed leader", rule: "higherTerm", run: deposedLeader },
 ];
 
 export const directedRestarts: readonly Scenario[] = [
-  {
-    name: "two candidates and a restart",
-    rule: "durable",
-    run: (world) => twoCandidates(world, true),
-  },
+  { name: "two candidates and a restart", rule: "durable", run: twoCandidatesAndRestart },
   { name: "a learned term", rule: "durable", run: learnedTerm },
 ];

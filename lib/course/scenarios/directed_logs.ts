@@ -1,11 +1,15 @@
 /** This module defines the directed scenarios on log replication. */
 
-import { check } from "./course_rules.ts";
+import { check, testing } from "./course_rules.ts";
 import { DirectedCluster } from "./directed_cluster.ts";
 import { dropping, isBetween, touches } from "./directed_links.ts";
 import type { Scenario, World } from "./world.ts";
 
 const CONFLICTING_ENTRIES = 500;
+/** This exceeds the usual limits on the entries of one request. */
+const SHARED_ENTRIES = 130;
+/** No heartbeat is this long, in any format. */
+const LONG_REQUEST_BYTES = 1_000;
 
 function submitMany(cluster: DirectedCluster, id: number, count: number): void {
   for (let number = 0; number < count; number += 1) cluster.submit(id, cluster.randomCommand());
@@ -17,9 +21,23 @@ async function awaitBacklog(cluster: DirectedCluster, ids: readonly number[]): P
   await cluster.world.until(60_000, () => cluster.committed(index).count >= ids.length);
 }
 
+/** The first command reaches no follower, so a conflict begins at the very start of a log. */
+async function replaceFirstEntry(cluster: DirectedCluster): Promise<void> {
+  const old = await cluster.establishedLeader();
+  cluster.disconnect(old);
+  cluster.submit(old, "lost");
+  await cluster.commitCommand("replacement", 2, true);
+  const next = await cluster.establishedLeader(cluster.others(old));
+  cluster.disconnect(next);
+  cluster.connect(old);
+  await cluster.commitCommand("after the replacement", 2, true);
+  cluster.connect(next);
+}
+
 /** A follower must delete the entries after a conflict, or its log later looks out of date. */
 async function conflictingSuffix(world: World): Promise<void> {
   const cluster = new DirectedCluster(world, 3);
+  await replaceFirstEntry(cluster);
   await cluster.commitCommand("first", 3, true);
   const old = await cluster.establishedLeader();
   cluster.disconnect(old);
@@ -52,6 +70,40 @@ async function divergedFollower(world: World): Promise<void> {
   cluster.connect(old);
   await cluster.establishedLeader(cluster.others(next));
   await cluster.commitCommand("fourth", 2, true);
+  cluster.connect(next);
+  await testing("followerCommit", () => commitBeyondRequest(cluster));
+}
+
+/**
+ * A follower accepts a request that ends before its stale entry, with a commit index beyond it. The
+ * request is either an empty heartbeat, which arrives while long requests are lost, or a limited
+ * batch of entries that the follower has, but does not know to be committed.
+ */
+async function commitBeyondRequest(cluster: DirectedCluster): Promise<void> {
+  const { links, world } = cluster;
+  await cluster.commitCommand("fifth", 3, true);
+  const old = await cluster.establishedLeader();
+  links.gate = ({ from }, leg) => from === old && leg === "response" ? "drop" : "pass";
+  submitMany(cluster, old, SHARED_ENTRIES);
+  await world.sleep(300);
+  cluster.disconnect(old);
+  cluster.submit(old, "stale");
+  links.gate = dropping(({ from, to, request }) =>
+    from === old || (to === old && request.length >= LONG_REQUEST_BYTES)
+  );
+  // Random digits stay long even if a server compresses them.
+  const long = Array.from({ length: LONG_REQUEST_BYTES / 2 }, () => cluster.randomCommand());
+  cluster.submit(await cluster.establishedLeader(cluster.others(old)), long.join(""));
+  await awaitBacklog(cluster, cluster.others(old));
+  const next = await cluster.establishedLeader(cluster.others(old));
+  cluster.connect(old);
+  await world.sleep(500);
+  // Only a later leader has to search for the conflict, and may go back further than it must.
+  cluster.disconnect(next);
+  await world.until(3_000, () => cluster.leader() !== null && cluster.leader() !== old);
+  await world.sleep(500);
+  links.open();
+  await awaitBacklog(cluster, cluster.others(next));
 }
 
 /**
@@ -199,7 +251,16 @@ async function longConflict(world: World): Promise<void> {
   const [callsBefore, appliedBefore] = [links.delivered.length, members[old].applied.length];
   const requests = () => links.delivered.slice(callsBefore).filter(({ to }) => to === old).length;
   const isRepaired = () => members[old].applied.length > appliedBefore;
-  await world.until(20_000, () => isRepaired() || requests() >= CONFLICTING_ENTRIES / 2);
+  let commandTerm = cluster.termOf(old);
+  await world.until(20_000, () => {
+    // Figure 2 lets a leader put off the repair until it has an entry to send.
+    const leader = cluster.leader();
+    if (leader !== null && cluster.termOf(leader) > commandTerm) {
+      commandTerm = cluster.termOf(leader);
+      submitMany(cluster, leader, 1);
+    }
+    return isRepaired() || requests() >= CONFLICTING_ENTRIES / 2;
+  });
   check(
     isRepaired(),
     "fastBacktracking",

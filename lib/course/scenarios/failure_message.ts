@@ -39,9 +39,10 @@ export function failureMessage(
   const observed = [readable(reason), ...explanation, ...timerHints].join("; ");
   const broken = [...new Set<CourseRule | undefined>([revealed, checked])]
     .flatMap((name) => name === undefined ? [] : [name]);
-  const tested = scenario.rule === undefined || broken.includes(scenario.rule)
+  const testedRule = (cause instanceof BrokenRule ? cause.testedRule : undefined) ?? scenario.rule;
+  const tested = testedRule === undefined || broken.includes(testedRule)
     ? []
-    : [`The scenario tests this rule: ${ruleText(scenario.rule)}`];
+    : [`The scenario tests this rule: ${ruleText(testedRule)}`];
   const sentences = [...broken.map((name) => `Rule: ${ruleText(name)}`), ...tested];
   return sentences.length === 0 ? observed : [`${observed}.`, ...sentences].join(" ");
 }

@@ -6,14 +6,15 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { assignments } from "../../../lib/course/scenarios/assignments.ts";
 import { readPage } from "../../clients/docs/page.ts";
-import { RAFT_MISTAKES, SERVICE_MISTAKES } from "./mistakes.ts";
+import { MISTAKES_IN_VARIANTS, RAFT_MISTAKES, SERVICE_MISTAKES } from "./mistakes.ts";
 import { DEFAULT_SEEDS, firstFailure, studentWith, verdictOn } from "./sweep.ts";
 import { VARIANT_SWITCHES, VARIANTS } from "./variants.ts";
 
 const MISTAKES = [...RAFT_MISTAKES, ...SERVICE_MISTAKES];
 
-for (const mistake of MISTAKES) {
-  Deno.test(`the mistake ${mistake.name} breaks the rule ${mistake.rule}`, async () => {
+for (const mistake of [...MISTAKES, ...MISTAKES_IN_VARIANTS]) {
+  const name = [mistake.name, mistake.variant].filter(Boolean).join(" with ");
+  Deno.test(`the mistake ${name} breaks the rule ${mistake.rule}`, async () => {
     const { message, namesRule } = await verdictOn(mistake);
     assert(namesRule, message ?? "the scenario has passed");
   });
@@ -23,7 +24,7 @@ Deno.test("every switch of the student's code is a listed mistake or variant", (
   const code = ["raft", "kv"].map((part) => readPage(`tests/course/student/student_${part}.ts`));
   const switches = new Set([...code.join().matchAll(/\bon\.(\w+)/g)].map(([, name]) => name));
   const listed = [...MISTAKES.map(({ name }) => name), ...Object.values(VARIANT_SWITCHES).flat()];
-  assertEquals([...switches].sort(), listed.sort());
+  assertEquals([...switches].sort(), [...new Set(listed)].sort());
 });
 
 Deno.test("without a switch, the student passes every scenario that finds a mistake", async () => {

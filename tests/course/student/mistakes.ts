@@ -12,6 +12,8 @@ export interface Mistake {
   readonly rule: CourseRule;
   /** A scenario of the assignment that finds the mistake with the default seeds. */
   readonly scenario: string;
+  /** The switch of a correct variant that is turned on as well. */
+  readonly variant?: string;
 }
 
 function of(assignment: string, rows: Record<string, readonly [CourseRule, string]>): Mistake[] {
@@ -23,6 +25,10 @@ function of(assignment: string, rows: Record<string, readonly [CourseRule, strin
   }));
 }
 
+function beside(...variants: string[]): (mistake: Mistake) => Mistake[] {
+  return (mistake) => variants.map((variant) => ({ ...mistake, variant }));
+}
+
 export const RAFT_MISTAKES: readonly Mistake[] = [
   ...of("election", {
     term_not_incremented: ["newTerm", "initial election"],
@@ -31,9 +37,12 @@ export const RAFT_MISTAKES: readonly Mistake[] = [
     votes_twice: ["oneVote", "two candidates"],
     vote_not_cleared: ["leaderElection", "re-election"],
     heartbeat_clears_vote: ["oneVote", "two candidates"],
+    stepping_down_clears_vote: ["oneVote", "two candidates"],
+    loser_keeps_campaigning: ["candidateFollows", "two candidates"],
     votes_in_old_term: ["staleRequests", "old messages"],
     obeys_old_leader: ["staleRequests", "old messages"],
     counts_votes_of_old_terms: ["staleResponses", "late votes"],
+    follower_counts_votes: ["staleResponses", "late votes"],
     counts_refused_votes: ["oneLeader", "two candidates"],
     counts_lost_calls: ["majorityVotes", "an even split"],
     counts_a_voter_twice: ["majorityVotes", "an even split"],
@@ -62,6 +71,7 @@ export const RAFT_MISTAKES: readonly Mistake[] = [
     heartbeat_skips_check: ["consistencyCheck", "a diverged follower"],
     overwrites_without_truncating: ["conflicts", "a conflicting suffix"],
     keeps_conflicts: ["conflicts", "a conflicting suffix"],
+    keeps_first_entry: ["conflicts", "a conflicting suffix"],
     always_truncates: ["keepMatching", "late appends"],
     appends_duplicates: ["keepMatching", "hostile links"],
     applies_on_receipt: ["majorityCommit", "no agreement without a majority"],
@@ -131,6 +141,16 @@ export const RAFT_MISTAKES: readonly Mistake[] = [
     snapshot_keeps_conflicts: ["snapshotLog", "rules: the log after a snapshot"],
     old_chunks_kept: ["snapshotChunks", "rules: a snapshot in chunks"],
   }),
+];
+
+/** Whether and when these mistakes do harm depends on the design around them. */
+export const MISTAKES_IN_VARIANTS: readonly Mistake[] = [
+  ...of("election", { stepping_down_clears_vote: ["oneVote", "two candidates"] })
+    .flatMap(beside("patient_leader", "short_timeouts")),
+  ...of("election", { loser_keeps_campaigning: ["candidateFollows", "two candidates"] })
+    .flatMap(beside("short_timeouts")),
+  ...of("log", { commits_to_end_of_own_log: ["followerCommit", "a diverged follower"] })
+    .flatMap(beside("small_batches", "empty_heartbeats")),
 ];
 
 export const SERVICE_MISTAKES: readonly Mistake[] = of("key-value", {

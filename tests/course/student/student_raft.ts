@@ -239,8 +239,11 @@ class StudentRaft {
     const isGranted = response === null
       ? on.counts_lost_calls
       : response.voteGranted || on.counts_refused_votes;
-    if (!isGranted || this.role !== "candidate" || this.isDead) return;
-    if (this.term !== request.term && !on.counts_votes_of_old_terms) return;
+    const isCurrent = this.term === request.term || on.counts_votes_of_old_terms;
+    const counts = this.role === "candidate"
+      ? isCurrent
+      : this.role === "follower" && on.follower_counts_votes;
+    if (!isGranted || !counts || this.isDead) return;
     this.votes += 1;
     if (this.isMajority(this.votes + (on.half_is_a_majority ? 0.5 : 0))) this.lead();
   }
@@ -284,12 +287,17 @@ class StudentRaft {
     const electedMs = this.nowMs;
     const beat = () => {
       if (this.role !== "leader" || (this.term !== term && !on.keeps_leading)) return;
-      const sinceMs = this.nowMs - 500;
+      const sinceMs = this.nowMs - (on.patient_leader ? 2_000 : 500);
       const heard = this.confirmedMs.filter((atMs) => Math.max(atMs, electedMs) > sinceMs).length;
-      if (on.check_quorum && electedMs <= sinceMs && !this.isMajority(heard + 1)) {
+      const checksQuorum = on.check_quorum || on.stepping_down_clears_vote;
+      if (checksQuorum && electedMs <= sinceMs && !this.isMajority(heard + 1)) {
+        if (on.stepping_down_clears_vote) this.votedFor = null;
         return this.stepDown();
       }
-      this.sendToAll();
+      if (on.empty_heartbeats) this.others.forEach((id) => this.send(id, 0));
+      for (const id of this.others) {
+        if (!on.empty_heartbeats || this.next[id] <= this.last) this.send(id);
+      }
       if (!on.single_heartbeat) this.later(intervalMs, beat);
     };
     if (on.no_initial_heartbeat) this.later(intervalMs, beat);
@@ -300,7 +308,7 @@ class StudentRaft {
     for (const id of this.others) this.send(id);
   }
 
-  private async send(id: number): Promise<void> {
+  private async send(id: number, limit = this.on.small_batches ? 4 : Infinity): Promise<void> {
     const { on, term } = this;
     if (this.role !== "leader" || this.nowMs < this.busyUntilMs[id]) return;
     if (this.next[id] <= this.base) {
@@ -308,7 +316,7 @@ class StudentRaft {
     }
     const previous = on.resends_whole_log ? this.base : Math.min(this.next[id] - 1, this.last);
     const from = previous + 1 - this.base;
-    const entries = this.log.slice(from, on.small_batches ? from + 4 : undefined);
+    const entries = this.log.slice(from, from + limit);
     const sentMs = this.nowMs;
     if (on.one_request_in_flight) this.busyUntilMs[id] = sentMs + 150;
     const response = await this.call(id, {
@@ -327,6 +335,7 @@ class StudentRaft {
     this.confirmedMs[id] = Math.max(this.confirmedMs[id], confirmedMs);
     if (!response.success) {
       if (on.next_index_never_lowered || previous !== this.next[id] - 1) return;
+      if (on.repairs_only_with_entries && entries.length === 0) return;
       const hint = on.slow_backtracking ? previous : response.conflictIndex ?? previous;
       this.next[id] = Math.max(1, Math.min(previous, hint));
       return this.next[id] <= previous ? this.send(id) : undefined;
@@ -382,6 +391,7 @@ class StudentRaft {
   private follow(restartsTimer: boolean) {
     const { on } = this;
     if (this.role === "leader" && on.keeps_leading) return;
+    if (this.role === "candidate" && on.loser_keeps_campaigning) return;
     if (this.role !== "candidate" || !on.candidate_never_follows) this.role = "follower";
     if (on.heartbeat_clears_vote) this.votedFor = null;
     this.heardMs = this.nowMs;
@@ -403,7 +413,7 @@ class StudentRaft {
       if (index <= this.base) continue;
       const own = this.log[index - this.base];
       const isKept = own?.term === entry.term ? !on.always_truncates : own && on.keeps_conflicts;
-      if (isKept) continue;
+      if (isKept || (own && index === 1 && on.keeps_first_entry)) continue;
       this.log.splice(index - this.base, on.overwrites_without_truncating ? 1 : Infinity, entry);
       changedFrom = Math.min(changedFrom, index);
     }

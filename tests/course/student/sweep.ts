@@ -27,15 +27,15 @@ export async function firstFailure(
   return null;
 }
 
-export function studentWith(name: string): Implementation {
-  return { make: makeWith([name]), KvServer: serviceWith([name]) };
+export function studentWith(...switches: string[]): Implementation {
+  return { make: makeWith(switches), KvServer: serviceWith(switches) };
 }
 
 /** Returns the message that a student with this mistake gets, and whether it names the rule. */
-export async function verdictOn({ name, assignment, rule, scenario }: Mistake) {
+export async function verdictOn({ name, assignment, rule, scenario, variant = "" }: Mistake) {
   const found = assignments[assignment].find((one) => one.name === scenario);
   if (found === undefined) throw new Error(`${assignment} has no scenario "${scenario}"`);
-  const message = await firstFailure(found, studentWith(name), DEFAULT_SEEDS);
+  const message = await firstFailure(found, studentWith(name, variant), DEFAULT_SEEDS);
   // Without a broken rule, the scenario would have failed for some other reason.
   const namesRule = message !== null &&
     [" Rule: ", ruleText(rule)].every((t) => message.includes(t));

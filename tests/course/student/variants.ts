@@ -16,6 +16,8 @@ export const VARIANT_SWITCHES: Readonly<Record<string, readonly string[]>> = {
   "small-batches": ["small_batches", "snapshot_chunks"],
   "json-arrays": ["json_arrays"],
   "asynchronous": ["asynchronous_handlers", "one_request_in_flight"],
+  "empty-heartbeats": ["empty_heartbeats", "repairs_only_with_entries"],
+  "check-quorum": ["check_quorum", "patient_leader"],
   "short-timeouts": ["short_timeouts"],
 };
 
