@@ -4,6 +4,7 @@
  * modules that may use the `Deno` API.
  */
 
+import { childDirectory } from "../base/platform/deno_child_directory.ts";
 import { fileURLToPath } from "node:url";
 import { ignoreBecause } from "../base/async/ignored_failures.ts";
 import { SYSTEM_HAS } from "../base/platform/capabilities.ts";
@@ -106,6 +107,7 @@ function spawn(spec: ChildSpec, hasSignals: boolean): Deno.ChildProcess {
   try {
     return new Deno.Command(executable, {
       args: [...args, ...spec.words],
+      ...childDirectory(),
       env: {
         ...CLEARED_LIBRARY_VARIABLES,
         ...spec.env,

@@ -70,20 +70,27 @@ checksum() (
   cd "$1" 2>/dev/null && cksum -- *.js 2>/dev/null | cksum
 )
 
+# search PATH ARGUMENT...: runs find, which fails if it cannot return to its working directory. After
+# `sudo -u`, that is often a directory which this user may not enter.
+search() (
+  case $1 in /*) cd / ;; esac
+  exec find "$@"
+)
+
 # is_private DIRECTORY [CONDITION...]: succeeds if only the owner can write to the directory.
 is_private() {
   directory=$1
   shift
-  [ -n "$(find "$directory" -prune -type d ! -perm -020 ! -perm -002 ${1+"$@"} 2>/dev/null)" ]
+  [ -n "$(search "$directory" -prune -type d ! -perm -020 ! -perm -002 ${1+"$@"} 2>/dev/null)" ]
 }
 
 # is_own FILE...: succeeds if the files belong to this user and none is a symlink. POSIX has no
 # `test -O`.
-is_own() { [ -z "$(find "$@" -prune \( -type l -o ! -user "$owner" \) 2>&1)" ]; }
+is_own() { [ -z "$(search "$@" -prune \( -type l -o ! -user "$owner" \) 2>&1)" ]; }
 
 # is_trusted FILE...: succeeds if no other user can have created the files and none is a symlink.
 is_trusted() {
-  if [ "$installed" = yes ]; then [ -z "$(find "$@" -prune -type l 2>&1)" ]; else is_own "$@"; fi
+  if [ "$installed" = yes ]; then [ -z "$(search "$@" -prune -type l 2>&1)" ]; else is_own "$@"; fi
 }
 program_is_valid() {
   is_trusted "$program" "$program"/*.js || return 1
@@ -137,7 +144,7 @@ use() {
   # Another user could have planted files there for this user to run.
   is_trusted "$cache" && [ "$installed" = no ] || refuse "it belongs to another user" || return
   # Remove the temporary files of earlier runs that were killed.
-  find "$cache" -name '*.tmp' -prune -mmin +60 -exec rm -rf {} + 2>/dev/null
+  search "$cache" -name '*.tmp' -prune -mmin +60 -exec rm -rf {} + 2>/dev/null
   # Containers that share a cache may have the same process id.
   unique=$(head -c 8 /dev/urandom 2>/dev/null | cksum)
   unique=$$-${unique%% *}

@@ -3,6 +3,7 @@
  * from the terminal do not reach it, and its descendants can be found.
  */
 
+import { childDirectory } from "./deno_child_directory.ts";
 import { displayText } from "../encoding/bytes.ts";
 import type { Clock, Timer } from "../time/clock.ts";
 import type { ProcessTree, ProcessTrees, TreeOptions } from "./deno_process_tree_types.ts";
@@ -22,7 +23,12 @@ export class Sessions implements ProcessTrees {
 
   start([program, ...args]: readonly string[], options: TreeOptions): ProcessTree {
     const { isInterruptible: _, ...commandOptions } = options;
-    const child = new Deno.Command(program, { args, ...commandOptions, detached: true }).spawn();
+    const child = new Deno.Command(program, {
+      args,
+      ...childDirectory(),
+      ...commandOptions,
+      detached: true,
+    }).spawn();
     const session = new Session(child.pid, this.search);
     const kill = () => this.kill(session.roots);
     return {
@@ -110,7 +116,8 @@ function runScript(roots: readonly number[], script: string): string | null {
   // The shell is in this process's group, so a repeated Ctrl-C reaches it too.
   const args = ["-c", `trap '' HUP INT QUIT TERM\nsessions=" ${roots.join(" ")} "\n${script}`];
   try {
-    const { signal, stdout } = new Deno.Command("/bin/sh", { args, clearEnv: true }).outputSync();
+    const { signal, stdout } = new Deno.Command("/bin/sh", { args, cwd: "/", clearEnv: true })
+      .outputSync();
     return signal === null ? displayText(stdout) : null;
   } catch {
     // The system has no shell, or cannot start another process.

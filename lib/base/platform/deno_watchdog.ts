@@ -39,7 +39,7 @@ export class Watchdog {
     try {
       // The watchdog has its own process group, so it survives a signal to that of this process.
       return new Watchdog(
-        new Deno.Command("/bin/sh", { args, ...streams, detached: true }).spawn(),
+        new Deno.Command("/bin/sh", { args, cwd: "/", ...streams, detached: true }).spawn(),
       );
     } catch {
       return null;

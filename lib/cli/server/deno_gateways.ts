@@ -39,7 +39,7 @@ function readRoutes(): string {
   const sources = [
     () => Deno.env.get("TRILOG_ROUTES"),
     () => TABLES.map((table) => Deno.readTextFileSync(table)).join("\n"),
-    () => displayText(new Deno.Command("cat", { args: TABLES }).outputSync().stdout),
+    () => displayText(new Deno.Command("cat", { args: TABLES, cwd: "/" }).outputSync().stdout),
   ];
   for (const read of sources) {
     try {

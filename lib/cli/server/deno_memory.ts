@@ -108,7 +108,7 @@ function readFiles(paths: readonly string[]): string {
     // Deno has denied the access.
   }
   try {
-    return displayText(new Deno.Command("cat", { args: [...paths] }).outputSync().stdout);
+    return displayText(new Deno.Command("cat", { args: [...paths], cwd: "/" }).outputSync().stdout);
   } catch {
     return "";
   }

@@ -5,6 +5,7 @@
 
 import { displayText } from "../../base/encoding/bytes.ts";
 import { SYSTEM_HAS } from "../../base/platform/capabilities.ts";
+import { isWorkingDirectoryForbidden } from "../../base/platform/deno_child_directory.ts";
 import { SHELL_PREFIX } from "../../base/platform/shells.ts";
 import { visible } from "../../base/text/visible.ts";
 
@@ -13,6 +14,9 @@ const FIRST_LINE_BYTES = 256;
 
 /** Returns the reason that `program` could not be started. `thrown` is the runtime's error. */
 export function startFailureReason(program: string, thrown: unknown): string {
+  if (/^[^/]+\//.test(program) && isWorkingDirectoryForbidden()) {
+    return "this user may not enter the working directory. Change to another one";
+  }
   if (!SYSTEM_HAS.shebangs && firstLineOf(program) !== null && !/\.(exe|bat|cmd)$/i.test(program)) {
     return "it is not an executable file. If it is a script, name its interpreter before it";
   }
