@@ -202,7 +202,9 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
         const { name } = application.options;
         const { error } = attempts;
         const lastReason = error?.code === "outcome_unknown" ? errorReason(error) : attempts.reason;
-        const reason = isExpired ? `the ${name} no longer remembers that request` : lastReason;
+        const reason = isExpired
+          ? `the ${name} no longer remembers that request`
+          : lastReason + this.outageAdvice(error);
         const message = `Cannot determine the outcome of ${this.textOf(request)}: ${reason}`;
         return failed({ op: request.op, code: "outcome_unknown", message, requestId });
       }
@@ -263,9 +265,17 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     // Errors about membership changes and missing permissions are already complete sentences.
     if (op === "member" || code === "not_authorized") return failed({ op, code, message: reason });
     const { noEffectError } = this.language.application.options;
-    const message = `Cannot ${this.textOf(request)}: ${noEffectError?.text ?? ""}${reason}`;
+    const message = `Cannot ${this.textOf(request)}: ${noEffectError?.text ?? ""}${reason}${
+      this.outageAdvice(error)
+    }`;
     const leader = error?.leader === undefined ? {} : { leader: error.leader };
     return failed({ op, code: noEffectError?.code ?? code, message, ...leader });
+  }
+
+  private outageAdvice(error: Attempts["error"]): string {
+    const isOutage = error === null || error.retryable || error.code === "outcome_unknown";
+    const advice = isOutage ? this.options.ownNode?.outageAdvice?.() : null;
+    return advice ? ` (${advice})` : "";
   }
 
   private textOf(request: AnyRequest): string {

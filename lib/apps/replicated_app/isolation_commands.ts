@@ -20,6 +20,8 @@ export interface IsolationResponse {
 
 /** The node in whose process a prompt runs. */
 export interface OwnNode {
+  /** Returns what to add to the error of a command that has found no majority, if anything. */
+  readonly outageAdvice?: () => string | null;
   readonly isolation: Isolation;
   /** Returns the names of the nodes that this node knows, including its own. */
   names(): readonly string[];

@@ -59,7 +59,8 @@ export class NodePrompt {
     return {
       terminal: async () => {
         if (this.context.terminal.stdinIsTerminal) this.announceLeaders(node);
-        const status = await this.session.serve(newRepl({ isolation: this.isolation, names }));
+        const own = { isolation: this.isolation, names, outageAdvice: () => this.outageAdvice() };
+        const status = await this.session.serve(newRepl(own));
         if (this.session.wasInputEmpty) this.explainStop();
         return status;
       },
@@ -75,6 +76,17 @@ export class NodePrompt {
     const { id, program } = this.plan;
     const remedy = program === "atm" ? "add --serve" : "omit --prompt";
     this.printLogLine(`${id} stops because its input is empty. To run it without input, ${remedy}`);
+  }
+
+  /** If every node runs a script, the slowest loses its majority when the others have finished. */
+  private outageAdvice(): string | null {
+    const { terminal, words } = this.context;
+    const { from } = this.isolation;
+    const isTyped = terminal.stdinIsTerminal && words.length === 0;
+    if (isTyped || from === "all" || from.length > 0) return null;
+    const how = this.plan.program === "atm" ? "with --serve" : "without --prompt";
+    return `a node stops when its script ends; to keep a majority, start the nodes ${how} and ` +
+      "give the scripts to clients";
   }
 
   private promptText(): string {

@@ -10,13 +10,16 @@ import type { OwnNode } from "../../apps/replicated_app/isolation_commands.ts";
 import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
 import type { Context } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
-import type { Repl, Reply } from "../../terminal/repl.ts";
+import type { Repl } from "../../terminal/repl.ts";
 import { AppCommand, appFlags, nodeOnlyFlags } from "../apps/app_command.ts";
 import type { RecordFile } from "../apps/deno_record_file.ts";
+import { withOutageAdvice } from "../apps/outage_advice.ts";
 import { RecordedAtmClient } from "../apps/recorded_clients.ts";
 import { TerminalSession, type TerminalSessionOptions } from "../apps/terminal_session.ts";
-import { printError } from "../../terminal/terminal.ts";
 import { localNodes } from "../server/node_defaults.ts";
+
+const START_ADVICE = "without --connect, this is a client of the ATMs a1, a2 and a3 on this " +
+  "machine. Start each in a terminal of its own, as in: trilog atm --id a1";
 
 export const atm = new AppCommand("atm");
 
@@ -44,26 +47,8 @@ export function runAtmTerminal(context: AtmContext): Promise<number> {
     const { connect } = context.flags;
     const addresses = connect ?? localNodes("atm").map(({ address }) => address);
     const repl = replOf(context, new RemoteBackend(caller, addresses, systemClock), history);
-    return connect === undefined ? withStartAdvice(repl, context) : repl;
+    return connect === undefined ? withOutageAdvice(repl, context, START_ADVICE) : repl;
   });
-}
-
-/** Says once how to start the ATMs of this machine, when a command finds no majority of them. */
-function withStartAdvice(repl: Repl, { terminal, json }: AtmContext): Repl {
-  let isAdvised = json;
-  const advise = <Result extends Reply | null>(reply: Result) => {
-    if (isAdvised || reply?.code !== "unavailable") return reply;
-    isAdvised = true;
-    const advice = "without --connect, this is a client of the ATMs a1, a2 and a3 on this " +
-      "machine. Start each in a terminal of its own, as in: trilog atm --id a1";
-    printError(terminal, `trilog: ${advice}`);
-    return reply;
-  };
-  return {
-    line: (line) => repl.line(line).then(advise),
-    words: (words) => repl.words(words).then(advise),
-    unreadable: (error) => repl.unreadable(error),
-  };
 }
 
 export function sessionOf(

@@ -20,6 +20,8 @@ import { exitStatus } from "../../terminal/program.ts";
 import type { Repl } from "../../terminal/repl.ts";
 import { AppCommand, appFlags, nodeOnlyFlags } from "../apps/app_command.ts";
 import { RecordFile } from "../apps/deno_record_file.ts";
+import { withOutageAdvice } from "../apps/outage_advice.ts";
+import { localNodes } from "../server/node_defaults.ts";
 import { RecordedKvClient } from "../apps/recorded_clients.ts";
 import { TerminalSession, type TerminalSessionOptions } from "../apps/terminal_session.ts";
 import { printError } from "../../terminal/terminal.ts";
@@ -116,12 +118,21 @@ export async function runClusterClient(
   const store = openClusterStore(flags, bootstrap);
   const history = flags.record === undefined ? null : new RecordFile(flags.record, kv.program);
   try {
-    const served = sessionOf(context).serve(replOf(context, store, history));
+    const repl = replOf(context, store, history);
+    const served = sessionOf(context).serve(
+      flags.bootstrap === undefined ? withOutageAdvice(repl, context, connectAdvice()) : repl,
+    );
     return await unlessAborted(served, signal) ?? exitStatus.interrupted;
   } finally {
     history?.close();
     store.close();
   }
+}
+
+function connectAdvice(): string {
+  const addresses = localNodes("kv").map(({ address }) => address).join();
+  return "without --connect, this is a client of the store of a queue cluster. For nodes of " +
+    `trilog kv, add their addresses, as in: --connect ${addresses}`;
 }
 
 export function sessionOf(
