@@ -42,6 +42,8 @@ Deno.test("one error names every flag that cannot be derived", () => {
     ["kv", { listen: "db1:6001" }, "--id and --peers are missing"],
     ["broker", { id: "b91" }, "the name b91 has no default port, so --listen is missing"],
     ["broker", { managers: ["db1:9001"] }, "--id and --listen are missing"],
+    ["atm", { id: "a4" }, "`member add a4=HOST:PORT`"],
+    ["manager", { id: "m4" }, "`trilog cluster add-manager m4=HOST:PORT`"],
     ["atm", { id: "a9", peers: ATMS }, "--peers does not include a9"],
   ];
   for (const [program, flags, text] of cases) {
@@ -121,4 +123,39 @@ Deno.test("the notice names only the nodes that are still needed, with the flags
     notice("kv", "k1", false, []).at(-1),
     "  trilog kv --connect 127.0.0.1:6001,127.0.0.1:6002,127.0.0.1:6003",
   );
+});
+
+const LAPTOPS = readMembers("a1=ann:7001,a2=bob:7001,a3=cy:7001");
+
+Deno.test("a default directory is accepted at new addresses, unless the others there are new", () => {
+  const plan = planNode("atm", { id: "a1", peers: LAPTOPS }, () => ATMS);
+  checkDefaults(plan, MEMBER, []);
+  const notice = startNotice(plan, { directory: "/d", isMember: true, running: [] }, {});
+  assertStringIncludes(notice[1], "continues the cluster that had a1=127.0.0.1:7001,");
+  const empty = LAPTOPS.slice(1).map((node) => running(node, { replicaId: "new" }));
+  assertThrows(() => checkDefaults(plan, MEMBER, empty), Error, "empty directories");
+});
+
+Deno.test("a node that has joined takes its peers from its directory, unless its flags move it", () => {
+  const four = [...ATMS, ...readMembers("a4=127.0.0.1:7004")];
+  const replaced = readMembers("a1=ann:7001,a4=bob:7001,a5=cy:7001");
+  const cases = [
+    [{ id: "a4" }, four, four],
+    [{ id: "a1" }, four, ATMS],
+    [{ id: "a1" }, replaced, replaced],
+    [{ id: "a1", listen: "0.0.0.0:7001" }, LAPTOPS, LAPTOPS],
+    [{ id: "a1", listen: "127.0.0.1:7001" }, LAPTOPS, ATMS],
+    [{ id: "a1", advertise: "ann:7001" }, LAPTOPS, ATMS],
+  ];
+  for (const [flags, stored, expected] of cases) {
+    const plan = planNode("atm", flags, () => stored);
+    assertEquals(plan.peers, expected);
+    checkDefaults(plan, MEMBER, []);
+  }
+});
+
+Deno.test("a manager without a dashboard says how to get one", () => {
+  const plan = planNode("manager", { id: "m2", peers: localNodes("manager") });
+  const notice = startNotice(plan, { directory: "/d", isMember: false, running: [] }, {});
+  assertStringIncludes(notice[1], "--http 127.0.0.1:9202");
 });

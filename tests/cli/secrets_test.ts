@@ -141,3 +141,18 @@ Deno.test("attack: a server listens on a public address without any secret", () 
   }
   for (const http of ["127.0.0.1:0", "localhost:1", "[::1]:1"]) descriptorBudget({ ...open, http });
 });
+
+test("only a lone server starts without a state directory, and its secret is random", (directory) => {
+  using _ = stubEnv("XDG_STATE_HOME", written(directory, "not a directory"));
+  assertThrows(() => serverSecret({}, true), TrilogError, "Set XDG_STATE_HOME");
+  const reasons: string[] = [];
+  const [first, second] = [1, 2].map(() =>
+    serverSecret({}, true, (text) => reasons.push(text)).token
+  );
+  assertEquals([first.length, first === second, reasons.length], [64, false, 2]);
+});
+
+test("a missing token file names the command that creates one", (directory) => {
+  const tokenFile = join(directory, "missing");
+  assertThrows(() => serverSecret({ tokenFile }, false), TrilogError, "trilog token create");
+});

@@ -15,6 +15,7 @@ import { HttpService } from "../../server/http_service.ts";
 import { describeEntry } from "../../server/stored_commands.ts";
 import type { Context } from "../../terminal/command.ts";
 import { prepareStart, type StartGuards } from "../server/deno_default_start.ts";
+import { storedMembers } from "../server/deno_stored_node.ts";
 import { type NodePlan, planNode } from "../server/node_defaults.ts";
 import {
   checkPeersIncludeSelf,
@@ -35,7 +36,7 @@ export async function prepareNode(
   { program }: AppCommand,
   context: AppContext & Pick<Context, "terminal">,
 ): Promise<PreparedNode | null> {
-  const plan = planNode(program, context.flags);
+  const plan = planNode(program, context.flags, storedMembers);
   checkPeersIncludeSelf(`trilog ${program}`, { ...context.flags, ...plan });
   const guards = await prepareStart(plan, context.flags.http, context);
   return guards && { ...plan, ...guards };
@@ -50,7 +51,7 @@ export function nodeOptions(
   writeLog: (line: string) => void,
 ) {
   const { segmentBytes, takeoverAfter } = flags;
-  const serverFlags = { ...flags, id, listen, data, logLevel };
+  const serverFlags = { ...flags, id, listen, data, logLevel, isAlone: peers.length === 1 };
   const descriptorShares = descriptorBudget(flags);
   return {
     ...processOptions(serverFlags, writeLog, descriptorShares),

@@ -28,6 +28,10 @@ import { exitStatus } from "../../terminal/program.ts";
 /** The number of random bytes in a generated secret. */
 const SECRET_BYTES = 32;
 
+export const TOKEN_ADVICE: string =
+  "All machines of a cluster need a copy of the same token file. " +
+  "For a new cluster, make one with `trilog token create --out token`";
+
 /** The flags that select a secret. */
 export interface SecretFlags extends Partial<FlagValues<typeof securityFlags>> {
   readonly insecure?: boolean;
@@ -37,8 +41,15 @@ export interface SecretFlags extends Partial<FlagValues<typeof securityFlags>> {
  * Returns a server's secret, which is the token from `--token-file`. Without that flag, a server
  * that listens on a loopback address uses the local secret, and any other server has no secret.
  * Running without a secret requires `--insecure`. Throws `usage`.
+ *
+ * A server that needs no peers passes `onUnshared`. If the local secret cannot be created, that
+ * function gets the reason, and the server gets a random secret that lasts until it stops.
  */
-export function serverSecret(flags: SecretFlags, loopback: boolean) {
+export function serverSecret(
+  flags: SecretFlags,
+  loopback: boolean,
+  onUnshared?: (reason: string) => void,
+) {
   const token = readToken(flags);
   if (isClientToken(token)) {
     const reason =
@@ -46,7 +57,22 @@ export function serverSecret(flags: SecretFlags, loopback: boolean) {
     throw new TrilogError("usage", `Cannot use token file ${flags.tokenFile}: ${reason}`);
   }
   if (token !== "") return { token, openToClients: false };
-  return { token: loopback ? ensureLocalSecret() : "", openToClients: true };
+  return { token: loopback ? loopbackSecret(onUnshared) : "", openToClients: true };
+}
+
+function loopbackSecret(onUnshared?: (reason: string) => void): string {
+  let path;
+  try {
+    path = ensureLocalSecret();
+  } catch (cause) {
+    if (!(cause instanceof TrilogError)) throw cause;
+    const message =
+      `${cause.message}. Set XDG_STATE_HOME to a directory of your own, or use --token-file`;
+    if (onUnshared === undefined) throw new TrilogError(cause.code, message, { cause });
+    onUnshared(message);
+    return newSecret();
+  }
+  return readSecret(path, "secret", {});
 }
 
 /**
@@ -70,7 +96,12 @@ export function clientCredential(flags: SecretFlags): Credential {
  */
 export function readToken(flags: SecretFlags): string {
   const { tokenFile } = flags;
-  return tokenFile === undefined ? "" : readPrivate(tokenFile, "token", flags).trim();
+  if (tokenFile === undefined) return "";
+  const action = `read token file ${tokenFile}`;
+  if (!attempt("usage", action, () => exists(tokenFile))) {
+    throw new TrilogError("usage", `Cannot ${action}: no such file or directory. ${TOKEN_ADVICE}`);
+  }
+  return readPrivate(tokenFile, "token", flags).trim();
 }
 
 /**
@@ -131,13 +162,13 @@ function readLocalSecret(): string {
 }
 
 /**
- * Returns the local secret, and creates it if necessary. Servers that start concurrently all get
- * the same secret.
+ * Returns the path of the local secret, and creates it if necessary. Servers that start
+ * concurrently all get the same secret.
  */
 function ensureLocalSecret(): string {
   const path = stateFile("secret", (name) => Deno.env.get(name));
   if (path === null) {
-    throw usage(`without ${STATE_VARIABLES} servers cannot share a secret: use --token-file`);
+    throw usage(`without ${STATE_VARIABLES} servers cannot share a secret`);
   }
   const directory = dirname(path);
   const secret = newSecret();
@@ -156,7 +187,7 @@ function ensureLocalSecret(): string {
       Deno.removeSync(temporary);
     }
   });
-  return readSecret(path, "secret", {});
+  return path;
 }
 
 function usage(reason: string): TrilogError {

@@ -8,7 +8,7 @@ import { listed } from "../../base/text/listed.ts";
 import { LOCAL_SHELL } from "../../base/platform/shells.ts";
 import { flagWord } from "../../base/text/shell_words.ts";
 import type { Member } from "../../terminal/flags.ts";
-import type { NodePlan } from "./node_defaults.ts";
+import { includesMember, type NodePlan, peersText } from "./node_defaults.ts";
 
 /** What a node's data directory says about its cluster. */
 export interface StoredNode {
@@ -74,32 +74,36 @@ export function takeoverError(plan: NodePlan): TrilogError {
       `${data}. Start it in the folder where it ran before, or give its directory with --data. ` +
       `If its data is lost, add ${
         flagWord("data", data, LOCAL_SHELL)
-      } to rebuild it from the others`,
+      } to rebuild it from the others. For a new cluster, start every node in an empty folder`,
   );
 }
 
 /** Says how the stored cluster differs from the expected one. Returns null if it may be the same. */
 function clusterDifference(
-  { peers, isDefault }: NodePlan,
+  { peers, storedMembers, isDefault }: NodePlan,
   { cluster, founders }: StoredNode,
   running: readonly RunningPeer[],
 ): string | null {
   if (running.some((peer) => peer.cluster === cluster)) return null;
   const names = listed(running.map(({ name }) => name));
   if (running.some((peer) => peer.cluster !== null)) return `not that of the running ${names}`;
-  const members = Object.values(founders);
-  if (members.length === 0) return null;
-  // Members may have been added or replaced since the bootstrap, so a majority is enough.
-  const shared = members.filter(({ name, address }) =>
-    peers.some((peer) => peer.name === name && peer.address === address)
-  );
-  if (2 * shared.length <= Math.max(members.length, peers.length)) {
-    const list = members.map(({ name, address }) => `${name}=${address}`).sort().join();
-    return `which was started with --peers ${list}`;
+  const first = Object.values(founders);
+  if (first.length === 0) return null;
+  if (!sharesMostNames(first, peers) && !sharesMostNames(storedMembers, peers)) {
+    return `which was started with --peers ${
+      peersText(first)
+    }. To continue that cluster, omit --peers`;
   }
   const empty = running.filter(({ replicaId }) => !Object.hasOwn(founders, replicaId));
-  const lacksMajority = isDefault.peers && 2 * empty.length > peers.length;
+  const hasMoved = !peers.some((peer) => includesMember([...first, ...storedMembers], peer));
+  const lacksMajority = (isDefault.peers || hasMoved) && 2 * empty.length > peers.length;
   return lacksMajority ? `whereas ${names} have started with empty directories` : null;
+}
+
+/** Any address may have changed, and members may have been added or replaced. */
+function sharesMostNames(members: readonly Member[], peers: readonly Member[]): boolean {
+  const shared = members.filter(({ name }) => peers.some((peer) => peer.name === name));
+  return 2 * shared.length > Math.max(members.length, peers.length);
 }
 
 function refusal({ program, id }: NodePlan, code: ErrorCode, reason: string): TrilogError {

@@ -3,39 +3,32 @@
  * its directory and its peers, and changes none of them, so a refused start leaves nothing behind.
  */
 
-import { resolve } from "@std/path";
+import { join, resolve } from "@std/path";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { nodeStatusCodec, STATUS_METHOD } from "../../consensus/node/protocol.ts";
-import { DenoDisk } from "../../consensus/storage/disks/deno_disk.ts";
-import { readIdentity } from "../../consensus/storage/directory/identity.ts";
-import { lastSetAsideDirectory } from "../../consensus/storage/directory/layout.ts";
+import { lockHolder } from "../../consensus/storage/disks/deno_disk.ts";
+import { LOCK_FILE } from "../../consensus/storage/directory/layout.ts";
 import { clusterStatusMethod, leadersMethod } from "../../queue/protocol/mod.ts";
 import type { Context } from "../../terminal/command.ts";
-import { exists } from "../../terminal/deno_text_file.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { newCaller } from "../credentials/caller.ts";
 import type { SecretFlags } from "../credentials/secrets.ts";
 import type { TlsFlags } from "../credentials/tls_files.ts";
 import { serverCaller, withManagers } from "../shared/managers_client.ts";
-import {
-  checkDefaults,
-  type RunningPeer,
-  type StoredNode,
-  takeoverError,
-} from "./default_checks.ts";
+import { checkDefaults, type RunningPeer, takeoverError } from "./default_checks.ts";
 import { refuseOtherKind } from "./deno_directory_kind.ts";
-import { isAddressInUse } from "./deno_ports.ts";
-import { isLoopback } from "./deno_server_setup.ts";
+import { isAddressInUse, SUSPENSION_ADVICE } from "./deno_ports.ts";
+import { refuseUnprotected } from "./deno_server_setup.ts";
+import { storedNode } from "./deno_stored_node.ts";
 import type { NodePlan } from "./node_defaults.ts";
 import { startNotice } from "./start_notice.ts";
 
 const PROBE_TIMEOUT_MS = 2_000;
 const PROBE_INTERVAL_MS = 300;
-const DAMAGED_NODE: StoredNode = { cluster: null, founders: {}, hasJoined: true };
 
 /** The other commands that use the same default ports. */
 const PORT_SHARERS = {
@@ -66,8 +59,13 @@ export async function prepareStart(
 ): Promise<StartGuards | null> {
   refuseOtherKind(plan.program, plan.data);
   if (!Object.values(plan.isDefault).includes(true)) return {};
-  requireFreePort(plan, plan.listen, plan.program === "broker" ? "--listen" : "--peers");
-  if (http !== undefined) requireFreePort(plan, http, "--http");
+  requireUsableAddress(
+    plan,
+    plan.listen,
+    plan.program === "broker" ? "--listen" : "--peers",
+    flags,
+  );
+  if (http !== undefined) requireUsableAddress(plan, http, "--http", flags);
   const stored = storedNode(plan.data);
   const isMember = stored !== null && stored.cluster !== null;
   // The first registration ties a broker to a cluster for good, so it waits to see which one it is.
@@ -116,31 +114,29 @@ async function brokerNames(
   }
 }
 
-/** Only loopback addresses are tried, because the others may need a token that was not given. */
-function requireFreePort({ program, id }: NodePlan, address: string, flag: string): void {
-  if (!isLoopback(address) || !isAddressInUse(address)) return;
-  const suspects = listed([`another ${id}`, ...PORT_SHARERS[program]], "or");
-  const message = `Cannot listen on ${address}: the address is in use, perhaps by ${suspects}. ` +
-    `Stop that process, or choose another address with ${flag}`;
-  throw new TrilogError("address_in_use", message);
-}
-
-/** Returns null if no node has used the directory. */
-function storedNode(directory: string): StoredNode | null {
-  if (!exists(directory)) return null;
+/** Throws unless the node may and can listen on `address`, which `flag` selects. */
+function requireUsableAddress(
+  { program, id, data }: NodePlan,
+  address: string,
+  flag: string,
+  { tokenFile, insecure = false }: AccessFlags,
+): void {
+  refuseUnprotected(address, { tokenFile, insecure });
   try {
-    const disk = new DenoDisk(directory);
-    const identity = readIdentity(disk);
-    const wasSetAside = lastSetAsideDirectory(disk) !== undefined;
-    if (identity === null) return wasSetAside ? DAMAGED_NODE : null;
-    const { cluster, founding } = identity;
-    const founders = founding?.cluster === cluster ? founding.membership.nodes : {};
-    return { cluster, founders, hasJoined: cluster !== null || wasSetAside };
+    if (!isAddressInUse(address)) return;
   } catch (thrown) {
-    // The node itself reports or repairs a file that is damaged or was written by a newer release.
-    if (thrown instanceof TrilogError) return DAMAGED_NODE;
-    throw thrown;
+    const cause = toTrilogError(thrown);
+    const advice =
+      `If addresses have changed, give the new ones with ${flag}. The data stays valid`;
+    throw new TrilogError(cause.code, `${cause.message}. ${advice}`, { cause });
   }
+  const pid = lockHolder(join(data, LOCK_FILE));
+  const suspects = pid === null
+    ? listed([`another ${id}`, ...PORT_SHARERS[program]], "or")
+    : `process ${pid}, which holds ${data}`;
+  const message = `Cannot listen on ${address}: the address is in use, perhaps by ${suspects}. ` +
+    `Stop that process, or choose another address with ${flag}${SUSPENSION_ADVICE}`;
+  throw new TrilogError("address_in_use", message);
 }
 
 /**

@@ -21,7 +21,7 @@ import { parseAddress } from "../../consensus/net/addresses/address.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { tcpSockets } from "../../consensus/net/tcp.ts";
 import { SigningKeyFile } from "../credentials/deno_signing_key_file.ts";
-import { refuseForeignDirectory, serverSecret } from "../credentials/secrets.ts";
+import { refuseForeignDirectory, serverSecret, TOKEN_ADVICE } from "../credentials/secrets.ts";
 import { ServerTls } from "../credentials/server_tls.ts";
 import {
   descriptorLimit,
@@ -37,6 +37,8 @@ export interface ServerFlags extends FlagValues<typeof nodeFlags> {
   readonly id: string;
   readonly listen: string;
   readonly data: string;
+  /** Whether the flags name no other process with which this one must share a secret. */
+  readonly isAlone?: boolean;
 }
 
 /** The flags of a server whose peers are listed at startup. */
@@ -78,12 +80,14 @@ export function processOptions(
   warnOfLowLimit(descriptorLimit(), descriptorShares, logger);
   const tls = ServerTls.from(flags);
   if (tls !== null) superviseTls(tls, logger.with({ node: flags.id }));
+  const warnOfOwnSecret = (reason: string) =>
+    logger.warn("no other server can connect to this one", { reason });
   return {
     name: flags.id,
     listen: flags.listen,
     advertise: flags.advertise,
     gateways: defaultGateways,
-    ...serverSecret(flags, isLoopback(flags.listen)),
+    ...serverSecret(flags, isLoopback(flags.listen), flags.isAlone ? warnOfOwnSecret : undefined),
     storedSigningKey: flags.tokenFile === undefined ? new SigningKeyFile(flags.data) : undefined,
     ...serverDisk(flags.data, descriptorShares, logger),
     maxConnections: descriptorShares.connections,
@@ -175,7 +179,7 @@ export function refuseUnprotected(
 ): void {
   if (flags.insecure || flags.tokenFile !== undefined || isLoopback(address)) return;
   const reason = "other machines can reach it and there is no --token-file (--insecure allows it)";
-  throw new TrilogError("usage", `Cannot listen on ${address}: ${reason}`);
+  throw new TrilogError("usage", `Cannot listen on ${address}: ${reason}. ${TOKEN_ADVICE}`);
 }
 
 /** Returns whether only processes on this machine can reach `host:port`. */

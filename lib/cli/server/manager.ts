@@ -9,7 +9,8 @@ import { nodeFlags } from "../../terminal/common_flags.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { prepareStart } from "./deno_default_start.ts";
-import { localHttpAddress, planNode } from "./node_defaults.ts";
+import { storedMembers } from "./deno_stored_node.ts";
+import { includesMember, localHttpAddress, localNodes, planNode } from "./node_defaults.ts";
 import { checkPeersIncludeSelf, descriptorBudget, processOptions } from "./deno_server_setup.ts";
 import { flagsMetric } from "./reported_flags.ts";
 import {
@@ -30,15 +31,15 @@ export const managerCommandFlags = {
   },
   peers: {
     type: "members",
-    help: "all managers of the cluster, including this one (default: m1 to m3 at 127.0.0.1:9001 " +
-      "to 9003)",
+    help: "all managers of the cluster, including this one (default: those that it last knew, " +
+      "or else m1 to m3 at 127.0.0.1:9001 to 9003)",
   },
   data: { type: "path", help: "directory for this manager's data (default: trilog-NAME)" },
   ...httpAddressFlags,
   http: {
     type: "address",
-    help: "address at which to serve the HTTP API (default: none with --peers, and otherwise " +
-      "127.0.0.1:9201 to 9203)",
+    help: "address at which to serve the HTTP API (default: 127.0.0.1:9201 to 9203 for m1 to " +
+      "m3 at their default addresses without --peers, and otherwise none)",
   },
   ...managerFlags,
   ...foundingFlags,
@@ -47,9 +48,11 @@ export const managerCommandFlags = {
 
 export async function runManager(context: Context<typeof managerCommandFlags>): Promise<number> {
   const { rawFlags, terminal, signal } = context;
-  const plan = planNode("manager", context.flags);
-  const { id, listen, data, peers, isDefault } = plan;
-  const http = context.flags.http ?? (isDefault.peers ? localHttpAddress(listen) : undefined);
+  const plan = planNode("manager", context.flags, storedMembers);
+  const { id, listen, data, peers } = plan;
+  const hasDefaultHttp = context.flags.peers === undefined &&
+    includesMember(localNodes("manager"), { name: id, address: listen });
+  const http = context.flags.http ?? (hasDefaultHttp ? localHttpAddress(listen) : undefined);
   const flags = { ...context.flags, id, listen, data, peers, http };
   checkPeersIncludeSelf("trilog manager", flags);
   const guards = await prepareStart(plan, http, context);

@@ -1,11 +1,13 @@
 /**
  * This module derives the flags that the command line of a node omits. A node here is an ATM,
  * a node of `trilog kv`, a manager or a broker. On one machine its name is enough, because each of
- * the names `a1`, `k1`, `m1`, `b1` and so on has a fixed port.
+ * the names `a1`, `k1`, `m1`, `b1` and so on has a fixed port. A node that has joined a cluster
+ * takes its peers from its directory.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
+import { isWildcard } from "../../consensus/net/addresses/address.ts";
 import type { Member } from "../../terminal/flags.ts";
 
 export type NodeProgram = "atm" | "kv" | "manager" | "broker";
@@ -29,6 +31,7 @@ interface GivenFlags {
   readonly id: string | undefined;
   readonly listen: string | undefined;
   readonly data: string | undefined;
+  readonly advertise?: string | undefined;
   readonly peers?: readonly Member[] | undefined;
   readonly managers?: readonly string[] | undefined;
 }
@@ -40,7 +43,9 @@ export interface NodePlan {
   readonly data: string;
   /** The members of the node's Raft group. For a broker they are its managers. */
   readonly peers: readonly Member[];
-  /** Which of the values above are derived. */
+  /** The members that the node's directory lists. They are read only if a default depends on them. */
+  readonly storedMembers: readonly Member[];
+  /** Which values are derived. The peers count only if they are the {@link localNodes}. */
   readonly isDefault: Readonly<Record<"listen" | "data" | "peers", boolean>>;
 }
 
@@ -58,6 +63,16 @@ export function localHttpAddress(address: string): string {
   return `${LOCAL_HOST}:${Number(address.split(":")[1]) + HTTP_PORT_OFFSET}`;
 }
 
+/** Returns whether the list has a member with this name and this address. */
+export function includesMember(members: readonly Member[], { name, address }: Member): boolean {
+  return members.some((member) => member.name === name && member.address === address);
+}
+
+/** Formats members as the value of `--peers`. */
+export function peersText(members: readonly Member[]): string {
+  return members.map(({ name, address }) => `${name}=${address}`).sort().join();
+}
+
 /**
  * The prefix keeps a node out of a project's own folder, such as `docs`, and avoids the device names
  * of Windows, such as `con`. The directory is not inside `trilog-data`, which `trilog server` and
@@ -67,13 +82,24 @@ function defaultDirectory(id: string): string {
   return `trilog-${id}`;
 }
 
-/** Completes the flags of a node. Throws one `usage` error that names every missing flag. */
-export function planNode(program: NodeProgram, flags: GivenFlags): NodePlan {
+/**
+ * Completes the flags of a node. `membersIn` returns the members that a data directory lists. Throws
+ * one `usage` error that names every missing flag.
+ */
+export function planNode(
+  program: NodeProgram,
+  flags: GivenFlags,
+  membersIn: (directory: string) => readonly Member[] = () => [],
+): NodePlan {
   const { id } = flags;
   const isBroker = program === "broker";
+  const needsMembers = !isBroker && (flags.peers === undefined || flags.data === undefined);
+  const storedMembers = needsMembers && id !== undefined
+    ? membersIn(flags.data ?? defaultDirectory(id))
+    : [];
   const given = isBroker
     ? flags.managers?.map((address) => ({ name: address, address }))
-    : flags.peers;
+    : flags.peers ?? rememberedPeers(program, flags, storedMembers);
   const peers = given ?? localNodes(isBroker ? "manager" : program);
   const candidates = isBroker ? localNodes("broker").filter(() => peers.every(isLocal)) : peers;
   const address = candidates.find(({ name }) => name === id)?.address;
@@ -88,13 +114,44 @@ export function planNode(program: NodeProgram, flags: GivenFlags): NodePlan {
     const missing = { "--id": id === undefined, "--listen": lacksListen, "--peers": lacksPeers };
     throw missingFlagsError(program, id, missing);
   }
-  if (listen === undefined) throw usage(program, `--peers does not include ${id}`);
+  if (listen === undefined) {
+    throw usage(program, `--peers does not include ${id}. ${joinAdvice(program, id)}`);
+  }
   const isDefault = {
     listen: flags.listen === undefined,
     data: flags.data === undefined,
     peers: given === undefined,
   };
-  return { program, id, listen, data: flags.data ?? defaultDirectory(id), peers, isDefault };
+  const data = flags.data ?? defaultDirectory(id);
+  return { program, id, listen, data, peers, storedMembers, isDefault };
+}
+
+/**
+ * Returns the stored members if they can stand for `--peers`. They cannot if the flags give the node
+ * another address, and they need not if it is one of the local nodes and these are all still members.
+ */
+function rememberedPeers(
+  program: NodeProgram,
+  { id, listen, advertise }: GivenFlags,
+  members: readonly Member[],
+): readonly Member[] | undefined {
+  const own = members.find(({ name }) => name === id);
+  if (own === undefined) return undefined;
+  const local = localNodes(program);
+  if (includesMember(local, own) && local.every((node) => includesMember(members, node))) {
+    return undefined;
+  }
+  // With --advertise, the stored address does not say where the node listens.
+  const fitsFlags = advertise === undefined
+    ? listen === undefined || listen === own.address || isWildcard(listen)
+    : listen !== undefined;
+  return fitsFlags ? members : undefined;
+}
+
+function joinAdvice(program: NodeProgram, id: string): string {
+  const command = program === "manager" ? "trilog cluster add-manager" : "member add";
+  return `To add ${id} to a running cluster, list the members and ${id}=HOST:PORT in --peers, ` +
+    `and then run \`${command} ${id}=HOST:PORT\``;
 }
 
 function isLocal({ address }: Member): boolean {
@@ -113,6 +170,7 @@ function missingFlagsError(
   const addresses = `${first.address} to ${last.address.split(":")[1]}`;
   const isUnknown = id !== undefined && !nodes.some(({ name }) => name === id);
   const cause = isUnknown ? `the name ${id} has no default port, so ` : "";
+  const joining = isUnknown && program !== "broker" ? `${joinAdvice(program, id)}. ` : "";
   const condition = program === "broker" ? "If the managers are on this machine" : "On one machine";
   const client = program === "atm" || program === "kv"
     ? ". To run a client instead, give --connect HOST:PORT"
@@ -121,7 +179,7 @@ function missingFlagsError(
     program,
     `${cause}${listed(missing)} ${
       missing.length === 1 ? "is" : "are"
-    } missing. ${condition}, the names ` +
+    } missing. ${joining}${condition}, the names ` +
       `${names} need no other flag, and listen on ${addresses}: trilog ${program} --id ` +
       `${first.name}${client}`,
   );

@@ -30,6 +30,7 @@ import {
   processOptions,
   restrictBroker,
   serverDisk,
+  type ServerFlags,
 } from "./deno_server_setup.ts";
 import { flagsMetric } from "./reported_flags.ts";
 import {
@@ -105,7 +106,7 @@ export function runServer(
   const descriptorShares = descriptorBudget({ ...flags, http: flags.http ?? listen });
   const managerFiles = Math.min(MANAGER_FILES, Math.floor(descriptorShares.files / 4));
   const { disk, syncTimes, ...options } = processOptions(
-    { ...flags, id, data: data.manager, advertise: advertise ?? knownAddress(listen) },
+    { ...flags, ...derivedFlags(flags), id, data: data.manager },
     (line) => printError(terminal, line),
     { ...descriptorShares, files: managerFiles },
     [flagsMetric(serverCommandFlags, flags, rawFlags)],
@@ -171,6 +172,14 @@ function warnOfForeignDirectories(paths: readonly string[], logger: Logger): voi
     const reason = privateFiles().whyWritable(path);
     if (reason !== null) logger.warn("another user could replace the data", { path, reason });
   }
+}
+
+function derivedFlags(
+  flags: Context<typeof serverCommandFlags>["flags"],
+): Pick<ServerFlags, "advertise" | "isAlone"> {
+  const { listen, advertise = knownAddress(listen), join = [], cores, data } = flags;
+  const isAlone = join.every((address) => address === advertise) && !hasOtherCores(cores, data);
+  return { advertise, isAlone };
 }
 
 /** With port 0 the system picks the port, so the address is unknown before the bind. */

@@ -3,11 +3,13 @@
 import { unlessAborted } from "../../base/async/abort.ts";
 import { setCrc32cFold } from "../../base/encoding/crc32c.ts";
 import { webAssemblyFold } from "../../base/encoding/crc32c_fold.ts";
+import { TrilogError } from "../../base/errors.ts";
 import type { EventLoopDelay } from "../../base/load/event_loop_delay.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { denoHeap, keepHeapSmall } from "../../terminal/deno_heap.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
+import { SUSPENSION_ADVICE } from "./deno_ports.ts";
 
 interface RunningServer {
   readonly address: string;
@@ -31,7 +33,7 @@ export async function serve(
 ): Promise<number> {
   const { promise: failed, reject: onFatal } = Promise.withResolvers<never>();
   setCrc32cFold(webAssemblyFold());
-  const server = await start(onFatal);
+  const server = await Promise.try(start, onFatal).catch(rethrowWithRemedy);
   printError(terminal, `listening on ${server.address}`);
   const ended = server.terminal === undefined ? failed : Promise.race([failed, server.terminal()]);
   const heap = denoHeap();
@@ -39,4 +41,11 @@ export async function serve(
   const status = await unlessAborted(ended, signal).finally(() => collectionTimer?.cancel());
   await server.stop();
   return status ?? exitStatus.done;
+}
+
+function rethrowWithRemedy(cause: unknown): never {
+  if (!(cause instanceof TrilogError)) throw cause;
+  if (cause.code !== "address_in_use" && cause.code !== "data_directory_locked") throw cause;
+  const advice = `Stop the process that holds it, or choose another one${SUSPENSION_ADVICE}`;
+  throw new TrilogError(cause.code, `${cause.message}. ${advice}`, { cause });
 }

@@ -3,9 +3,16 @@
 import { listed } from "../../base/text/listed.ts";
 import { LOCAL_SHELL } from "../../base/platform/shells.ts";
 import { flagWord } from "../../base/text/shell_words.ts";
+import { parseAddress } from "../../consensus/net/addresses/address.ts";
 import { flagName } from "../../terminal/flags.ts";
 import type { RunningPeer } from "./default_checks.ts";
-import type { NodePlan } from "./node_defaults.ts";
+import {
+  includesMember,
+  localHttpAddress,
+  localNodes,
+  type NodePlan,
+  peersText,
+} from "./node_defaults.ts";
 
 type RawFlags = Readonly<Record<string, string | undefined>>;
 
@@ -38,9 +45,28 @@ export function startNotice(plan: NodePlan, state: StartState, rawFlags: RawFlag
   const { id, listen } = plan;
   return [
     `${id} uses the address ${listen} and the data directory ${state.directory}`,
-    ...state.http === undefined ? [] : [`${id} serves its web page at http://${state.http}`],
+    ...movedLines(plan),
+    ...pageLines(plan, state),
     ...waitingLines(plan, state, rawFlags),
     ...nextStepLines(plan, rawFlags),
+  ];
+}
+
+/** A user who meant to start a new cluster with the same names learns here that it is the old one. */
+function movedLines({ id, peers, storedMembers }: NodePlan): string[] {
+  const moved = storedMembers.filter((member) =>
+    peers.some(({ name }) => name === member.name) && !includesMember(peers, member)
+  );
+  return moved.length === 0 ? [] : [`${id} continues the cluster that had ${peersText(moved)}`];
+}
+
+function pageLines({ program, id }: NodePlan, { http }: StartState): string[] {
+  if (http !== undefined) return [`${id} serves its web page at http://${http}`];
+  if (program !== "manager") return [];
+  const managers = localNodes(program);
+  const { address } = managers.find(({ name }) => name === id) ?? managers[0];
+  return [
+    `${id} serves the dashboard only if you add --http, as in: --http ${localHttpAddress(address)}`,
   ];
 }
 
@@ -65,8 +91,10 @@ function waitingLines(plan: NodePlan, { isMember, running }: StartState, rawFlag
   const awaited = `${needed < missing.length ? `${needed} of ` : ""}${listed(missing)}`;
   const shared = flagWords(rawFlags, MEMBER_FLAGS);
   const start = `trilog ${isBroker ? "manager" : program}`;
+  const hosts = new Set(peers.map(({ address }) => parseAddress(address).hostname));
+  const place = hosts.size > 1 ? "on its machine" : "in another terminal";
   return [
-    `${id} waits for ${awaited}. Start ${missing.length > 1 ? "each" : "it"} in another terminal:`,
+    `${id} waits for ${awaited}. Start ${missing.length > 1 ? "each" : "it"} ${place}:`,
     ...missing.map((name) => `  ${[start, flagWord("id", name), ...shared].join(" ")}`),
   ];
 }

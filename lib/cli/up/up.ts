@@ -19,7 +19,7 @@ import { belongsToCluster, refuseRunningServers } from "../inspect/deno_data_dir
 import { withManagers } from "../shared/managers_client.ts";
 import { forwardableFlags, type Plan, planCluster } from "./deno_cluster_plan.ts";
 import { refuseOtherKind } from "../server/deno_directory_kind.ts";
-import { isAddressInUse } from "../server/deno_ports.ts";
+import { isAddressInUse, SUSPENSION_ADVICE } from "../server/deno_ports.ts";
 import { LocalCluster, whenReady } from "./local_cluster.ts";
 import { BASE_PORT, MAX_LOCAL_BROKERS } from "../server/node_defaults.ts";
 
@@ -107,9 +107,15 @@ async function startOnFreePorts(
 function rethrowWithPortHint(thrown: unknown): never {
   const { code, message } = toTrilogError(thrown);
   if (!message.includes("the address is in use")) throw thrown;
-  throw new TrilogError(code, `${message}; use --base-port to choose other ports`, {
-    cause: thrown,
-  });
+  // The error of a server that has lost a race for its port has the advice already.
+  const reason = message.replace(SUSPENSION_ADVICE, "");
+  throw new TrilogError(
+    code,
+    `${reason}; use --base-port to choose other ports${SUSPENSION_ADVICE}`,
+    {
+      cause: thrown,
+    },
+  );
 }
 
 async function showReady(plan: Plan, cluster: LocalCluster, output: ResultOutput): Promise<void> {

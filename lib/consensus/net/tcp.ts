@@ -58,7 +58,9 @@ export function bindOrThrow<T>(address: string, listen: () => T): T {
 export function listenError(address: string, thrown: unknown): TrilogError {
   const { name, code } = Object(thrown);
   const isInUse = name === "AddrInUse" || code === "EADDRINUSE";
-  const message = `Cannot listen on ${address}: ${isInUse ? "the address is in use" : thrown}`;
+  const isForeign = name === "AddrNotAvailable" || code === "EADDRNOTAVAIL";
+  const otherReason = isForeign ? "this machine does not have that address" : thrown;
+  const message = `Cannot listen on ${address}: ${isInUse ? "the address is in use" : otherReason}`;
   return new TrilogError(isInUse ? "address_in_use" : "invalid_argument", message, {
     cause: thrown,
   });

@@ -56,7 +56,7 @@ transcriptTest(
    a1 uses the address 127.0.0.1:7001 and the data directory .../trilog-a1
    listening on 127.0.0.1:7001
    a1 stops because its input is empty. To run it without input, add --serve
-   $ trilog atm --id a1
+   $ trilog atm --id a1 --peers a1=127.0.0.1:7001,a2=127.0.0.1:7002,a3=127.0.0.1:7003
    trilog: Cannot start atm a1: ... holds another cluster, which was started with --peers a1=...
    $ trilog atm --timeout 2s balance ann
    trilog: without --connect, ... as in: trilog atm --id a1
@@ -93,4 +93,20 @@ transcriptTest(
    $ trilog manager --id m2 --peers $P
    $ eventually grep -q 'Cannot start broker b1: the running cluster already has a member b1' b1.log
    $ test ! -e other/trilog-b1`,
+);
+
+transcriptTest(
+  "the errors that beginners meet name their remedies",
+  `$ trilog atm --id a1 --peers a1=0.0.0.0:7001
+   trilog: Cannot listen on 0.0.0.0:7001: ...trilog token create...
+   $ trilog kv --timeout 2s set color blue
+   trilog: without --connect, ... --connect 127.0.0.1:6001,127.0.0.1:6002,127.0.0.1:6003
+   error unavailable: Cannot ...
+   $ (echo deposit ann 5 | trilog atm --id a1 --timeout 2s 2> /dev/null)
+   error unavailable: Cannot ... start the nodes with --serve ...
+   $ trilog broker --id b1 --managers 127.0.0.1:9001 --data trilog-b1
+   $ kill -STOP $(cat trilog-b1/lock)
+   $ trilog broker --id b1
+   trilog: Cannot listen on 127.0.0.1:9101: ... which holds trilog-b1. ... A suspended process ...
+   $ kill -CONT $(cat trilog-b1/lock)`,
 );

@@ -122,7 +122,7 @@ processes.test("up prints a table and the word ready, and a second up on the sam
   const expectedError = new RegExp(
     "^data and logs: .*\n" +
       "trilog: Cannot start m1: cannot listen on 127\\.0\\.0\\.1:\\d+: " +
-      "the address is in use; use --base-port to choose other ports \\(address_in_use\\)\n$",
+      "the address is in use; use --base-port to choose other ports.* \\(address_in_use\\)\n$",
   );
   assert(expectedError.test(second.stderr), second.stderr);
   assertEquals([second.code, second.stdout], [1, ""]);

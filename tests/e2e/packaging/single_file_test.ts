@@ -12,6 +12,7 @@ import { isSelfExtracting } from "../forms.ts";
 import { binary, freeAddress, processes, skippedIf, sleep } from "../harness.ts";
 import { skipIf } from "../../runner/skipping.ts";
 import { currentWorkspace } from "../../runner/workspace.ts";
+import { findProgram } from "../../support/programs.ts";
 
 const FILE = await binary();
 /** A first start costs seconds, so the tests that need no empty cache share this one. */
@@ -250,4 +251,31 @@ asRoot.test("attack: another user's cache directory is taken", async (harness) =
   const { code, stdout, stderr } = await run(cache, ["--version"]);
   assertEquals([code, stdout], [1, ""]);
   assertStringIncludes(stderr, "it belongs to another user");
+});
+
+const withSetpriv = skippedIf(
+  skipIf(Deno.uid() !== 0, "this user is not root") || findProgram("setpriv") === null,
+);
+
+withSetpriv.test("a server and a command run in another user's home directory, as after sudo -u", async (harness) => {
+  const [own, forbidden] = [harness.temporaryDirectory(), harness.temporaryDirectory()];
+  const [file, address] = [join(own, "program"), freeAddress()];
+  Deno.copyFileSync(FILE, file);
+  Deno.chownSync(own, UNPRIVILEGED, UNPRIVILEGED);
+  const user = ["setpriv", `--reuid=${UNPRIVILEGED}`, `--regid=${UNPRIVILEGED}`, "--clear-groups"];
+  const variables = [`HOME=${forbidden}`, `TMPDIR=${own}`, "PATH=/usr/bin:/bin"];
+  const words = ["-C", forbidden, ...user, "env", "-i", ...variables, file];
+  await harness.startCommand(
+    "env",
+    ...words,
+    "server",
+    "--listen",
+    address,
+    "--data",
+    `${own}/data`,
+  ).line("stderr", /^listening on/);
+  const lock = ["lock", "nightly", "--bootstrap", address, "--", "ls", "-a"];
+  const { code, stdout, stderr } = await harness.runWith("env", [...words, ...lock]);
+  assertEquals([code, stdout], [0, ".\n..\n"], stderr);
+  assertEquals([...Deno.readDirSync(own)].filter(({ name }) => name.includes("empty")), []);
 });
