@@ -262,7 +262,8 @@ export class Harness {
 
   constructor(readonly binary: string) {}
 
-  private get launcher(): string[] {
+  /** The words that run `trilog`. */
+  get launcher(): string[] {
     return directCommand(this.binary === builtCommand() ? launcherOf(this.binary) : this.binary);
   }
 
