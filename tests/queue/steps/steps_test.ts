@@ -121,13 +121,13 @@ Deno.test("a dead job keeps its steps for a retry, and a value past a limit make
     let isBroken = true;
     const worker = queue.process(async (job) => {
       await job.step("first", () => runs.push(job.data));
-      if (job.data === "large") await job.step("value", () => "x".repeat(70_000)).catch(() => {});
+      if (job.data === "large") await job.step("value", () => "x".repeat(270_000)).catch(() => {});
       for (let at = 0; job.data === "many"; at += 1) {
         await job.step(`${at}`, () => "x".repeat(60_000));
       }
       assert(!isBroken);
     }, { onError() {}, onDead: (_, { data }) => dead.push(data) });
-    await failure((await queue.add("large")).result(), "job_failed", "limit of 65536 bytes");
+    await failure((await queue.add("large")).result(), "job_failed", "limit of 262144 bytes");
     await failure((await queue.add("many")).result(), "job_failed", "at most 524,288 bytes");
     const job = await queue.add("broken");
     await failure(job.result(), "job_failed");
