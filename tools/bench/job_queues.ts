@@ -255,8 +255,12 @@ async function measureLatency(client: Client, count: number) {
 
 export type OpenQueue = <Input, Result>(client: Client, name: string) => Queue<Input, Result>;
 
-/** A release without workflows gets a queue with steps. Neither has a history, so that they compare. */
-export const openWorkflow: OpenQueue = (client, name) =>
-  client.workflow === undefined
-    ? client.queue(name, { steps: true })
-    : client.workflow(name, { history: false });
+/**
+ * Each release gets the newest form that it has: a workflow with a version, one without, or a queue with
+ * steps. None has a history, so that they compare.
+ */
+export const openWorkflow: OpenQueue = (client, name) => {
+  if (client.workflow === undefined) return client.queue(name, { steps: true });
+  const hasVersions = "versions" in client.jobs(name);
+  return client.workflow(name, { history: false, ...hasVersions && { version: 1 } });
+};
