@@ -107,10 +107,13 @@ const signal = defineCommand({
   summary: "send a signal to a job of a queue with steps",
   details: "The signal is stored, so the job need not be waiting for it yet. If the job has a\n" +
     "signal of this name that it has not consumed, that one stays and nothing is sent.\n" +
+    "With --signal-id, the signal queues behind that one instead, and a repetition of\n" +
+    "one of the job's last 1,000 ids succeeds without effect.\n" +
     "The command fails if the job is finished.",
   examples: [
     "trilog job signal orders orders/0/7 --name approved",
     `trilog job signal orders --id order-42 --name approved --value '{"by":"ann"}'`,
+    "trilog job signal orders --id order-42 --name paid --signal-id evt-7",
   ],
   positionals: { group, address },
   flags: signalFlags,
@@ -132,7 +135,8 @@ const retry = defineCommand({
   details: "A dead job gets all its retries again, even if it was copied to the dead-letter\n" +
     "topic. Other subscriptions or groups that have the job do not run it again.\n" +
     "A suspended job runs its handler again, and goes on waiting unless a deployment\n" +
-    "has removed its wait.\n" +
+    "has removed its wait. A dead job that has sent a message with ifDead is not\n" +
+    "retried: the command fails if you name it, and warns if a filter selects it.\n" +
     "A filter without --state selects only dead jobs. If the command is interrupted,\n" +
     "run it again.",
   examples: [
@@ -168,6 +172,9 @@ const cancel = defineCommand({
     "jobs cannot be cancelled in a queue that has the setting --ordered. After you\n" +
     "cancel a job with --id, a new job can be enqueued with the same id. Any other\n" +
     "cancellation keeps the id in use, unless you add --free-id.\n" +
+    "A running job of a workflow with a version is only marked as cancelling, even in\n" +
+    "an ordered queue. It ends once its running steps are stored, so that its messages\n" +
+    "at the end cannot overtake them. --force does not wait for that.\n" +
     "If the command is interrupted, run it again.",
   examples: [
     "trilog job cancel senders --id welcome-42",

@@ -54,6 +54,7 @@ import { newRequestId } from "../shared/managers_client.ts";
 import { deletionCommand, withClient } from "../shared/queue_client.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
 import { ago } from "../shared/cluster_view.ts";
+import { cleanedUpWarning } from "../../queue/client/jobs/cleaned_up_jobs.ts";
 import { deadLines, jobCountFields, workLines } from "./work_view.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
 import { isValidName } from "../../base/limits.ts";
@@ -210,14 +211,21 @@ export function deadJobs(
       await printLines(output.terminal, deadLines(workGroup, output.json));
       return 0;
     }
-    let reported = 0;
+    let counts = { reported: 0, cleanedUp: 0 };
     const jobs = flags.revive
-      ? await resolveDead(client, group, "revive", (count) => reported = count)
+      ? await resolveDead(client, group, "revive", (given) => counts = given)
       : await resolveDead(client, group, "drop");
     if (jobs === null) throw noSuchWorkGroup(group);
     const outcomeText = flags.revive ? "waiting again" : "finished";
-    const object = { group, jobs, ...reported > 0 && { reported } };
+    const { reported, cleanedUp } = counts;
+    const object = {
+      group,
+      jobs,
+      ...reported > 0 && { reported },
+      ...cleanedUp > 0 && { cleanedUp },
+    };
     await printResult(output, object, `${counted(jobs, "job")} ${outcomeText}`);
+    if (cleanedUp > 0) printError(output.terminal, `warning: ${cleanedUpWarning(cleanedUp)}`);
     if (reported > 0) {
       const warning = reportedWarning(
         reported,

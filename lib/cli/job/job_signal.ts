@@ -16,6 +16,11 @@ import { idFlag, type JobArgs, referenceOf } from "./job_arguments.ts";
 export const signalFlags = {
   name: { type: "string", required: true, placeholder: "NAME", help: "name of the signal" },
   value: { type: "string", placeholder: "JSON", help: "value that the job receives with it" },
+  signalId: {
+    type: "string",
+    placeholder: "ID",
+    help: "queue the signal behind those of its name, and ignore a repetition of this id",
+  },
   ...idFlag,
   ...queueFlags,
 } as const;
@@ -24,11 +29,11 @@ export function signalJob(
   { flags, args, ...output }: Invocation<FlagValues<typeof signalFlags>, JobArgs>,
 ): Promise<number> {
   const { group } = args;
-  const { name, value = null } = flags;
+  const { name, value = null, signalId = null } = flags;
   const reference = referenceOf("send a signal", args, flags.id);
   if (value !== null) requireJson(value);
   return withGroupClient(flags, args.group, async (client) => {
-    const signal = { name, value, requestId: client.newRequestId() };
+    const signal = { name, value, signalId, requestId: client.newRequestId() };
     const stored = await sendSignal(client, group, targetOf(reference), signal);
     const job = args.address ?? visible(flags.id!);
     const text = stored

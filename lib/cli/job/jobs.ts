@@ -7,7 +7,8 @@ import { visible } from "../../base/text/visible.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { UNSCANNED_REASON } from "../../queue/client/jobs/key_selection.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import type { JobAction } from "../../queue/client/jobs/job_changes.ts";
+import { CLEANED_UP_REASON } from "../../queue/client/jobs/cleaned_up_jobs.ts";
+import type { JobAction, JobChangeResult } from "../../queue/client/jobs/job_changes.ts";
 import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
 import { warningsInQueueTerms } from "../../queue/client/queues/queue_lookup.ts";
 import { readJobHistory } from "../../queue/client/search/job_history.ts";
@@ -100,6 +101,10 @@ export const cancelFlags = {
   ...idFlag,
   ...filterFlags,
   ...idOutcomeFlags,
+  force: {
+    type: "boolean",
+    help: "cancel running jobs with a version at once, without storing their running steps",
+  },
   ...changeFlags,
 } as const;
 
@@ -269,12 +274,12 @@ async function printWaitingHints(client: Client, group: string, terminal: Invoca
 export function cancelJobs(
   invocation: Invocation<FlagValues<typeof cancelFlags>, JobArgs>,
 ): Promise<number> {
-  const { freeId, keepId, freeFinishedId } = invocation.flags;
+  const { freeId, keepId, freeFinishedId, force } = invocation.flags;
   if (keepId && (freeId || freeFinishedId)) {
     throw new TrilogError("usage", "Cannot use --keep-id: another flag says to free the id");
   }
   const choice = freeId || keepId ? freeId : undefined;
-  return changeJobs("cancel", invocation, { freeId: choice, freeFinishedId });
+  return changeJobs("cancel", invocation, { freeId: choice, freeFinishedId, force });
 }
 
 function changeJobs(
@@ -298,7 +303,7 @@ function changeJobs(
     const received: string[] = [];
     let missingErrorsIndex = -1;
     const filter = { ...filterOf(flags), ...times && periodOf(times, client.clock.wallMs()) };
-    const { count: jobs, freedIds, reported } = await client.jobs(group).change(
+    const result = await client.jobs(group).change(
       action,
       reference ?? filter,
       {
@@ -312,21 +317,20 @@ function changeJobs(
       },
     );
     const warnings = await warningsInQueueTerms(client, group, received);
+    const { count: jobs, freedIds, reported, cancelling, cleanedUp } = result;
     if (jobs + freedIds + reported === 0 && reference !== null) {
-      throw await unchangedError(client, action, group, reference);
+      throw await unchangedError(client, action, group, reference, cleanedUp > 0);
     }
-    const freed = freedIds === 0 ? "" : ` and freed ${counted(freedIds, "id")}`;
-    const verb = action === "retry" ? "retried" : "cancelled";
     const object = {
       group,
       jobs,
       ...freedIds > 0 && { freedIds },
       ...reported > 0 && { reported },
+      ...cancelling > 0 && { cancelling },
+      ...cleanedUp > 0 && { cleanedUp },
       ...warnings.length > 0 && { warnings },
     };
-    // Scripts may compare the line of a plain cancellation by id.
-    const isPlain = !options.freeId && !options.freeFinishedId;
-    await printResult(output, object, `${verb} ${counted(jobs, "job")}${isPlain ? "" : freed}`);
+    await printResult(output, object, changeLines(action, result, options));
     await output.terminal.flush();
     for (const [index, warning] of warnings.entries()) {
       const isAboutErrors = index === missingErrorsIndex;
@@ -342,15 +346,34 @@ function changeJobs(
   });
 }
 
+function changeLines(
+  action: JobAction,
+  { count, freedIds, cancelling }: JobChangeResult,
+  { freeId, freeFinishedId }: JobCancelOptions,
+): string[] {
+  const verb = action === "retry" ? "retried" : "cancelled";
+  // Scripts may compare the line of a plain cancellation by id.
+  const showsIds = freedIds > 0 && (freeId || freeFinishedId);
+  const freed = showsIds ? ` and freed ${counted(freedIds, "id")}` : "";
+  const done = `${verb} ${counted(count - cancelling, "job")}${freed}`;
+  if (cancelling === 0) return [done];
+  const marked = `marked ${counted(cancelling, "running job")} as cancelling, until the running ` +
+    "steps are stored. To cancel at once, add --force";
+  return count > cancelling || showsIds ? [done, marked] : [marked];
+}
+
 async function unchangedError(
   client: Client,
   action: JobAction,
   group: string,
   reference: JobReference,
+  isCleanedUp: boolean,
 ): Promise<TrilogError> {
   const job = await client.jobs(group).reading(optionalJsonText).get(reference);
   if (job === null) return noSuchJob(action, group, reference);
-  const reason = `it is ${job.state}, and only dead, delayed and suspended jobs can be retried`;
+  const reason = isCleanedUp
+    ? CLEANED_UP_REASON
+    : `it is ${job.state}, and only dead, delayed and suspended jobs can be retried`;
   return new TrilogError("invalid_argument", `Cannot ${action} job ${job.address}: ${reason}`);
 }
 

@@ -23,6 +23,7 @@ import {
 import { eventOfGroup } from "../../protocol/groups/subscriptions.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
+import { cleanedUpWarning } from "./cleaned_up_jobs.ts";
 import type { GroupCalls } from "./group_calls.ts";
 import { formatJobAddress } from "./job_address.ts";
 import { readDetails } from "./job_details.ts";
@@ -84,12 +85,23 @@ export interface JobChangeResult {
   readonly freedIds: number;
   /** The number of selected dead children whose parents had been told of their deaths. */
   readonly reported: number;
+  /** The number of the cancelled jobs that run on until their running steps are stored. */
+  readonly cancelling: number;
+  /** The number of dead jobs that were not retried, because their deaths have sent messages. */
+  readonly cleanedUp: number;
 }
 
 const RETRIED_STATES: readonly Query["state"][] = ["dead", "delayed", "suspended"];
 const VERBS = { retry: "retried", cancel: "cancelled" } as const;
 const RETRY_OPTIONS = ["includeMissingErrors", "onWarning", "skipReported"];
-const CANCEL_OPTIONS = ["includeMissingErrors", "onWarning", "freeId", "freeFinishedId"];
+const CANCEL_OPTIONS = ["includeMissingErrors", "onWarning", "freeId", "freeFinishedId", "force"];
+const FLAGS = [
+  "includeMissingErrors",
+  "freeId",
+  "freeFinishedId",
+  "skipReported",
+  "force",
+] as const;
 /** The number of jobs that are cancelled at a time if their ids are freed. */
 const CONCURRENT_JOBS = 50;
 /** A warning is not worth the wait for a coordinator that is unavailable. */
@@ -99,7 +111,7 @@ const UNKNOWN_RERUN = "Cannot check whether the cancelled job has a rerun: a req
 
 /** One call of `retry` or `cancel`. */
 export class JobChange {
-  private readonly result = { count: 0, freedIds: 0, reported: 0 };
+  private readonly result = { count: 0, freedIds: 0, reported: 0, cancelling: 0, cleanedUp: 0 };
   private period: RetryPeriod | null = null;
   private skipsReported: Promise<boolean> | null = null;
   private groups: Promise<WorkSummary[]> | null = null;
@@ -147,7 +159,8 @@ export class JobChange {
     this.warnAboutOtherGroups();
     if (this.mayBeStale) this.warn(staleRetryWarning(access.group));
     if (this.skippedOriginals > 0) this.warn(skippedOriginalsWarning(this.skippedOriginals));
-    const { result: { reported }, options: { skipReported = false } } = this;
+    const { result: { reported, cleanedUp }, options: { skipReported = false } } = this;
+    if (cleanedUp > 0) this.warn(cleanedUpWarning(cleanedUp));
     if (reported > 0 && (skipReported || !isReference(jobs))) {
       this.warn(reportedWarning(reported, "retried", skipReported, this.internal.skipReportedName));
     }
@@ -157,9 +170,7 @@ export class JobChange {
   private validate(jobs: JobReference | JobFilter): void {
     const { action, options } = this;
     requireKnownOptions(options, action === "retry" ? RETRY_OPTIONS : CANCEL_OPTIONS);
-    for (
-      const name of ["includeMissingErrors", "freeId", "freeFinishedId", "skipReported"] as const
-    ) {
+    for (const name of FLAGS) {
       if (options[name] !== undefined) flagOption(name, options[name]);
     }
     if (options.onWarning !== undefined && typeof options.onWarning !== "function") {
@@ -368,23 +379,32 @@ export class JobChange {
   private async change(jobs: readonly ExpectedJobs[]) {
     if (jobs.length === 0) return { changed: 0, refused: 0 };
     const skipsReported = await (this.skipsReported ??= this.mustSkipReported());
-    const counts = await this.send(jobs, this.skipsOriginals, skipsReported).catch((thrown) => {
+    const { skipsOriginals, options: { force = false } } = this;
+    const counts = await this.send(jobs, skipsOriginals, skipsReported, force).catch((thrown) => {
       if (!isUnsupportedVersion(thrown)) throw thrown;
       if (skipsReported) throw unsupportedSkipError(thrown, this.internal.skipReportedName);
-      if (!this.skipsOriginals) throw thrown;
+      // A server that does not know `force` cancels every job at once.
+      if (!skipsOriginals && !force) throw thrown;
       return this.send(jobs, false);
     });
     this.skippedOriginals += counts.originals;
     this.result.reported += counts.reported;
     this.result.count += counts.changed;
+    this.result.cancelling += counts.cancelling;
+    this.result.cleanedUp += counts.cleanedUp;
     this.mayBeStale ||= counts.mayBeStale;
     this.refused += counts.refused;
     return counts;
   }
 
-  private send(jobs: readonly ExpectedJobs[], skipsOriginals: boolean, skipsReported = false) {
+  private send(
+    jobs: readonly ExpectedJobs[],
+    skipsOriginals: boolean,
+    skipsReported = false,
+    force = false,
+  ) {
     const { access, action } = this;
-    const request = { action, jobs, skipsOriginals, skipsReported, force: false };
+    const request = { action, jobs, skipsOriginals, skipsReported, force };
     return access.call(changeJobsMethod, request, () => this.hasLostAttempt = true);
   }
 

@@ -238,6 +238,7 @@ export class JobGroup {
    * retries again. A suspended job goes on waiting, unless a deployment has removed its wait. A
    * filter without a state selects only dead jobs, and every filter skips those with a recent rerun.
    * A retried job keeps its errors, and one that is past its expiry expires instead of running.
+   * A dead job that has sent a message with `ifDead` is left out, with a warning.
    */
   async retry(jobs: JobReference | JobRetryFilter, options: JobRetryOptions = {}): Promise<number> {
     return (await this.change("retry", jobs, options)).count;
@@ -246,6 +247,8 @@ export class JobGroup {
   /**
    * Finishes jobs without running them, and returns their number. The signal of a running job is
    * aborted when its worker next renews the lease. An ordered group does not cancel running jobs.
+   * A running job with a version is only marked until its running steps are stored, unless `force`
+   * is set.
    * By default, a job's id is freed for a new job only if this call has cancelled the job by its id.
    * A filter rejects with `outcome_unknown`, after it has cancelled what it can, if the group cannot
    * read all its jobs.

@@ -178,6 +178,11 @@ export interface JobCancelOptions extends Omit<JobRetryOptions, "skipReported"> 
    * again. The job must be selected by its id. Defaults to false.
    */
   readonly freeFinishedId?: boolean | undefined;
+  /**
+   * Whether a running job of a workflow with a version is cancelled at once. By default its running
+   * steps are stored first, so that its messages at the end cannot overtake them.
+   */
+  readonly force?: boolean | undefined;
 }
 
 /** A page of jobs, ordered by address. */

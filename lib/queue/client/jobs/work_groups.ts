@@ -175,21 +175,21 @@ export async function oldestAtMs(
 
 /**
  * Revives (requeues) or drops the dead jobs of a group. Returns the number of those jobs, or null
- * if the group does not exist. `onReported` gets the number of children among them whose parents had
- * been told of their deaths.
+ * if the group does not exist. `onCounts` gets the number of children among them whose parents had
+ * been told of their deaths, and that of the jobs that refuse retries.
  */
 export async function resolveDead(
   client: Client,
   group: string,
   action: "revive" | "drop",
-  onReported?: (count: number) => void,
+  onCounts?: (counts: { readonly reported: number; readonly cleanedUp: number }) => void,
 ): Promise<number | null> {
   if (!isValidName(group)) return null;
   const response = await nullIfMissing(
     callGroupCoordinator(client, deadJobsMethod, { group, act: action }),
   );
   if (response === null) return null;
-  onReported?.(response.reported);
+  onCounts?.(response);
   return response.jobs;
 }
 

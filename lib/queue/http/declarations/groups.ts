@@ -382,7 +382,14 @@ export const GROUP_ROUTES = {
         id: [...changeJobs.rules.excludes.id, ...TIME_NAMES],
       },
     },
-    answers: { ...changeJobs.answers, reported },
+    answers: {
+      ...changeJobs.answers,
+      reported,
+      cleaned_up: optional(
+        whole,
+        "The number of dead jobs that were not retried, because their deaths have sent messages with `if_dead`. It is absent if 0.",
+      ),
+    },
     operation: "retryJobs",
     effect: COORDINATOR_CHANGE,
     does: "make dead, delayed or suspended jobs ready now",
@@ -393,10 +400,18 @@ export const GROUP_ROUTES = {
       ...changeJobs.takes,
       free_id: optional(flag, "Whether new jobs can use the ids. By default, only `id` frees one."),
       free_finished_id: optional(flag, "With `id`, frees it even if the job is already finished."),
+      force: optional(
+        flag,
+        "Whether a running job with a version is cancelled without waiting for its running steps.",
+      ),
     },
     answers: {
       ...changeJobs.answers,
       freed_ids: optional(whole, "The number of ids that were freed. It is absent if none was."),
+      cancelling: optional(
+        whole,
+        "The number of the counted jobs that run on until their running steps are stored. It is absent if 0.",
+      ),
     },
     operation: "cancelJobs",
     effect: COORDINATOR_CHANGE,

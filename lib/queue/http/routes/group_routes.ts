@@ -117,14 +117,16 @@ async function changeJobs(
 ): Promise<HttpResponse> {
   const jobs = jobGroupOf(client, exchange, input.group);
   const warnings: string[] = [];
-  const { count, freedIds, reported } = await jobs.change(action, selectionOf(input, times), {
+  const result = await jobs.change(action, selectionOf(input, times), {
     includeMissingErrors: input.include_missing_errors,
     onWarning: (warning) => warnings.push(warning),
-    ...action === "cancel" && { freeId: input.free_id, freeFinishedId: input.free_finished_id },
+    ...action === "cancel" &&
+      { freeId: input.free_id, freeFinishedId: input.free_finished_id, force: input.force },
     ...action === "retry" && { skipReported: input.skip_reported },
   }, { state: input.state, skipReportedName: "skip_reported" });
+  const { count, freedIds, reported, cancelling, cleanedUp } = result;
   const isUnconditional = (input.address ?? input.id) !== undefined && input.state === undefined;
-  if (action === "retry" && count + reported === 0 && isUnconditional) {
+  if (action === "retry" && count + reported + cleanedUp === 0 && isUnconditional) {
     warnings.push(
       `No dead, delayed or suspended job has this ${input.address ? "address" : "id"}. ` +
         "To run a finished job again, use rerun",
@@ -134,6 +136,8 @@ async function changeJobs(
     count,
     ...freedIds > 0 && { freed_ids: freedIds },
     ...reported > 0 && { reported },
+    ...cancelling > 0 && { cancelling },
+    ...cleanedUp > 0 && { cleaned_up: cleanedUp },
     ...await warningsFor(client, exchange)(warnings),
   });
 }
