@@ -7,18 +7,13 @@ import { printable, visible } from "../../base/text/visible.ts";
 import { parseJobAddress } from "../client/jobs/job_address.ts";
 import type { BaseQueue, JobDetails, QueueHandler } from "../client/mod.ts";
 import type { StepClock } from "../client/steps/step_order.ts";
-import { isEntryOfHandler } from "../client/steps/uncalled_steps.ts";
-import type { UnfinishedJob } from "../client/steps/unfinished_jobs.ts";
+import type { StoredRecord, UnfinishedJob } from "../client/steps/unfinished_jobs.ts";
 import { idempotencyKeyOf, restartKeyOf } from "../client/workers/idempotency_key.ts";
 import { asError } from "../client/workers/job_errors.ts";
 import { asDelivered } from "../client/workers/sent_origin.ts";
-import { deliveredSteps, openWaitsOf } from "../protocol/jobs/delivered_steps.ts";
-import type { WireTimeline } from "../protocol/jobs/job_steps.ts";
 import type { LocalQueue } from "./local_queue.ts";
 import { type Replay, replayRecord } from "./replay.ts";
 import { type ReplayedJob, ReplayError, type ReplayReport } from "./replay_types.ts";
-
-type Timeline = Omit<WireTimeline, "next">;
 
 /** Code outside steps may query a database, so only this many handlers run at a time. */
 const CONCURRENCY = 8;
@@ -88,19 +83,19 @@ class Replayer {
     const own = this.queue.declared.version!;
     const known = { address, id, version: 0, nextCalls: [], uncalled: [] };
     try {
-      const timeline = await job.readTimeline();
-      const { steps, lifetime } = timeline;
-      const version = known.version = lifetime?.version ?? (steps.length > 0 ? 0 : own);
-      if (lifetime !== null && lifetime.highestVersion > own) {
-        return { ...known, outcome: "postponed", error: lowVersionError(lifetime.highestVersion) };
+      const stored = await job.readRecord();
+      const { entries, highestVersion } = stored;
+      const version = known.version = stored.version ?? own;
+      if (highestVersion > own) {
+        return { ...known, outcome: "postponed", error: lowVersionError(highestVersion) };
       }
-      const record = { ...this.recordOf(details, timeline, version), clock: this.clock, onWaiting };
+      const record = { ...this.recordOf(details, stored, version), clock: this.clock, onWaiting };
       const replay = await replayRecord(this.queue, record);
       const { outcome, error, called, waived } = replay;
       const used = new Set([...called, ...waived]);
-      const uncalled = steps.filter((step) => isEntryOfHandler(step) && !used.has(step.name));
+      const uncalled = entries.filter(({ name }) => !used.has(name));
       const ended = new Set(
-        steps.filter((step) => step.endedAtMs !== null).map(({ name }) => name),
+        entries.filter(({ hasEnded }) => hasEnded).map(({ name }) => name),
       );
       if (version === 0 && outcome === "continues") {
         this.adviseOnAdoption(address, replay, uncalled);
@@ -112,18 +107,18 @@ class Replayer {
     }
   }
 
-  private recordOf(details: JobDetails, timeline: Timeline, version: number) {
+  private recordOf(details: JobDetails, record: StoredRecord, version: number) {
     const { address, timestampMs, key, value, headers, isMessageHidden } = details;
     if (timestampMs === null) throw missingInputError(isMessageHidden ?? false);
     const { name: group } = this.queue;
     const stored = { ...parseJobAddress(address), timestampMs, key, value, headers };
     const message = asDelivered(group, stored);
-    const { restarts = 0, state = null } = timeline.lifetime ?? {};
+    const { restarts, state, steps, openWaits } = record;
     const idempotencyKey = restartKeyOf(idempotencyKeyOf(group, message), restarts);
     return {
       message: state === null ? message : { ...message, value: utf8(state) },
-      steps: deliveredSteps(timeline),
-      versioned: { version, restarts, idempotencyKey, openWaits: openWaitsOf(timeline) },
+      steps,
+      versioned: { version, restarts, idempotencyKey, openWaits },
     };
   }
 
@@ -131,7 +126,7 @@ class Replayer {
   private adviseOnAdoption(
     address: string,
     { cursorsOutsideSteps: [cursor] }: Replay,
-    uncalled: Timeline["steps"],
+    uncalled: StoredRecord["entries"],
   ): void {
     const add = (subject: string, predicate: string) =>
       this.warnings.has(subject) || this.warnings.set(subject, `Job ${address} ${predicate}`);
