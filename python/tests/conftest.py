@@ -7,9 +7,11 @@ import threading
 import pytest
 from mock_cluster import MockCluster
 from processes import Server, WorkerProcess, clean_environment
+from releases import Releases, blocking
 from senders import Sender
 
 import trilog
+from trilog._steps import uncalled_steps
 
 _numbers = itertools.count()
 
@@ -72,6 +74,21 @@ def command(server, name, tmp_path):
             return stack.enter_context(WorkerProcess(tmp_path, words, variables))
 
         yield start
+
+
+@pytest.fixture(params=["blocking", "asyncio"])
+def form(request):
+    """Returns the function that gives an `async` handler the form of this test."""
+    return blocking if request.param == "blocking" else lambda handler: handler
+
+
+@pytest.fixture
+def releases(client, name, form, monkeypatch):
+    """Its handlers have no slow branches, so a short patience changes no verdict."""
+    monkeypatch.setattr(uncalled_steps, "PATIENCE", 0.05)
+    releases = Releases(client, name, form)
+    yield releases
+    releases.stop()
 
 
 @pytest.fixture

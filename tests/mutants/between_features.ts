@@ -93,7 +93,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   {
     name: "python-lost-wait-raises-fenced",
     file: "python/src/trilog/_steps/writes.py",
-    find: 'route == "wait" and error._follows_lost_response:',
+    find: "ends_delivery and error._follows_lost_response:",
     put: "False:",
     breaks: "A wait whose response was lost raises an error in a handler that was suspended.",
     ...pytest(

@@ -10,8 +10,8 @@ export const PYTHON_MODULES: readonly Library[] = [
       "Queues": "Queue Settings AddOptions NewJob AddManyError Duration Counts",
       "Running jobs": "Worker Job Middleware PermanentError Retry Release JobLogHandler " +
         "JobLogFilter",
-      "Steps, waits and children": "Step SendOptions NewMessage Signal Suspended StepError Child " +
-        "ChildOutcome Parent",
+      "Steps, waits and children": "Step SendOptions SendAtEndOptions NewMessage Signal " +
+        "Suspended StepError Child ChildOutcome Parent",
       "Results and progress": "JobHandle AddedJob JobStatus FailedAttempt JobFailedError " +
         "JobResult Statistics Percentiles",
       "Adding jobs on a schedule": "Schedules ScheduleOptions Schedule",
@@ -22,7 +22,8 @@ export const PYTHON_MODULES: readonly Library[] = [
         "StillDeadJobs",
       "Returned dictionaries": "QueueDict CountsDict SettingsDict RateDict PerKeyDict " +
         "DebounceDict HistoryDict WorkerDict JobDict FailedAttemptDict TimelineDict ParentDict " +
-        "TimelineStepDict TimelineChildDict StepFailureDict PendingSignalDict",
+        "TimelineStepDict TimelineChildDict StepFailureDict PendingSignalDict LifetimeDict " +
+        "MismatchDict EndMessageDict",
       "Producers and consumers": "Producer Consumer Message",
       "Errors": "TrilogError",
       "asyncio and ASGI": "AsyncClient AsyncQueue AsyncJob AsyncJobHandle AsyncAddedJob " +

@@ -4,9 +4,12 @@ from ._client import AsyncClient, Client
 from ._dictionaries import (
     CountsDict,
     DebounceDict,
+    EndMessageDict,
     FailedAttemptDict,
     HistoryDict,
     JobDict,
+    LifetimeDict,
+    MismatchDict,
     ParentDict,
     PendingSignalDict,
     PerKeyDict,
@@ -33,7 +36,17 @@ from ._history import JobHistory, LogLine
 from ._job import AsyncJob, Job
 from ._logs import JobLogFilter, JobLogHandler
 from ._middleware import Middleware
-from ._options import AddOptions, Debounce, Duration, History, PerKey, Rate, SendOptions, Settings
+from ._options import (
+    AddOptions,
+    Debounce,
+    Duration,
+    History,
+    PerKey,
+    Rate,
+    SendAtEndOptions,
+    SendOptions,
+    Settings,
+)
 from ._queue import AddManyError, AsyncQueue, Queue
 from ._records import (
     Child,
@@ -85,6 +98,7 @@ __all__ = [
     "Debounce",
     "DebounceDict",
     "Duration",
+    "EndMessageDict",
     "Event",
     "FailedAttempt",
     "FailedAttemptDict",
@@ -103,9 +117,11 @@ __all__ = [
     "KeyCounts",
     "KeyList",
     "LeftOutJobs",
+    "LifetimeDict",
     "LogLine",
     "Message",
     "Middleware",
+    "MismatchDict",
     "NewJob",
     "NewMessage",
     "Parent",
@@ -131,6 +147,7 @@ __all__ = [
     "SearchFilter",
     "SearchOmission",
     "SearchPage",
+    "SendAtEndOptions",
     "SendOptions",
     "Settings",
     "SettingsDict",

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from ._attempt_log import AttemptLog, Line
 from ._definition import Definition, topic_exists
 from ._errors import PermanentError, TrilogError
+from ._holds import Hold, RecordMatch
 from ._options import Fields
 from ._requests import Operation, Pause, is_outage
 
@@ -32,6 +33,17 @@ class Reporter(Protocol):
         """Whether the worker is stopping, and may not have the time for another step."""
 
     def restart_timeout(self, attempt: "Attempt") -> None: ...
+
+
+class SlotOwner(Protocol):
+    """Lets other jobs use the slot of a run that only waits for its handler's remaining calls."""
+
+    def vacate_slot(self, attempt: "Attempt") -> None: ...
+
+    def regain_slot(self, attempt: "Attempt", wake: Callable[[], object]) -> None:
+        """Any thread may call `wake`, once the attempt has a slot."""
+
+    def lacks_slot(self, attempt: "Attempt") -> bool: ...
 
 
 class RetryRule(NamedTuple):
@@ -78,12 +90,23 @@ class Attempt:
         self.view: Any = None
         self.aborted_at: float | None = None
         self.is_waiting = False
+        #: Whether the job is cancelled as soon as this attempt ends.
+        self.is_cancelling = False
+        self.match = RecordMatch(job)
+        #: The hold that has replaced the attempt's own outcome.
+        self.hold: Hold | None = None
+        self.slot_owner: SlotOwner | None = None
         self.on_abort: Callable[[], object] | None = None
         #: Is called when the attempt ends without completing its job.
         self.on_interrupted: Callable[[], object] | None = None
         self.trace: AttemptTrace | None = None
         self._lock = threading.Lock()
         self._aborted: threading.Event | None = None
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether no further step may start."""
+        return self.is_cancelling or self.reporter.is_draining()
 
     def start_trace(self) -> None:
         """Starts the attempt's span in the current context, which must be the handler's own."""
@@ -105,8 +128,13 @@ class Attempt:
         with self._lock:
             if self.end_reason is not None:
                 return False
+            self.hold = self.match.hold_instead_of(route, fields, is_last=self.is_last)
             self.end_reason = reason
         cause = reason if cause is None else cause
+        if self.hold is not None:
+            route, fields = "release", self.hold.fields
+        elif route == "retry" and self.match.refusal is not None:
+            fields = {**fields, "mismatch": True}
         if route in ("retry", "reject"):
             self.failure = cause
         if self.queue.is_workflow and route in ("retry", "release", "reject"):

@@ -10,7 +10,7 @@ from typing import Any
 
 from ._constraints import violations
 from ._errors import TrilogError, invalid
-from ._json import convert, dumps, dumps_with_pydantic, parsed_value
+from ._json import MAX_VALUE_BYTES, convert, dumps, dumps_with_pydantic, parsed_value
 
 log = logging.getLogger("trilog")
 
@@ -41,13 +41,15 @@ class Values:
             self._check_constraints(received, kind, action)
         return text
 
-    def stored(self, value: object, kind: Any, action: str) -> Any:
+    def stored(
+        self, value: object, kind: Any, action: str, max_bytes: int = MAX_VALUE_BYTES
+    ) -> Any:
         """Returns a result, a step, a cursor or a signal in JSON's types.
 
         A secret causes only a warning, because a refusal would make a job dead after its work.
         """
         text, is_strict = self._written(value, kind, action)
-        plain = parsed_value(text, action)
+        plain = parsed_value(text, action, max_bytes)
         change = _masked_secret(value, text)
         if change is None and (kind is not None or is_strict):
             try:

@@ -16,7 +16,7 @@ from ._records import Input, Output
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer, register
 from ._search import SearchFilter, SearchPage, page_of, search_request
 from ._transport import Transport
-from ._workflow import as_workflow
+from ._workflow import as_workflow, checked_version, require_no_version
 
 
 class _BaseClient:
@@ -40,6 +40,7 @@ class _BaseClient:
         strict_values: bool,
         settings: Settings,
     ) -> Definition:
+        require_no_version(settings)
         connection, fields = self._transport.connection, fields_of(settings, Settings)
         definition = Definition(connection, name, input, output, partitions, fields)
         definition.client_middleware = self._middleware
@@ -129,6 +130,7 @@ class Client(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = None,
         input: type[Input] | None = None,
         output: type[Output] | None = None,
         invalid_input_grace: Duration | None = None,
@@ -141,6 +143,7 @@ class Client(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = None,
         input: TypeForm[Input] = ...,
         output: TypeForm[Output] = ...,
         invalid_input_grace: Duration | None = None,
@@ -152,6 +155,7 @@ class Client(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = None,
         input: Any = None,
         output: Any = None,
         invalid_input_grace: Duration | None = None,
@@ -166,6 +170,10 @@ class Client(_BaseClient):
         finished. By default, a workflow has a history, `reset_omitted`, an hour of grace for
         invalid input, and an hour of timeout, which each stored step restarts. It needs feature
         level 7.
+
+        `version` counts from 1, and needs feature level 8. Raise it whenever a release adds,
+        removes, renames or reorders steps or waits, and keep the old path for jobs with a lower
+        `job.version`. A worker receives no job in which a higher version has done anything new.
         """
         queue: Queue[Any, Any] = self.queue(
             name,
@@ -176,6 +184,7 @@ class Client(_BaseClient):
             strict_values=strict_values,
             **as_workflow(settings),
         )
+        queue._definition.version = checked_version(version)
         return queue
 
     @overload
@@ -295,6 +304,7 @@ class AsyncClient(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = None,
         input: type[Input] | None = None,
         output: type[Output] | None = None,
         invalid_input_grace: Duration | None = None,
@@ -307,6 +317,7 @@ class AsyncClient(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = None,
         input: TypeForm[Input] = ...,
         output: TypeForm[Output] = ...,
         invalid_input_grace: Duration | None = None,
@@ -318,6 +329,7 @@ class AsyncClient(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = None,
         input: Any = None,
         output: Any = None,
         invalid_input_grace: Duration | None = None,
@@ -335,6 +347,7 @@ class AsyncClient(_BaseClient):
             strict_values=strict_values,
             **as_workflow(settings),
         )
+        queue._definition.version = checked_version(version)
         return queue
 
     @overload

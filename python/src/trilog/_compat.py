@@ -11,3 +11,14 @@ def refuses_request_ids(error: TrilogError) -> bool:
 def is_unknown_parameter(error: TrilogError, name: str) -> bool:
     """An earlier server has no code of its own for a parameter that it does not know yet."""
     return str(error).startswith(f'Cannot use parameter "{name}": there is no such parameter')
+
+
+def level_8_refusal(error: TrilogError, parameter: str, action: str) -> TrilogError | None:
+    """Returns the error for a cluster that is too old for a parameter, if that has caused this."""
+    if not is_unknown_parameter(error, parameter) and error.code != "unsupported_version":
+        return None
+    reason = (
+        "that needs feature level 8. Upgrade the servers, and then run "
+        "`trilog cluster level --raise`"
+    )
+    return TrilogError("unsupported_version", f"Cannot {action}: {reason}")

@@ -49,6 +49,8 @@ class Definition:
     #: The number of restores at that time. A restored cluster may lack the queue.
     restores: int = 0
     strict_values: bool = False
+    #: The version of a workflow's code, or 0 without one.
+    version: int = 0
     #: For a subscription, the event whose topic it reads, and where it starts in that topic.
     event: str | None = None
     start: str | None = None

@@ -295,6 +295,45 @@ class PendingSignalDict(TypedDict):
     time: str
 
 
+class MismatchDict(TypedDict):
+    """Why the last worker could not continue a job."""
+
+    #: The step that the code did not call, and the remedy.
+    reason: str
+    #: Whether the job is held. Otherwise it has lost an attempt.
+    held: bool
+
+
+class EndMessageDict(TypedDict):
+    """A message that a job will send at its end."""
+
+    #: The queue or topic of the message.
+    topic: str
+    #: Whether the job's death sends it.
+    if_dead: bool
+
+
+class LifetimeDict(TypedDict):
+    """The part of a job's record that belongs to no step."""
+
+    #: The version with which the job began, or None until it does.
+    version: int | None
+    #: No worker with a lower version receives the job.
+    highest_version: int
+    #: How often the job has restarted.
+    restarts: int
+    #: The state of the last restart, or None without one.
+    state: Any
+    #: Whether the job's death has sent messages, so that it cannot be retried.
+    cleaned_up: bool
+    #: Whether the job is cancelled once its running steps are stored.
+    cancelling: bool
+    #: Why the last worker could not continue the job, or None.
+    mismatch: MismatchDict | None
+    #: The messages that the job will send at its end.
+    end_messages: list[EndMessageDict]
+
+
 class TimelineDict(TypedDict):
     """The dictionary that `JobHandle.timeline` returns. Its times are ISO 8601 strings."""
 
@@ -304,3 +343,5 @@ class TimelineDict(TypedDict):
     steps: list[TimelineStepDict]
     #: The signals that no wait has consumed yet.
     signals: list[PendingSignalDict]
+    #: It is present if the job has a version, signal ids or a mismatch.
+    lifetime: NotRequired[LifetimeDict]

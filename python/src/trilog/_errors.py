@@ -49,7 +49,8 @@ class StepError(PermanentError):
         #: The first 1,024 characters of the original's message.
         self.message = message
         #: Whether an earlier try may have had its effect, because a crash, a timeout or a stopping
-        #: worker has cut it off. Ask the other system before you compensate.
+        #: worker has cut it off. In a job with a version, any error but a `PermanentError` counts
+        #: too. Ask the other system before you compensate.
         self.may_have_succeeded = may_have_succeeded
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -75,7 +76,7 @@ class Release(Exception):
 
 
 class Suspended(BaseException):
-    """Ends a run at a wait, or at a workflow's step that is retried. It is no `Exception`."""
+    """Ends a run at a wait, a restart or a step that is retried. It is no `Exception`."""
 
 
 def awaiting_repair(message: str) -> PermanentError:

@@ -17,7 +17,7 @@ from ._records import Input, Output
 from ._requests import Operation, Request, addition, change
 from ._terms import in_queue_terms
 from ._transport import Transport
-from ._workflow import as_workflow
+from ._workflow import as_workflow, checked_version, require_no_version
 
 #: Where a new subscription begins to read its event's topic.
 Start = Literal["latest", "earliest"]
@@ -131,7 +131,10 @@ class BaseEvent(Generic[Input]):
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name}>"
 
-    def _define(self, name: str, output: Any, options: SubscriptionOptions) -> Definition:
+    def _define(
+        self, name: str, output: Any, options: SubscriptionOptions, version: int | None = None
+    ) -> Definition:
+        require_no_version(options)
         _require_name("subscription", name)
         if "." in name:
             reason = "its name contains a dot, so it could be that of another event's subscription"
@@ -144,7 +147,7 @@ class BaseEvent(Generic[Input]):
             raise invalid("use option start", 'it is neither "latest" nor "earliest"')
         fields = fields_of(settings, Settings)
         own = Definition(event.connection, group, event.input, output, event.partitions, fields)
-        own.event, own.start = self.name, start
+        own.event, own.start, own.version = self.name, start, checked_version(version)
         own.set_grace(grace)
         own.client_middleware, own.strict_values = event.client_middleware, event.strict_values
         own.events, own.queue_names = event.events, event.queue_names
@@ -320,18 +323,30 @@ class Event(BaseEvent[Input]):
         self,
         name: str,
         *,
+        version: int | None = None,
         output: type[Output] | None = None,
         **options: Unpack[SubscriptionOptions],
     ) -> Subscription[Input, Output]: ...
     @overload
     def workflow(
-        self, name: str, *, output: TypeForm[Output] = ..., **options: Unpack[SubscriptionOptions]
+        self,
+        name: str,
+        *,
+        version: int | None = None,
+        output: TypeForm[Output] = ...,
+        **options: Unpack[SubscriptionOptions],
     ) -> Subscription[Input, Output]: ...
     def workflow(
-        self, name: str, *, output: Any = None, **options: Unpack[SubscriptionOptions]
+        self,
+        name: str,
+        *,
+        version: int | None = None,
+        output: Any = None,
+        **options: Unpack[SubscriptionOptions],
     ) -> Subscription[Input, Any]:
         """Declares a subscription like `Client.workflow`, except that it holds no ids."""
-        return self.subscription(name, output=output, **as_workflow(options))
+        definition = self._define(name, output, as_workflow(options), version)
+        return self._declare(Subscription(self._transport, definition, self._definition))
 
     def create(self) -> None:
         """Creates the topic and the subscriptions that this client has declared, if missing.
@@ -381,18 +396,30 @@ class AsyncEvent(BaseEvent[Input]):
         self,
         name: str,
         *,
+        version: int | None = None,
         output: type[Output] | None = None,
         **options: Unpack[SubscriptionOptions],
     ) -> AsyncSubscription[Input, Output]: ...
     @overload
     def workflow(
-        self, name: str, *, output: TypeForm[Output] = ..., **options: Unpack[SubscriptionOptions]
+        self,
+        name: str,
+        *,
+        version: int | None = None,
+        output: TypeForm[Output] = ...,
+        **options: Unpack[SubscriptionOptions],
     ) -> AsyncSubscription[Input, Output]: ...
     def workflow(
-        self, name: str, *, output: Any = None, **options: Unpack[SubscriptionOptions]
+        self,
+        name: str,
+        *,
+        version: int | None = None,
+        output: Any = None,
+        **options: Unpack[SubscriptionOptions],
     ) -> AsyncSubscription[Input, Any]:
         """See `Event.workflow`."""
-        return self.subscription(name, output=output, **as_workflow(options))
+        definition = self._define(name, output, as_workflow(options), version)
+        return self._declare(AsyncSubscription(self._transport, definition, self._definition))
 
     async def create(self) -> None:
         """See `Event.create`."""

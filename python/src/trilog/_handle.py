@@ -9,6 +9,7 @@ from typing import Any, Generic
 from . import _clock as time
 from ._async_transport import AsyncTransport
 from ._cluster import ClusterRestoredError, cluster_of
+from ._compat import level_8_refusal
 from ._definition import Definition, topic_exists
 from ._dictionaries import TimelineDict
 from ._errors import TrilogError, invalid
@@ -240,8 +241,10 @@ class _Handle:
         wait = _Wait(self, None)
         return wait.status_of((yield from wait.read()))
 
-    def _signal(self, name: str, value: object) -> Operation[bool]:
+    def _signal(self, name: str, value: object, signal_id: str | None) -> Operation[bool]:
         fields = {**self._reference, "name": name, **request_id()}
+        if signal_id is not None:
+            fields["signal_id"] = signal_id
         if value is not None:
             fields["value"] = self._queue.values.stored(value, None, "send the signal")
 
@@ -252,14 +255,23 @@ class _Handle:
 
         path = self._queue.group_path("job", "signal")
         request = Request("POST", path, fields, is_inconclusive=is_inconclusive, kind="addition")
-        return bool((yield from self._send(request))["stored"])
+        try:
+            return bool((yield from self._send(request))["stored"])
+        except TrilogError as error:
+            refusal = level_8_refusal(error, "signal_id", "send a signal with an id")
+            if signal_id is None or refusal is None:
+                raise
+            raise refusal from error
 
     def _timeline(self) -> Operation[TimelineDict]:
         request = Request("GET", self._queue.group_path("job", "timeline"), self._reference)
         response = yield from self._send(request)
-        return TimelineDict(
+        timeline = TimelineDict(
             parent=response["parent"], steps=response["steps"], signals=response["signals"]
         )
+        if "lifetime" in response:
+            timeline["lifetime"] = response["lifetime"]
+        return timeline
 
     def _history(self) -> Operation[JobHistory]:
         path = self._queue.group_path("job", "history")
@@ -295,14 +307,19 @@ class JobHandle(_Handle, Generic[Output]):
         while status := self._run(wait.change()):
             yield status
 
-    def signal(self, name: str, value: object = None) -> bool:
-        """Sends a signal. Returns False if the job has one of this name that it has not used."""
-        return self._run(self._signal(name, value))
+    def signal(self, name: str, value: object = None, *, id: str | None = None) -> bool:
+        """Sends a signal. Returns False if the job has one of this name that it has not used.
+
+        With an `id`, such as that of a webhook, the signal instead queues behind those of its name.
+        A job remembers its last 1,000 ids, and a signal with the same name and id succeeds without
+        an effect. An id needs feature level 8.
+        """
+        return self._run(self._signal(name, value, id))
 
     def timeline(self) -> TimelineDict:
-        """Returns the `parent`, `steps` and `signals` of an unfinished job, as the API does.
+        """Returns the `parent`, `steps`, `signals` and `lifetime` of an unfinished job.
 
-        `history().timeline` has the same as records, with `datetime` for times.
+        `history().timeline` has the first three as records, with `datetime` for times.
         """
         return self._run(self._timeline())
 
@@ -338,9 +355,9 @@ class AsyncJobHandle(_Handle, Generic[Output]):
         while status := await self._run(wait.change()):
             yield status
 
-    async def signal(self, name: str, value: object = None) -> bool:
+    async def signal(self, name: str, value: object = None, *, id: str | None = None) -> bool:
         """See `JobHandle.signal`."""
-        return await self._run(self._signal(name, value))
+        return await self._run(self._signal(name, value, id))
 
     async def timeline(self) -> TimelineDict:
         """See `JobHandle.timeline`."""

@@ -8,7 +8,7 @@ import subprocess
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from datetime import datetime
-from typing import Any, Generic, TypeVar, overload
+from typing import Any, Generic, NoReturn, TypeVar, overload
 
 from typing_extensions import TypeForm, Unpack
 
@@ -30,14 +30,15 @@ from ._records import (
     Signal,
     Step,
 )
-from ._requests import T
+from ._requests import Operation, T
 from ._steps import uncalled_steps, waits
 from ._steps.messages import SENT_HEADER
 from ._steps.names import Ended
+from ._steps.step_timeout import run_within
 from ._steps.steps import Steps
 from ._steps.task_order import TaskOrder
 from ._steps.thread_order import ThreadOrder
-from ._steps.wait_calls import WaitCalls
+from ._steps.wait_calls import RESTART, WaitCalls
 from ._transport import Transport
 from ._verdicts import SIGNAL_SECONDS, is_final_failure
 
@@ -74,7 +75,7 @@ class BaseJob(Generic[Input]):
         self.id: str | None = attempt.job["id"]
         #: The key with which the job was added, or None.
         self.key: str | None = attempt.job["key"]
-        #: A key for other systems, which is the same in every attempt of this job only.
+        #: A key for other systems, which only this job has. It changes only with a restart.
         self.idempotency_key: str = attempt.job["idempotency_key"]
         if attempt.queue.hooks:
             attempt.view = self
@@ -91,6 +92,19 @@ class BaseJob(Generic[Input]):
     def is_last_attempt(self) -> bool:
         """Whether the job becomes dead if this attempt fails."""
         return self._attempt.is_last
+
+    @property
+    def version(self) -> int:
+        """The version of the workflow with which the job began or last restarted.
+
+        It is 0 if the job began without one. A handler keeps the old path for earlier versions.
+        """
+        return self._attempt.match.version
+
+    @property
+    def restarts(self) -> int:
+        """How often the job has called `restart`."""
+        return self._attempt.match.restarts
 
     @property
     def headers(self) -> dict[str, str]:
@@ -139,6 +153,13 @@ class BaseJob(Generic[Input]):
         """Returns the value that this or an earlier attempt has last saved."""
         cursor = self._steps.saved(name)
         return default if cursor is None else cursor.value
+
+    def waive(self, name: str) -> bool:
+        """Lets the job go on without calling a stored step or wait, and returns whether it has one.
+
+        If the handler calls it after all, it is replayed. It needs a workflow with a `version`.
+        """
+        return self._steps.waive(name)
 
     def send(self, topic: Destination[Sent], value: Sent, **options: Unpack[SendOptions]) -> None:
         """Sends a message exactly once: with the enclosing step, or else when the job is done.
@@ -210,6 +231,7 @@ class Job(BaseJob[Input]):
         *,
         output: Any = None,
         retries: int | None = None,
+        timeout: None = None,
     ) -> Any:
         """Calls `run` and stores its value, which later attempts get without calling it.
 
@@ -218,13 +240,26 @@ class Job(BaseJob[Input]):
 
         In a workflow, a step that fails raises `Suspended` and is retried. After the workflow's
         retries or its own fewer `retries`, or after a `PermanentError`, it raises `StepError`.
+
+        The value has up to 256 KiB. Only `AsyncJob.step` takes a `timeout`.
         """
+        if timeout is not None:
+            reason = (
+                "a thread cannot be stopped. Give the step's own requests a timeout, or declare "
+                "the handler with async def"
+            )
+            with self._steps.checked():
+                raise invalid(f"use the timeout of step {name!r} in a blocking handler", reason)
         if ended := self._steps.claim_step(name, run, retries):
             value = self._replayed(name, ended)
         elif self._steps.sets_failure_aside:
             value = self._try_step(name, run, output, math.inf if retries is None else retries)
         else:
+            # Middleware may call a step before the handler begins.
+            if self._attempt.match.uncalled:
+                self._await_stored_calls()
             with self._order.running() as begin_write:
+                self._store_version()
                 value = self._run_step(name, run, output, begin_write)
         return self._steps.converted(name, value, output)
 
@@ -243,10 +278,11 @@ class Job(BaseJob[Input]):
     ) -> Any:
         steps, patience = self._steps, self._order.patience_of_new_step
         with steps.trying(name) as workflow:
-            self._await_failed_steps()
+            self._await_stored_calls()
             with self._order.running() as begin_write, workflow.catching(name, retries) as begin:
                 if steps.has_failures:
                     self._order.write(lambda: self._run(steps.store_failures()))
+                self._store_version()
                 begin()
                 try:
                     return self._run_step(name, run, output, begin_write)
@@ -258,30 +294,48 @@ class Job(BaseJob[Input]):
             ):
                 self._run(steps.after_failure(name))
 
-    def _await_failed_steps(self) -> None:
-        """Returns once the handler has called every step whose failure is stored."""
+    def _store_version(self) -> None:
+        if not self._steps.version.is_stored:
+            self._order.write(lambda: self._run(self._steps.store_version()))
+
+    def _await_stored_calls(self) -> None:
+        """Returns once the handler has called the stored entries that its job requires."""
         steps = self._steps
-        if steps.uncalled.has_failure():
-            self._order.hold(steps.is_holding_calls, uncalled_steps.PATIENCE)
-        if steps.uncalled.has_failure():
+        if steps.uncalled.has_required():
+            self._hold(steps.is_holding_calls)
+        if steps.uncalled.has_required():
             with self._order.idle(for_wait=True):
-                steps.require_failed_steps()
+                steps.require_stored_calls()
+        while steps.lacks_slot():
+            steps.regain_slot(self._order.wake)
+            self._order.hold(steps.lacks_slot, uncalled_steps.PATIENCE)
+
+    def _hold(self, is_held: Callable[[], bool]) -> None:
+        """Gives the other branches time for their calls, without occupying a slot."""
+        self._order.hold(is_held, uncalled_steps.SECONDS_IN_SLOT)
+        if is_held():
+            self._steps.vacate_slot()
+            self._order.hold(is_held, uncalled_steps.PATIENCE)
 
     def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """Stores a cursor, which is a JSON value that the job can overwrite.
 
         `messages` are sent exactly once, if this value is stored. They need feature level 5. Of
         concurrent saves, the one that was called last counts.
+
+        A job with a version may use cursors only inside a step. There, a save raises `Suspended`
+        once the worker is stopping or the job is being cancelled.
         """
         with self._steps.retrying_errors():
             messages = list(messages)
             operation = self._steps.save(name, value, messages)
             # A replay repeats the saves that preceded a failed step.
             if not self._steps.names.is_stored(name):
-                self._await_failed_steps()
+                self._await_stored_calls()
             with self._order.running() as begin_write:
                 begin_write()
                 self._run(operation)
+        self._steps.yield_step()
         if self._steps.must_drain:
             with self._order.idle(for_wait=True, is_behind=self._steps.is_behind):
                 self._run(self._steps.end_for_retry())
@@ -321,15 +375,31 @@ class Job(BaseJob[Input]):
         wait = waits.children(name, children, timeout, repairable, is_workflow=is_workflow)
         return self._outcomes_of(wait, self._wait(wait))
 
+    def restart(self, state: Input) -> NoReturn:
+        """Begins the same job again, with `state` as its data and no steps.
+
+        Like a wait, it raises `Suspended`, and it sends the messages of this run. The state is
+        checked as an input, and has up to 256 KiB. The job keeps its id, key, parent, signals and
+        messages for its end, takes the version of its next worker, and gets new idempotency keys.
+        It needs a workflow with a `version`.
+        """
+        self._send_when_idle(RESTART, self._waits.restart(self._waits.claim_restart(state)))
+        raise AssertionError("a restart has returned")
+
     def _wait(self, wait: waits.Wait) -> Any:
         claimed = self._waits.claim(wait)
-        if isinstance(claimed, Ended):
-            return self._replayed(wait.name, claimed)
+        if not isinstance(claimed, Ended):
+            return self._send_when_idle(wait.name, self._waits.store(wait, claimed))
+        if self._waits.refuses_signal(wait, claimed):
+            self._await_stored_calls()
+        return self._replayed(wait.name, claimed)
+
+    def _send_when_idle(self, name: str, operation: Operation[T]) -> T:
         idle = self._order.idle(for_wait=True, is_behind=self._steps.is_behind)
-        with self._steps.retrying_errors(), self._waits.waiting(wait.name):
-            self._await_failed_steps()
+        with self._steps.retrying_errors(), self._waits.waiting(name):
+            self._await_stored_calls()
             with idle:
-                return self._run(self._waits.store(wait, claimed))
+                return self._run(operation)
 
     def _replayed(self, name: str, ended: Ended) -> Any:
         self._attempt.log.record_stored_call()
@@ -348,10 +418,12 @@ class Job(BaseJob[Input]):
         try:
             with steps.scopes.in_handler():
                 result = handler(self)
-            self._await_failed_steps()
+            self._await_stored_calls()
         except BaseException as raised:
             error = raised
         try:
+            if steps.is_fatal_mismatch(error):
+                self._hold(steps.is_holding_calls)
             with self._order.idle(steps.end_handler(error), is_behind=steps.is_behind):
                 if steps.has_failures:
                     self._run(steps.store_last_failures(error))
@@ -362,6 +434,11 @@ class Job(BaseJob[Input]):
         if steps.scopes.attempt.messages:
             self._run(steps.outgoing.prepare_completion())
         return result
+
+
+async def _value_of(run: Callable[[Step], Any], step: Step) -> Any:
+    value = run(step)
+    return await value if inspect.isawaitable(value) else value
 
 
 class AsyncJob(BaseJob[Input]):
@@ -382,6 +459,7 @@ class AsyncJob(BaseJob[Input]):
         *,
         output: type[Typed],
         retries: int | None = None,
+        timeout: Duration | None = None,
     ) -> Typed: ...
     @overload
     async def step(
@@ -391,14 +469,25 @@ class AsyncJob(BaseJob[Input]):
         *,
         output: TypeForm[Typed],
         retries: int | None = None,
+        timeout: Duration | None = None,
     ) -> Typed: ...
     @overload
     async def step(
-        self, name: str, run: Callable[[Step], Awaitable[T]], *, retries: int | None = None
+        self,
+        name: str,
+        run: Callable[[Step], Awaitable[T]],
+        *,
+        retries: int | None = None,
+        timeout: Duration | None = None,
     ) -> T: ...
     @overload
     async def step(
-        self, name: str, run: Callable[[Step], T], *, retries: int | None = None
+        self,
+        name: str,
+        run: Callable[[Step], T],
+        *,
+        retries: int | None = None,
+        timeout: Duration | None = None,
     ) -> T: ...
     async def step(
         self,
@@ -407,44 +496,60 @@ class AsyncJob(BaseJob[Input]):
         *,
         output: Any = None,
         retries: int | None = None,
+        timeout: Duration | None = None,
     ) -> Any:
         """See `Job.step`. `run` may be `async`.
 
         If a workflow cancels a step, as `asyncio.timeout` does, and goes on to another call, the
         step does not run again. It raises `TimeoutError` in later runs, and may have succeeded.
+
+        In a workflow, `timeout` fails one try with a `TimeoutError`, and cancels the task in which
+        `run` then runs. A late value and its messages are discarded, but a late effect is possible.
         """
+        seconds = self._steps.timeout_of(name, timeout)
         if ended := self._steps.claim_step(name, run, retries):
             value = await self._replayed(name, ended)
         elif self._steps.sets_failure_aside:
             limit = math.inf if retries is None else retries
-            value = await self._try_step(name, run, output, limit)
+            value = await self._try_step(name, run, output, limit, seconds)
         else:
+            if self._attempt.match.uncalled:
+                await self._await_stored_calls()
             async with self._accepting_cancellation(), self._order.running():
+                await self._store_version()
                 value = await self._run_step(name, run, output)
         return self._steps.converted(name, value, output)
 
-    async def _run_step(self, name: str, run: Callable[[Step], Any], output: Any) -> Any:
+    async def _run_step(
+        self, name: str, run: Callable[[Step], Any], output: Any, timeout: float | None = None
+    ) -> Any:
         with self._steps.running(name) as step:
-            value = run(step.argument)
-            value = await value if inspect.isawaitable(value) else value
+            work = _value_of(run, step.argument)
+            value = await (work if timeout is None else run_within(timeout, step.scope, work))
             operation = step.store(value, output)
             value = (await self._order.write(lambda: self._run(operation)))["value"]
         self._steps.note_result()
         return value
 
     async def _try_step(
-        self, name: str, run: Callable[[Step], Any], output: Any, retries: float
+        self,
+        name: str,
+        run: Callable[[Step], Any],
+        output: Any,
+        retries: float,
+        timeout: float | None,
     ) -> Any:
         steps = self._steps
         with steps.trying(name) as workflow:
-            await self._await_failed_steps()
+            await self._await_stored_calls()
             async with self._order.running():
                 with workflow.catching(name, retries) as begin:
                     if steps.has_failures:
                         await self._order.write(lambda: self._run(steps.store_failures()))
+                    await self._store_version()
                     begin()
                     try:
-                        return await self._run_step(name, run, output)
+                        return await self._run_step(name, run, output, timeout)
                     except subprocess.CalledProcessError:
                         await _timers.sleep(SIGNAL_SECONDS)
                         raise
@@ -453,14 +558,28 @@ class AsyncJob(BaseJob[Input]):
             async with self._order.idle(for_wait=True, is_behind=lambda: workflow.is_behind(name)):
                 await self._run(steps.after_failure(name))
 
-    async def _await_failed_steps(self) -> None:
-        """See `Job._await_failed_steps`."""
+    async def _store_version(self) -> None:
+        if not self._steps.version.is_stored:
+            await self._order.write(lambda: self._run(self._steps.store_version()))
+
+    async def _await_stored_calls(self) -> None:
+        """See `Job._await_stored_calls`."""
         steps = self._steps
-        if steps.uncalled.has_failure():
-            await self._order.hold(steps.is_holding_calls, uncalled_steps.PATIENCE)
-        if steps.uncalled.has_failure():
+        if steps.uncalled.has_required():
+            await self._hold(steps.is_holding_calls)
+        if steps.uncalled.has_required():
             async with self._order.idle(for_wait=True):
-                steps.require_failed_steps()
+                steps.require_stored_calls()
+        while steps.lacks_slot():
+            steps.regain_slot(self._order.wake_from_any_thread)
+            await self._order.hold(steps.lacks_slot, uncalled_steps.PATIENCE)
+
+    async def _hold(self, is_held: Callable[[], bool]) -> None:
+        """See `Job._hold`."""
+        await self._order.hold(is_held, uncalled_steps.SECONDS_IN_SLOT)
+        if is_held():
+            self._steps.vacate_slot()
+            await self._order.hold(is_held, uncalled_steps.PATIENCE)
 
     async def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """See `Job.save`."""
@@ -469,9 +588,10 @@ class AsyncJob(BaseJob[Input]):
                 messages = list(messages)
                 operation = self._steps.save(name, value, messages)
                 if not self._steps.names.is_stored(name):
-                    await self._await_failed_steps()
+                    await self._await_stored_calls()
                 async with self._order.running():
                     await self._order.write(lambda: self._run(operation))
+        self._steps.yield_step()
         if self._steps.must_drain:
             async with self._order.idle(for_wait=True, is_behind=self._steps.is_behind):
                 await self._run(self._steps.end_for_retry())
@@ -503,15 +623,25 @@ class AsyncJob(BaseJob[Input]):
         wait = waits.children(name, children, timeout, repairable, is_workflow=is_workflow)
         return self._outcomes_of(wait, await self._wait(wait))
 
+    async def restart(self, state: Input) -> NoReturn:
+        """See `Job.restart`."""
+        await self._send_when_idle(RESTART, self._waits.restart(self._waits.claim_restart(state)))
+        raise AssertionError("a restart has returned")
+
     async def _wait(self, wait: waits.Wait) -> Any:
         claimed = self._waits.claim(wait)
-        if isinstance(claimed, Ended):
-            return await self._replayed(wait.name, claimed)
+        if not isinstance(claimed, Ended):
+            return await self._send_when_idle(wait.name, self._waits.store(wait, claimed))
+        if self._waits.refuses_signal(wait, claimed):
+            await self._await_stored_calls()
+        return await self._replayed(wait.name, claimed)
+
+    async def _send_when_idle(self, name: str, operation: Operation[T]) -> T:
         idle = self._order.idle(for_wait=True, is_behind=self._steps.is_behind)
-        with self._steps.retrying_errors(), self._waits.waiting(wait.name):
-            await self._await_failed_steps()
+        with self._steps.retrying_errors(), self._waits.waiting(name):
+            await self._await_stored_calls()
             async with self._accepting_cancellation(), idle:
-                return await self._run(self._waits.store(wait, claimed))
+                return await self._run(operation)
 
     @contextlib.asynccontextmanager
     async def _accepting_cancellation(self) -> AsyncIterator[None]:
@@ -529,8 +659,8 @@ class AsyncJob(BaseJob[Input]):
 
     async def _replayed(self, name: str, ended: Ended) -> Any:
         self._attempt.log.record_stored_call()
-        self._steps.uncalled.note_call(name)
         try:
+            await self._await_earlier_calls(name, ended)
             await self._order.turn(ended.position)
         except asyncio.CancelledError:
             self._steps.names.release(name)
@@ -538,6 +668,16 @@ class AsyncJob(BaseJob[Input]):
         if self._order.is_parallel:
             self._steps.uncalled.note_parallel_tasks()
         return self._steps.received(name, ended)
+
+    async def _await_earlier_calls(self, name: str, ended: Ended) -> None:
+        """A job with a version would be held for the entries of a task that is cancelled early."""
+        steps, uncalled = self._steps, self._steps.uncalled
+        try:
+            if uncalled.is_early(name, ended):
+                await self._hold(lambda: uncalled.is_early(name, ended) and steps.may_go_on)
+                uncalled.keeps_order &= not uncalled.is_early(name, ended)
+        finally:
+            uncalled.note_call(name)
 
     async def _call(self, handler: Callable[[Any], Any]) -> Any:
         """See `Job._call`."""
@@ -552,12 +692,14 @@ class AsyncJob(BaseJob[Input]):
                 result = await handler(self)
             # A task that the handler has just created may not have called its step yet.
             await asyncio.sleep(0)
-            await self._await_failed_steps()
+            await self._await_stored_calls()
         except GeneratorExit:
             raise
         except BaseException as raised:
             error = raised
         try:
+            if steps.is_fatal_mismatch(error):
+                await self._hold(steps.is_holding_calls)
             async with self._order.idle(steps.end_handler(error), is_behind=steps.is_behind):
                 if steps.has_failures:
                     await self._run(steps.store_last_failures(error))

@@ -129,6 +129,19 @@ class SendOptions(TypedDict, total=False):
     expires_in: Duration | None
 
 
+class SendAtEndOptions(TypedDict, total=False):
+    """The options of `Step.send_at_end`. A delay or an expiry would count from that call."""
+
+    #: A label for the job that receives the message, of up to 512 bytes.
+    id: str | None
+    #: The key, by which jobs are ordered, limited, debounced and assigned to a partition.
+    key: str | None
+    #: Headers for the handler, by name.
+    headers: Mapping[str, str] | None
+    #: The priority. The default is `normal`.
+    priority: Priority | None
+
+
 class AddOptions(SendOptions, total=False):
     """The options of a job. A second job with the same `id` is not stored."""
 

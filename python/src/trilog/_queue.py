@@ -11,6 +11,7 @@ from typing_extensions import TypedDict, Unpack
 from ._async_transport import AsyncTransport
 from ._batches import batches
 from ._cluster import cluster_of
+from ._compat import level_8_refusal
 from ._deadline import within
 from ._definition import Definition, topic_exists
 from ._dictionaries import JobDict, QueueDict
@@ -97,6 +98,8 @@ class Cancellation(Selection, total=False):
     free_id: bool
     #: Frees the `id` even if its job is already finished.
     free_finished_id: bool
+    #: Cancels a running job with a version at once, instead of after its running steps are stored.
+    force: bool
 
 
 class AddManyError(TrilogError):
@@ -273,10 +276,19 @@ class BaseQueue(Generic[Input, Output]):
         path = self._definition.group_path("jobs", action)
         if action == "cancel":
             fields = fields_of(selection, Cancellation)
+            # An older server refuses the field, even if it is false.
+            if fields.get("force") is False:
+                del fields["force"]
         else:
             fields = {**filter_fields(selection, RetrySelection), **switches(**options)}
         request = change("POST", path, fields, _BULK_TIMEOUT)
-        response = yield from self._definition.send(request, has_address="address" in fields)
+        try:
+            response = yield from self._definition.send(request, has_address="address" in fields)
+        except TrilogError as error:
+            refusal = level_8_refusal(error, "force", "cancel jobs with option force")
+            if "force" not in fields or refusal is None:
+                raise
+            raise refusal from error
         self._log_warnings(response)
         return int(response["count"])
 
@@ -548,7 +560,10 @@ class ManagedQueue(BaseQueue[Input, Output]):
         return done if isinstance(done, RerunReport) else self._added(done)
 
     def cancel(self, **where: Unpack[Cancellation]) -> int:
-        """Finishes jobs without running them, and returns their number."""
+        """Finishes jobs without running them, and returns their number.
+
+        A running job with a version first stores its running steps, unless you pass `force`.
+        """
         return self._run(self._change("cancel", where))
 
     def configure(self, **settings: Unpack[Settings]) -> None:

@@ -8,7 +8,7 @@ from typing import Any, Generic, Literal, Protocol, TypeAlias
 from typing_extensions import TypeVar, Unpack
 
 from ._errors import TrilogError, invalid
-from ._options import AddOptions, Fields, Priority, SendOptions
+from ._options import AddOptions, Fields, Priority, SendAtEndOptions, SendOptions
 
 Input = TypeVar("Input", default=Any)
 Output = TypeVar("Output", default=Any)
@@ -299,6 +299,9 @@ class Step:
     _send: Callable[[object, object, SendOptions], None] | None = field(
         default=None, repr=False, compare=False
     )
+    _send_at_end: Callable[[object, object, bool, SendAtEndOptions], None] | None = field(
+        default=None, repr=False, compare=False
+    )
 
     def send(self, topic: Destination[Sent], value: Sent, **options: Unpack[SendOptions]) -> None:
         """Sends a message exactly once, when this step is stored.
@@ -306,9 +309,32 @@ class Step:
         Unlike `job.send`, it also knows its step in a thread pool, a limiter or a callback.
         """
         if self._send is None:
-            reason = "only the process that runs the step can send its messages"
-            raise invalid(f"send a message in step {self.name!r}", reason)
+            raise self._other_process_error()
         self._send(topic, value, options)
+
+    def send_at_end(
+        self,
+        topic: Destination[Sent],
+        value: Sent,
+        *,
+        if_dead: bool = False,
+        **options: Unpack[SendAtEndOptions],
+    ) -> None:
+        """Stores a message with this step, and sends it exactly once when the job has ended.
+
+        That is when the job is done, cancelled, expired or lost. A dead job keeps the message
+        until it is removed. With `if_dead`, its death sends it, and it then cannot be retried.
+
+        A restart keeps these messages, which have at most 64 KiB together. They need a workflow
+        with a `version`.
+        """
+        if self._send_at_end is None:
+            raise self._other_process_error()
+        self._send_at_end(topic, value, if_dead, options)
+
+    def _other_process_error(self) -> TrilogError:
+        reason = "only the process that runs the step can send its messages"
+        return invalid(f"send a message in step {self.name!r}", reason)
 
     def __reduce__(self) -> tuple[Any, ...]:
         # A process pool pickles its arguments, and the running job cannot be pickled.

@@ -16,9 +16,10 @@ LATE_COPIES_LEVEL = 8
 DOUBT_SECONDS = 60
 #: For this long after a server's return, its connections may still wait for TCP to resend.
 RETURN_SECONDS = 10
+_WRITE_ROUTES = ("step", "save", "wait", "version", "restart")
 #: A lease or a registration fences these routes at every level.
 _FENCED_ROUTES = frozenset(
-    ("renew", "done", "retry", "release", "reject", "step", "save", "wait", "producer", "consumer")
+    ("renew", "done", "retry", "release", "reject", "producer", "consumer", *_WRITE_ROUTES)
 )
 
 Verdict = Literal["heard", "doubtful", "silent"]

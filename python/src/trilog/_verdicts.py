@@ -31,6 +31,9 @@ def verdict_of_all(attempt: Attempt, errors: list[BaseException]) -> Verdict:
 
 
 def is_final_failure(attempt: Attempt, error: BaseException) -> bool:
+    if attempt.match.uncalled:
+        # Such a job is held instead.
+        return False
     if attempt.end_reason is not None:
         # The library has already made the job dead, as it does for a step that is too large.
         return isinstance(attempt.end_reason, PermanentError)

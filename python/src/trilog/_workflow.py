@@ -9,6 +9,7 @@ from ._options import Fields
 
 #: The default of a workflow's timeout, and of its grace for invalid input.
 HOUR_SECONDS = 3_600
+_MAX_VERSION = 2**53 - 1
 
 
 def as_workflow(options: Mapping[str, Any]) -> Any:
@@ -16,6 +17,21 @@ def as_workflow(options: Mapping[str, Any]) -> Any:
     if options.get("workflow") is False:
         raise _refusal("workflow")
     return {**options, "workflow": True}
+
+
+def checked_version(version: object) -> int:
+    """Returns 0 for a workflow without a version."""
+    if version is None:
+        return 0
+    if type(version) is not int or not 1 <= version <= _MAX_VERSION:
+        raise invalid("use option version", f"it is not a whole number from 1 to {_MAX_VERSION:,}")
+    return version
+
+
+def require_no_version(options: Mapping[str, Any]) -> None:
+    if "version" in options:
+        reason = "only a workflow has one. Use client.workflow or event.workflow"
+        raise invalid("use option version", reason)
 
 
 def with_defaults(settings: Fields) -> Fields:

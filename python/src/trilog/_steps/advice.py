@@ -75,6 +75,18 @@ class Advice:
             reason = "it is nested. Give the option to the outermost step"
         self.once("retries", f"ignores the retries of step {step!r}, because {reason}")
 
+    def ignored_timeout(self, step: str) -> None:
+        reason = "only the outermost steps of a workflow have one"
+        self.once("timeout", f"ignores the timeout of step {step!r}, because {reason}")
+
+    def replayed_before_save(self, step: str, cursor: str) -> None:
+        self.once(
+            "repeated name",
+            f"has moved cursor {cursor!r} right after replaying step {step!r}, which was stored "
+            "before the cursor's first save. If a loop repeats that name, the step has run only "
+            "once. Add the item to the name",
+        )
+
     def excess_retries(self, step: str, retries: int) -> None:
         self.once(
             "excess retries",

@@ -83,6 +83,12 @@ class Scope(MessageList):
         self.owner = owner
         self.step_name = step_name
         self.state: Literal["open", "returned", "raised"] = "open"
+        #: The messages of `send_at_end`, by their parameters in the API.
+        self.at_end: dict[str, MessageList] = {}
+        #: Whether the try has ended, although the task of its function may still be running.
+        self.is_cut_off = False
+        #: Whether a save has ended the step halfway, because the run is draining.
+        self.has_yielded = False
         #: The number of messages that were sent after the run had read or saved a cursor.
         self.count_after_cursor = 0
         #: The number of those that a save has followed, so that a later run may skip their code.
@@ -113,6 +119,17 @@ class Scopes:
         """
         scope = _context.get()
         return scope if scope and scope.owner is self and scope.state == "open" else None
+
+    @property
+    def cut_off_caller(self) -> Scope | None:
+        """The step whose function makes this call after its timeout."""
+        scope = _context.get()
+        return scope if scope and scope.owner is self and scope.is_cut_off else None
+
+    @property
+    def is_called_outside_steps(self) -> bool:
+        """A caller without a context counts as inside if any step is running."""
+        return self.caller is self.attempt or not self.open_steps()
 
     @property
     def is_called_by_step(self) -> bool:
@@ -146,7 +163,7 @@ class Scopes:
 
     def implied(self) -> Scope:
         """Returns the scope that `job.send` means, unless that is ambiguous."""
-        if caller := self.caller:
+        if caller := self.caller or self.cut_off_caller:
             return caller
         steps = self.open_steps()
         if len(steps) < 2:
@@ -158,13 +175,16 @@ class Scopes:
         )
         raise invalid("tell which step sends a message", reason)
 
-    def add(self, scope: Scope, message: Fields, size: int) -> None:
+    def add(self, scope: Scope, message: Fields, size: int, at_end: str | None = None) -> None:
+        """`at_end` is the parameter of a message that waits for the end of the job."""
         if self._is_job_done:
             topic = message["topic"]
             self._warn(f"has discarded a message to {topic!r}, because it was done already")
         elif scope.state == "returned":
             reason = "its function has returned already. Wait for the code that sends the message"
             raise invalid(f"send a message in step {scope.step_name!r}", reason)
+        elif at_end is not None:
+            scope.at_end.setdefault(at_end, MessageList()).add(message, size)
         else:
             scope.add(message, size)
             scope.count_after_cursor += self.has_used_cursor

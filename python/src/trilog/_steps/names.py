@@ -5,7 +5,7 @@ import unicodedata
 from dataclasses import dataclass
 from typing import Any
 
-from .._errors import invalid
+from .._errors import TrilogError, invalid
 from .._options import Fields
 
 MAX_NAME_BYTES = 128
@@ -23,6 +23,17 @@ def is_name(name: object) -> bool:
         unicodedata.category(character) in ("Cc", "Cs") for character in name
     )
     return is_text and 1 <= len(name.encode()) <= MAX_NAME_BYTES
+
+
+def require_name(action: str, name: object) -> None:
+    if not is_name(name):
+        reason = f"a name must be text of 1 to {MAX_NAME_BYTES} bytes without control characters"
+        raise invalid(action, reason)
+
+
+def other_kind_error(action: str, name: str) -> TrilogError:
+    reason = "the job has stored this name for another kind of step. Choose a new name"
+    return invalid(f"{action} {name!r}", reason)
 
 
 @dataclass(frozen=True)
@@ -44,8 +55,10 @@ class Names:
         self._ended: dict[str, Ended] = {}
         self._used: set[str] = set()
         self._failed: set[str] = set()
-        #: Whether the handler has called a step or a wait in this run.
-        self.has_calls = False
+        #: The steps and waits that the handler has called in this run, in that order.
+        self.called: dict[str, None] = {}
+        #: The last of those, if it was stored.
+        self.last_replayed: tuple[str, Ended] | None = None
         #: The number of steps and waits that earlier runs have stored.
         self.count = 0
         for index, step in enumerate(delivered):
@@ -55,15 +68,10 @@ class Names:
 
     def claim(self, action: str, name: str, kind: str) -> Ended | None:
         """Reserves a name, and returns its step if that has ended. Only a cursor's may repeat."""
-        if not is_name(name):
-            reason = (
-                f"a name must be text of 1 to {MAX_NAME_BYTES} bytes without control characters"
-            )
-            raise invalid(action, reason)
+        require_name(action, name)
         ended = self._ended.get(name)
         if ended is not None and ended.kind != kind:
-            reason = "the job has stored this name for another kind of step. Choose a new name"
-            raise invalid(f"{action} {name!r}", reason)
+            raise other_kind_error(action, name)
         if name in self._used:
             reason = "the handler has used this name already. In a loop, add the item to the name"
             if name in self._failed:
@@ -75,7 +83,8 @@ class Names:
             raise invalid(f"{action} {name!r}", reason)
         if kind != "cursor":
             self._used.add(name)
-            self.has_calls = True
+            self.called[name] = None
+            self.last_replayed = None if ended is None else (name, ended)
         return ended
 
     def has_stored_failure(self, name: str) -> bool:

@@ -2,12 +2,15 @@
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
+from typing import cast
 
 from .._attempt import Attempt
 from .._definition import Definition
-from .._options import Fields, SendOptions
+from .._errors import invalid
+from .._options import Fields, SendAtEndOptions, SendOptions
 from .._requests import Operation
 from .messages import Scope, Scopes, encoded, recipient_of, warn_unless_json
+from .run_version import require_version
 
 
 class Outgoing:
@@ -30,6 +33,23 @@ class Outgoing:
         message, size = self.message(topic, value, options)
         with self._checked():
             self._scopes.add(scope or self._scopes.implied(), message, size)
+
+    def send_at_end(
+        self, topic: object, value: object, if_dead: bool, options: SendAtEndOptions, scope: Scope
+    ) -> None:
+        with self._checked():
+            require_version(self._attempt, "send a message at the end")
+            if not isinstance(if_dead, bool):
+                raise invalid("use option if_dead", "it is neither True nor False")
+            if "delay" in options or "expires_in" in options:
+                reason = (
+                    "a message at the end has neither a delay nor an expiry, which would count "
+                    "from now. Let the job that receives it sleep instead"
+                )
+                raise invalid(f"send a message in step {scope.step_name!r}", reason)
+        message, size = self.message(topic, value, cast(SendOptions, options))
+        with self._checked():
+            self._scopes.add(scope, message, size, "at_end_or_death" if if_dead else "at_end")
 
     def message(self, topic: object, value: object, options: SendOptions) -> tuple[Fields, int]:
         if recipient := recipient_of(topic):

@@ -17,23 +17,25 @@ from typing import Any, Literal, NoReturn
 
 from .._attempt import Attempt
 from .._clock import monotonic
-from .._errors import StepError, Suspended, TrilogError, invalid
+from .._errors import PermanentError, Release, StepError, Suspended, TrilogError, invalid
 from .._json import as_json, convert
 from .._logs import escaped
-from .._options import Fields
+from .._options import Duration, Fields, seconds_of
 from .._records import NewMessage, Step
 from .._requests import Operation
-from .._verdicts import chain_of, is_final_failure, verdict_of
+from .._verdicts import chain_of, is_final_failure, members_of, verdict_of
 from . import deferred_failures, input_defaults, transactions
 from .advice import Advice
 from .failed_steps import failed_steps_in, replayed_error_of
 from .failures import Failures
 from .messages import MessageList, Scope, Scopes
-from .names import Ended, Names, step_key
+from .names import Ended, Names, require_name, step_key
 from .outgoing import Outgoing
+from .run_version import RunVersion, require_version
+from .task_groups import failing_groups
 from .uncalled_steps import UncalledSteps
 from .workflow_run import WorkflowRun
-from .writes import storable, write
+from .writes import storable
 
 log = logging.getLogger("trilog")
 
@@ -45,6 +47,7 @@ SUSPECTED_LOSER_PATIENCE = 30.0
 SLOW_STEP_SECONDS = 60.0
 #: Before Python 3.11, these are three classes.
 _TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
+_STOPS = (asyncio.CancelledError, KeyboardInterrupt, SystemExit)
 
 
 @dataclass
@@ -53,6 +56,7 @@ class OpenWait:
 
     name: str
     is_abandoned: Callable[[], bool]
+    has_lost_race: Callable[[], bool]
     #: Whether the handler has received a `StepError` since the call, and so may not need it.
     follows_failure: bool = False
 
@@ -69,6 +73,14 @@ class Steps:
         self.outgoing = Outgoing(attempt, self.scopes, self.checked)
         self._save_numbers = itertools.count(1)
         self.open_wait: OpenWait | None = None
+        #: A wait whose task the handler has cancelled before the wait could begin.
+        self.cancelled_wait: str | None = None
+        #: The names that the handler has waived.
+        self.waived: set[str] = set()
+        #: The cursors that it has used outside steps, which a job with a version must not.
+        self.cursors_outside_steps: dict[str, None] = {}
+        #: Those that it has read before it replayed the step that precedes them in the record.
+        self._read_before_step: set[str] = set()
         #: The steps of a plain queue that have failed, and that have not been repeated.
         self._caught_steps: set[str] = set()
         #: The steps that the handler has cancelled since it last started one.
@@ -81,7 +93,12 @@ class Steps:
         of_earlier_runs = [
             step for step in attempt.job["steps"] if step["name"] not in attempt.given_steps
         ]
-        self.uncalled = UncalledSteps([] if self.workflow is None else of_earlier_runs)
+        self.uncalled = UncalledSteps(
+            [] if self.workflow is None else of_earlier_runs,
+            attempt.match,
+            may_waive=attempt.queue.version > 0,
+        )
+        self.version = RunVersion(attempt, self.uncalled)
         self._advice = Advice(attempt)
         self._data: object = None
         self._defaults_cursor: object = None
@@ -94,6 +111,7 @@ class Steps:
         self._may_mistake_be_in_step = False
         attempt.log.begin_replay(self.names.count, attempt.job.get("in_wait", False))
         attempt.on_interrupted = self.scopes.discard
+        attempt.match.has_valid_input = True
 
     def stable_input(self, data: Any) -> Any:
         """Returns the input with the defaults that its type has generated in an earlier run."""
@@ -119,7 +137,7 @@ class Steps:
             yield from self._save(input_defaults.CURSOR, {"value": value})
 
     def _note_return(self) -> None:
-        if not self.names.has_calls:
+        if not self.names.called:
             self.uncalled.note_return_before_steps()
 
     def end_handler(self, error: BaseException | None) -> float:
@@ -131,6 +149,8 @@ class Steps:
                 "is suspended, so the result of its handler has no effect. Let trilog.Suspended "
                 "pass. A race cannot end a wait, so give the wait a timeout of its own"
             )
+        if error is None and self.workflow is not None and self.may_go_on:
+            self._mistake = self._race_mistake()
         if error is None and (wait := self.open_wait) is not None and not wait.follows_failure:
             reason = f"its handler returned during wait {wait.name!r}. Await every wait"
             self._mistake = self._mistake or invalid("finish the job", reason)
@@ -188,6 +208,8 @@ class Steps:
         error = self._mistake or workflow.ending or error
         if self._attempt.end_reason is not None or self._may_mistake_be_in_step:
             return
+        if self._attempt.match.uncalled:
+            return
         if error is None:
             yield from self.store_failures(with_pending=True)
             return
@@ -219,13 +241,13 @@ class Steps:
         if (value := deferred.to_save()) is not None:
             self._attempt.require_running()
             fields = {"value": value, "sequence": next(self._save_numbers)}
-            yield from write(self._attempt, "save", deferred_failures.CURSOR, fields)
+            yield from self.version.write("save", deferred_failures.CURSOR, fields)
             deferred.mark_saved()
 
     def end_run(self, error: BaseException | None) -> None:
         """Raises what fails the attempt. The handler must have nothing left to start."""
         self._is_over = True
-        is_stopped = isinstance(error, asyncio.CancelledError | KeyboardInterrupt | SystemExit)
+        is_stopped = isinstance(error, _STOPS)
         error = self._prevailing(error, is_stopped=is_stopped)
         if self._mistake is not None and not is_stopped:
             raise self._mistake
@@ -265,8 +287,16 @@ class Steps:
             raise
 
     def claim_step(self, name: str, run: object, retries: int | None) -> Ended | None:
+        self.require_timely_call()
         with self.checked():
-            if (ended := self.names.claim("run step", name, "step")) is not None:
+            ended = self.names.claim("run step", name, "step")
+            if self.version.is_strict and self.scopes.is_called_by_step:
+                reason = (
+                    "it is inside another step, so no replay would call it. Make the outer step a "
+                    "plain function"
+                )
+                raise invalid(f"run step {name!r}", reason)
+            if ended is not None:
                 return ended
             if not callable(run):
                 raise invalid(f"run step {name!r}", "its second argument is not a function")
@@ -280,6 +310,30 @@ class Steps:
         elif retries > self._attempt.terms["retries"]:
             self._advice.excess_retries(name, self._attempt.terms["retries"])
         return None
+
+    def timeout_of(self, name: str, timeout: Duration | None) -> float | None:
+        if timeout is None:
+            return None
+        with self.checked():
+            if (seconds := seconds_of("timeout", timeout)) == 0:
+                raise invalid("use option timeout", "it is 0. Omit it to set no limit")
+        if not self.sets_failure_aside:
+            self._advice.ignored_timeout(name)
+        return seconds
+
+    def require_timely_call(self) -> None:
+        """What a step does after its timeout must not count for the attempt."""
+        if (scope := self.scopes.cut_off_caller) is not None:
+            message = f"Cannot continue step {scope.step_name!r}: its try has ended"
+            raise TrilogError("fenced", message)
+
+    def waive(self, name: str) -> bool:
+        with self.checked():
+            require_version(self._attempt, "waive a step")
+            require_name("waive a step", name)
+        self.waived.add(name)
+        self.uncalled.note_call(name)
+        return self.names.is_stored(name) or name in self._attempt.match.open_waits
 
     def check_transaction(self, action: str) -> None:
         if (alias := transactions.open_transaction()) is None:
@@ -317,18 +371,45 @@ class Steps:
     def sets_failure_aside(self) -> bool:
         """Whether the calling code is a workflow's handler, and is outside its steps."""
         is_handler = self.scopes.has_handler_begun and not self.scopes.is_called_by_step
-        return self.workflow is not None and is_handler
+        return self.workflow is not None and is_handler and self.scopes.cut_off_caller is None
 
     def is_holding_calls(self) -> bool:
-        """Whether a new call must wait, because a parallel branch may yet call a failed step."""
-        return self.uncalled.has_failure() and self.may_go_on and self._attempt.end_reason is None
+        """Whether a new call must wait, because a parallel branch may yet call a stored step."""
+        return self.uncalled.has_required() and self.may_go_on and self._attempt.end_reason is None
 
-    def require_failed_steps(self) -> None:
-        """Ends an idle run that would go on without calling a step whose failure is stored."""
-        if self.workflow is not None and self.uncalled.has_failure():
+    def require_stored_calls(self) -> None:
+        """Ends an idle run that would go on without calling an entry that its job requires."""
+        if self.workflow is not None and self.uncalled.has_required():
             if self.may_go_on:
-                self.workflow.ending = self.uncalled.refusal()
+                self.workflow.ending = self.uncalled.refuse()
             raise Suspended
+
+    def is_fatal_mismatch(self, error: BaseException | None) -> bool:
+        """Whether the job is held for this error, unless other branches call the whole record."""
+        if not self._attempt.match.uncalled or not isinstance(error, Exception):
+            return False
+        return self._attempt.is_last or self._is_permanent(error)
+
+    def vacate_slot(self) -> None:
+        """No step can be running, because every new one is held back."""
+        if (owner := self._attempt.slot_owner) is not None:
+            owner.vacate_slot(self._attempt)
+
+    def regain_slot(self, wake: Callable[[], object]) -> None:
+        if (owner := self._attempt.slot_owner) is not None:
+            owner.regain_slot(self._attempt, wake)
+
+    def lacks_slot(self) -> bool:
+        owner = self._attempt.slot_owner
+        is_vacated = owner is not None and owner.lacks_slot(self._attempt)
+        return is_vacated and self._attempt.end_reason is None
+
+    def store_version(self) -> Operation[None]:
+        """Precedes a new step, unless that cannot start anyway."""
+        is_draining = self.sets_failure_aside and self._attempt.is_draining
+        is_refused = self._mistake is not None or self._is_ending or is_draining
+        if not self.version.is_stored and not is_refused:
+            yield from self.store("version", None, {})
 
     def warn_if_path_changed(self) -> None:
         """Is called when a job is done or suspended. A compensation is usually its newest step."""
@@ -339,8 +420,27 @@ class Steps:
         """Is called before a new step, save or wait, which may compensate for a cancelled step."""
         if self.workflow is not None and self.sets_failure_aside and self.may_go_on:
             self.workflow.retry_failing_group()
+            if (mistake := self._race_mistake()) is not None:
+                with self.checked():
+                    raise mistake
             for cancelled in self.workflow.failed.overtake(name):
                 self.names.note_failure(cancelled)
+
+    def _race_mistake(self) -> TrilogError | None:
+        """A wait begins only when no step is running, so it loses every race with one."""
+        name, wait = self.cancelled_wait, self.open_wait
+        if wait is not None and not wait.follows_failure and wait.has_lost_race():
+            name = name or (None if failing_groups() else wait.name)
+        if name is None or self._attempt.end_reason is not None:
+            return None
+        remedy = (
+            "which it can never win. Give the wait or the step a timeout, or check for a signal "
+            "between steps with timeout=0"
+        )
+        if self.version.is_strict:
+            return invalid(f"begin wait {name!r}", f"it is in a race, {remedy}")
+        self._advice.once("raced wait", f"has wait {name!r} in a race, {remedy}")
+        return None
 
     @contextlib.contextmanager
     def trying(self, name: str) -> Iterator[WorkflowRun]:
@@ -384,7 +484,16 @@ class Steps:
 
     @property
     def must_drain(self) -> bool:
-        return self.sets_failure_aside and self._attempt.reporter.is_draining()
+        # In a job with a version, a save without a context is inside a step too.
+        return self.sets_failure_aside and not self.version.is_strict and self._attempt.is_draining
+
+    def yield_step(self) -> None:
+        """Follows a save. A long loop inside a step would otherwise outlast any grace period."""
+        if not self._attempt.queue.version or not self._attempt.is_draining:
+            return
+        if (scope := self.scopes.caller) is not None and scope is not self.scopes.attempt:
+            scope.has_yielded = True
+            raise Suspended
 
     def end_for_retry(self) -> Operation[NoReturn]:
         assert self.workflow is not None
@@ -413,12 +522,17 @@ class Steps:
                 self.scopes.in_step(name) as scope,
                 contextlib.nullcontext() if trace is None else trace.step(name),
             ):
-                yield (step := RunningStep(self, name, scope))
+                try:
+                    yield (step := RunningStep(self, name, scope))
+                except BaseException as error:
+                    if scope.has_yielded and not isinstance(error, (*_STOPS, GeneratorExit)):
+                        raise Release(delay=0) from None
+                    raise
         except BaseException as error:
             has_raised = isinstance(error, Exception)
             if not has_raised:
                 self._cancelled_steps.add(name)
-            elif step is not None and not step.has_returned:
+            elif step is not None and not step.may_have_succeeded(error):
                 unstored.discard(name)
             if not (has_raised and self.sets_failure_aside):
                 self.names.release(name)
@@ -458,18 +572,49 @@ class Steps:
 
     def saved(self, name: str) -> Ended | None:
         self.scopes.has_used_cursor = True
-        with self.checked():
-            cursor = self.names.claim("read cursor", name, "cursor")
+        cursor = self._claim_cursor("read cursor", name)
         if cursor is not None:
             self._attempt.log.record_stored_cursor()
             self.uncalled.note_cursor_read()
+            if self._step_replayed_before(cursor) is None:
+                self._read_before_step.add(name)
         return cursor
+
+    def _claim_cursor(self, action: str, name: str) -> Ended | None:
+        self.require_timely_call()
+        with self.checked():
+            cursor = self.names.claim(action, name, "cursor")
+            if not self.scopes.is_called_outside_steps:
+                return cursor
+            self.cursors_outside_steps[name] = None
+            if not self.version.is_strict:
+                return cursor
+            reason = (
+                "outside a step, it would let a replay skip stored steps. Move its loop into one "
+                "step, or pass the position to job.restart"
+            )
+            raise invalid(f"{action} {name!r}", reason)
+
+    def _step_replayed_before(self, cursor: Ended) -> str | None:
+        """Returns the handler's last call, if that is the step before this cursor in the record."""
+        if self.names.last_replayed is None:
+            return None
+        name, ended = self.names.last_replayed
+        return name if ended.kind == "step" and ended.index == cursor.index - 1 else None
+
+    def _advise_on_repeated_name(self, name: str, cursor: Ended | None, value: object) -> None:
+        """A cursor skips the earlier rounds of its loop, so no run sees that they share a name."""
+        is_suspect = name in self._read_before_step and name in self.cursors_outside_steps
+        self._read_before_step.discard(name)
+        step = self._step_replayed_before(cursor) if is_suspect and cursor else None
+        if step is not None and cursor is not None and cursor.value != value:
+            self._advice.replayed_before_save(step, name)
 
     def save(self, name: str, value: object, messages: Iterable[NewMessage]) -> Operation[None]:
         """Copies the value and the messages at once. The caller runs one write at a time."""
         listed = MessageList()
+        cursor = self._claim_cursor("save cursor", name)
         with self.checked():
-            self.names.claim("save cursor", name, "cursor")
             given = list(messages)
             if not all(isinstance(message, NewMessage) for message in given):
                 reason = "its messages are not a list of trilog.NewMessage(topic, value)"
@@ -478,6 +623,7 @@ class Steps:
         for one in given:
             listed.add(*self.outgoing.message(one._recipient or one.topic, one.value, one.options))
         fields = storable(self._attempt, value, f"store the value of cursor {name!r}")
+        self._advise_on_repeated_name(name, cursor, fields.get("value"))
         self._require_to_start(name)
         self._attempt.log.end_replay()
         self.scopes.note_save()
@@ -507,12 +653,14 @@ class Steps:
     def _warn(self, predicate: str) -> None:
         log.warning("Job %s %s", self._attempt.job["address"], predicate)
 
-    def store(self, route: str, name: str, fields: Fields) -> Operation[Fields]:
-        yield from self.outgoing.prepare_topics(fields.get("messages", []))
+    def store(self, route: str, name: str | None, fields: Fields) -> Operation[Fields]:
+        for parameter in ("messages", "at_end", "at_end_or_death"):
+            if messages := fields.get(parameter):
+                yield from self.outgoing.prepare_topics(messages)
         if self._mistake is not None and self._may_mistake_be_in_step:
             raise self._mistake
         self._require_attempt()
-        return (yield from write(self._attempt, route, name, fields))
+        return (yield from self.version.write(route, name, fields))
 
 
 class RunningStep:
@@ -520,17 +668,28 @@ class RunningStep:
 
     def __init__(self, steps: Steps, name: str, scope: Scope) -> None:
         self._steps = steps
-        self._scope = scope
+        self.scope = scope
         self._started_at = monotonic()
         key = step_key(steps._attempt.job["idempotency_key"], name)
-        self.has_returned = False
+        send = functools.partial(steps.outgoing.send, scope=scope)
+        send_at_end = functools.partial(steps.outgoing.send_at_end, scope=scope)
+        self._has_returned = False
         #: What the function receives.
-        self.argument = Step(name, key, functools.partial(steps.outgoing.send, scope=scope))
+        self.argument = Step(name, key, send, send_at_end)
+
+    def may_have_succeeded(self, error: BaseException) -> bool:
+        """A request that has timed out looks like any other error, and may have had its effect."""
+        if self._has_returned or self.scope.is_cut_off or self.scope.has_yielded:
+            return True
+        is_certain = all(isinstance(one, PermanentError | Release) for one in members_of(error))
+        return self._steps.version.is_strict and not is_certain
 
     def store(self, value: object, kind: Any) -> Operation[Fields]:
         """Copies the value at once. The response has an earlier value if one was stored before."""
         steps, name = self._steps, self.argument.name
-        self._scope.state, self.has_returned = "returned", True
+        if self.scope.has_yielded:
+            raise Suspended
+        self.scope.state, self._has_returned = "returned", True
         action = f"store the value of step {name!r}"
         stored = storable(steps._attempt, value, action, kind)
         # A stored value that its type refuses would fail every retry, without a new call.
@@ -538,6 +697,7 @@ class RunningStep:
         fields = {
             **stored,
             "run_seconds": round(monotonic() - self._started_at, 3),
-            "messages": steps.outgoing.traced(self._scope.messages),
+            "messages": steps.outgoing.traced(self.scope.messages),
+            **{key: steps.outgoing.traced(one.messages) for key, one in self.scope.at_end.items()},
         }
         return steps.store("step", name, fields)

@@ -143,6 +143,10 @@ class TaskOrder:
     def wake(self) -> None:
         self._ended.set()
 
+    def wake_from_any_thread(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The application has closed the loop.
+            self._loop.call_soon_threadsafe(self.wake)
+
     @property
     def is_parallel(self) -> bool:
         """Whether a call has come from another task than the handler's."""

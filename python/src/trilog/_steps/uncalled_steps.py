@@ -1,48 +1,75 @@
 """Knows which stored steps a run has not called yet.
 
-A job may have compensated for a stored failure, so it must not go on under a handler that skips
-that step. "Skipped failures" in the design of TypeScript's library gives the reasons.
+A job with a version requires every step and wait, and any other job only the steps that have
+failed. "Versions" and "Skipped failures" in the design of TypeScript's library give the reasons.
 """
 
 from collections.abc import Callable, Iterable
 
 from .._errors import TrilogError, invalid
+from .._holds import RecordMatch
 from .._options import Fields
 from .failed_steps import is_cancellation
+from .names import Ended
 
-#: How many seconds a parallel branch may do other things before it calls its failed step.
+#: How many seconds a parallel branch may do other things before it calls its stored step.
 PATIENCE = 5.0
+#: A run keeps its slot for this long, in which the other branches usually finish their replay.
+SECONDS_IN_SLOT = 0.02
 
 
 class UncalledSteps:
-    def __init__(self, delivered: list[Fields]) -> None:
+    def __init__(self, delivered: list[Fields], match: RecordMatch, *, may_waive: bool) -> None:
+        self._match, self._may_waive = match, may_waive
         failures = {step["name"]: step["error"] for step in delivered if step.get("error")}
-        #: The steps with stored failures that this run has not called. Threads share it.
-        self._failed = dict.fromkeys(failures)
+        #: The kinds of the entries that this run must still call or waive. Threads share it.
+        self._required = match.uncalled if match.version else dict.fromkeys(failures, "step")
         self._cancelled = [name for name, failure in failures.items() if is_cancellation(failure)]
-        #: The job's newest stored step or wait, or None once this run has called it.
-        self.last: str | None = next(
-            (step["name"] for step in reversed(delivered) if step["kind"] != "cursor"), None
-        )
+        self._has_cancellations = bool(self._cancelled)
+        #: Whether a result may still wait for the calls of the entries that precede it.
+        self.keeps_order = match.version > 0
+        #: A wait that the handler has called, and the signal that has ended it but is not accepted.
+        self._unaccepted: tuple[str, str] | None = None
+        #: The newest step or wait of a job without a version, or None once this run has called it.
+        self.last: str | None = None
+        if not match.version:
+            names = (step["name"] for step in reversed(delivered) if step["kind"] != "cursor")
+            self.last = next(names, None)
         #: Wakes the calls that are held back.
         self.on_called: Callable[[], object] = bool
 
-    def has_failure(self) -> bool:
-        return bool(self._failed)
+    def has_required(self) -> bool:
+        return bool(self._required)
 
     def note_call(self, name: str) -> None:
         self._forget([name])
 
+    def is_early(self, name: str, ended: Ended) -> bool:
+        """Whether this result could cancel a task that has yet to call an earlier entry."""
+        if not self.keeps_order or (ended.error is None and not self._has_cancellations):
+            return False
+        return name in self._required and next(iter(self._required)) != name
+
+    def note_unaccepted_signal(self, wait: str, signal: str) -> bool:
+        """Returns False if the wait may be replayed all the same, because it is waived."""
+        if wait in self._required:
+            self._unaccepted = self._unaccepted or (wait, signal)
+        return wait in self._required
+
     def note_cursor_read(self) -> None:
-        """A stored cursor lets an unchanged handler resume behind any step."""
+        """A stored cursor lets an unchanged handler without a version resume behind any step."""
         self.last = None
-        self._forget(list(self._failed))
+        self._excuse_failures()
 
     def note_return_before_steps(self) -> None:
         """Such a handler has found that its job is not needed, or has worked without steps."""
-        if not self.has_failure():
+        if not self.has_required():
             self.last = None
-        self._forget(list(self._failed))
+        self._excuse_failures()
+
+    def _excuse_failures(self) -> None:
+        if not self._match.version:
+            self._forget(list(self._required))
 
     def note_parallel_tasks(self) -> None:
         """A replay is faster, so it may cancel a task before that has reached its step."""
@@ -50,23 +77,39 @@ class UncalledSteps:
         self._forget(cancelled)
 
     def _forget(self, names: Iterable[str]) -> None:
-        had_failure = self.has_failure()
+        # A `finally` block that the refusal itself has started must not lift it.
+        if self._match.refusal is not None:
+            return
+        count = len(self._required)
         for name in names:
-            self._failed.pop(name, None)
+            self._required.pop(name, None)
             if name == self.last:
                 self.last = None
-        if had_failure and not self.has_failure():
+        if len(self._required) < count and (self.keeps_order or not self._required):
             self.on_called()
 
-    def refusal(self) -> TrilogError | None:
+    def refuse(self) -> TrilogError | None:
         """Returns the error of the attempt if its handler goes on now, if any."""
-        if not (steps := list(self._failed)):
+        if (first := next(iter(self._required.copy().items()), None)) is None:
             return None
-        return invalid(
-            "continue the job",
-            f"it may have compensated for the failure of step {steps[0]!r}, but this handler goes "
-            "on without calling that step. Restore the call and the code that catches its error, "
-            "ahead of any new step, and retry the job if it is dead. The step's function may be "
-            "empty. If the handler is unchanged, something that it reads outside steps has changed "
-            "its path",
+        self._match.refusal = self._reason_of(*first)
+        return invalid("continue the job", self._match.refusal)
+
+    def _reason_of(self, name: str, kind: str) -> str:
+        if not self._match.version:
+            remedy = "" if self._may_waive else "give the workflow a version and "
+            return (
+                f"it may have compensated for the failure of step {name!r}, but this handler goes "
+                "on without calling that step. Restore the call and the code that catches its "
+                "error, ahead of any new step, and retry the job if it is dead. The step's "
+                f"function may be empty. If other jobs have stored other steps there, {remedy}"
+                f"branch on job.waive({name!r}). If the handler is unchanged, something that it "
+                "reads outside steps has changed its path"
+            )
+        if self._unaccepted is None:
+            return self._match.reason_of(name, kind)
+        wait, signal = self._unaccepted
+        return (
+            f"signal {signal!r} has ended its wait {wait!r}, but this handler does not accept that "
+            "signal there. Release code that handles it"
         )

@@ -1,17 +1,25 @@
-"""Takes a wait from its call to its answer, or to the suspension of its job."""
+"""Takes a wait or a restart from its call to its answer, or to the end of the delivery."""
 
+import asyncio
 import contextlib
+import json
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NoReturn
 
 from .._attempt import Attempt
 from .._errors import Suspended, TrilogError, invalid
 from .._options import Fields
 from .._requests import Operation
-from .branches import watch_branch
-from .names import Ended
+from .branches import watch_branch, watch_races
+from .names import Ended, other_kind_error
+from .run_version import require_version
 from .steps import OpenWait, Steps
+from .task_groups import failing_groups
 from .waits import Wait, require_room_for_children
+from .writes import storable
+
+#: Until it is sent, a restart counts as the open wait with this name.
+RESTART = "restart"
 
 
 class WaitCalls:
@@ -21,18 +29,52 @@ class WaitCalls:
     def claim(self, wait: Wait) -> Ended | Fields:
         """Returns the step of a wait that has ended, and otherwise the fields of its request."""
         action, is_in_step = f"begin wait {wait.name!r}", self._steps.scopes.is_called_by_step
+        with self._checked():
+            ended = self._steps.names.claim("begin wait", wait.name, wait.kind)
+            if is_in_step:
+                raise invalid(action, "a step cannot wait. Move the wait out of the step")
+            if self._attempt.match.open_waits.get(wait.name, wait.kind) != wait.kind:
+                raise other_kind_error("begin wait", wait.name)
+            if ended is not None:
+                return ended
+            if (other := self._steps.open_wait) is not None and not other.is_unneeded:
+                reason = f"the job is already in wait {other.name!r}. Await one at a time"
+                raise invalid(action, reason)
+            self._steps.check_transaction(action)
+            fields = wait.fields()
+        self._steps.uncalled.note_call(wait.name)
+        return fields
+
+    def refuses_signal(self, wait: Wait, ended: Ended) -> bool:
+        """A handler would take a signal that it does not know for one that it does."""
+        if not self._steps.version.is_strict or ended.kind != "signal" or ended.value is None:
+            return False
+        with self._checked():
+            signal, accepted = ended.value["name"], wait.fields()["signals"]
+        uncalled = self._steps.uncalled
+        return signal not in accepted and uncalled.note_unaccepted_signal(wait.name, signal)
+
+    def claim_restart(self, state: object) -> Any:
+        """Returns the state in JSON's types, once it has been checked like an input."""
+        action, is_in_step = "restart the job", self._steps.scopes.is_called_by_step
+        with self._checked():
+            require_version(self._attempt, action)
+            if is_in_step:
+                raise invalid(action, "a step cannot do that. Move the call out of the step")
+            if (other := self._steps.open_wait) is not None and not other.is_unneeded:
+                raise invalid(action, f"it is in wait {other.name!r}. Await that first")
+            self._steps.check_transaction(action)
+        with self._steps.retrying_errors():
+            plain = json.loads(self._attempt.queue.encode(state, f"{action} with this state"))
+            return storable(self._attempt, plain, "store the state of the restart").get("value")
+
+    @contextlib.contextmanager
+    def _checked(self) -> Iterator[None]:
+        self._steps.require_timely_call()
+        is_in_step = self._steps.scopes.is_called_by_step
         try:
             with self._steps.checked():
-                ended = self._steps.names.claim("begin wait", wait.name, wait.kind)
-                if is_in_step:
-                    raise invalid(action, "a step cannot wait. Move the wait out of the step")
-                if ended is not None:
-                    return ended
-                if (other := self._steps.open_wait) is not None and not other.is_unneeded:
-                    reason = f"the job is already in wait {other.name!r}. Await one at a time"
-                    raise invalid(action, reason)
-                self._steps.check_transaction(action)
-                return wait.fields()
+                yield
         except TrilogError as error:
             if is_in_step:
                 raise
@@ -43,26 +85,47 @@ class WaitCalls:
     def waiting(self, name: str) -> Iterator[None]:
         """Encloses a wait, from its call until its response."""
         self._steps.go_on(name)
-        wait = self._steps.open_wait = OpenWait(name, watch_branch())
+        wait = self._steps.open_wait = OpenWait(name, watch_branch(), watch_races())
         try:
             yield
-        except BaseException:
+        except BaseException as error:
+            is_cancelled = isinstance(error, asyncio.CancelledError)
+            if is_cancelled and not wait.follows_failure and not failing_groups():
+                self._steps.cancelled_wait = name
             self._steps.names.release(name)
             raise
         finally:
             if self._steps.open_wait is wait:
                 self._steps.open_wait = None
 
-    def store(self, wait: Wait, fields: Fields) -> Operation[Any]:
-        """Returns the answer of a wait, or suspends the job."""
+    def _prepare(self, name: str) -> Operation[None]:
+        """Ends the run, which is idle, if the call must not be sent."""
         if not self._steps.may_go_on:
             raise Suspended
-        if (own := self._steps.open_wait) is None or own.name != wait.name or own.is_unneeded:
+        if (own := self._steps.open_wait) is None or own.name != name or own.is_unneeded:
             raise Suspended
         own.follows_failure = False
         yield from self._steps.store_failures()
-        if (workflow := self._steps.workflow) is not None and workflow.failed.to_repeat is not None:
+        workflow = self._steps.workflow
+        if workflow is not None and (workflow.failed.to_repeat or self._attempt.is_cancelling):
             workflow.end_for_retry()
+
+    def restart(self, state: object) -> Operation[NoReturn]:
+        yield from self._prepare(RESTART)
+        fields = {"state": state, "messages": self._steps.outgoing.messages}
+        self._attempt.is_waiting = True
+        try:
+            yield from self._steps.store("restart", None, fields)
+            # The messages of the run are sent, so none is discarded.
+            self._attempt.on_interrupted = None
+            self._attempt.end(None, {}, Suspended())
+        finally:
+            self._attempt.is_waiting = False
+        raise Suspended
+
+    def store(self, wait: Wait, fields: Fields) -> Operation[Any]:
+        """Returns the answer of a wait, or suspends the job."""
+        yield from self._prepare(wait.name)
         require_room_for_children(wait)
         try:
             return (yield from self._send(wait, fields))

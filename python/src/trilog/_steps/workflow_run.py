@@ -50,7 +50,7 @@ class WorkflowRun:
             nonlocal is_last
             if earlier is not None:
                 raise StepError(name, earlier.name, earlier.message)
-            if attempt.reporter.is_draining():
+            if attempt.is_draining:
                 raise Release(delay=0)
             # A sibling that is stored meanwhile makes the attempts start again.
             is_last = attempt.number > min(retries, attempt.terms["retries"])

@@ -40,6 +40,8 @@ class Assignment:
     #: The jobs that the process has not ended, and those of them that it has not started.
     open: set[str] = field(default_factory=set)
     unstarted: set[str] = field(default_factory=set)
+    #: The open jobs whose runs have given up their slots.
+    vacated: set[str] = field(default_factory=set)
     #: The jobs that were released at their deadlines, until the process has dropped them too.
     overdue: set[str] = field(default_factory=set)
 
@@ -50,7 +52,7 @@ class Assignment:
     @property
     def free_slots(self) -> int:
         """It is negative while the process has prefetched jobs."""
-        return self.plan.concurrency - len(self.open)
+        return self.plan.concurrency - len(self.open) + len(self.vacated)
 
     def tell(self, kind: str, *details: object) -> None:
         self.process.link.send(kind, self.number, *details)

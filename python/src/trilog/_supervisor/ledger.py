@@ -100,6 +100,13 @@ class Ledger:
     def start(self, assignment: Assignment, name: str) -> None:
         assignment.unstarted.discard(name)
 
+    def set_vacated(self, assignment: Assignment, name: str, is_vacated: bool) -> None:
+        if is_vacated and name in assignment.open:
+            assignment.vacated.add(name)
+            self._on_change()
+        else:
+            assignment.vacated.discard(name)
+
     def set_progress(self, assignment: Assignment, name: str, value: object) -> None:
         if name in assignment.open:
             self.renewals.set_progress(name, value)
@@ -149,6 +156,7 @@ class Ledger:
     def _close(self, assignment: Assignment, name: str, route: str | None, fields: Fields) -> None:
         assignment.open.discard(name)
         assignment.unstarted.discard(name)
+        assignment.vacated.discard(name)
         self.renewals.forget_progress(name)
         if route is None:
             self._leases.names.discard(name)

@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from .. import _clock
 from .._cluster import ClusterRestoredError, cluster_of
+from .._compat import level_8_refusal
 from .._errors import TrilogError
 from .._options import Fields
 from .._requests import RESPONSE_TIMEOUT, Request, is_outage
@@ -156,6 +157,9 @@ class Polls:
         """Returns None if the identity is refused, or a later request has overtaken this one."""
         wait_seconds = self._poll_seconds(demand)
         demand = {**demand, "wait_seconds": wait_seconds, "worker_name": self._worker_name}
+        queue = self._leases.queue
+        if queue.version:
+            demand["version"] = queue.version
         fields = self._identity.next_request(demand, self._leases.names)
 
         def after_failure() -> Fields:
@@ -164,7 +168,7 @@ class Polls:
             fields = self._identity.next_request(demand, self._leases.names)
             return fields
 
-        path = self._leases.queue.lease_path("take")
+        path = queue.lease_path("take")
         limit = response_timeout or RESPONSE_TIMEOUT + wait_seconds
         request = Request(
             "POST",
@@ -180,6 +184,9 @@ class Polls:
         try:
             response = await self._leases.transport.send(request)
         except TrilogError as error:
+            action = f"run workflow {queue.name} with a version"
+            if queue.version and (refusal := level_8_refusal(error, "version", action)):
+                raise refusal from error
             if error.code in REFUSALS and "worker" in fields:
                 self._identity.record_refusal()
                 return None

@@ -60,6 +60,9 @@ class Supervisor:
             case "end", number, name, route, fields, run_seconds if assignments:
                 queue, assignment = assignments[number]
                 queue.ledger.end(assignment, name, route, fields, run_seconds)
+            case "vacate" | "regain" as kind, number, name if assignments:
+                queue, assignment = assignments[number]
+                queue.ledger.set_vacated(assignment, name, kind == "vacate")
             case "progress", number, name, value if assignments:
                 queue, assignment = assignments[number]
                 queue.ledger.set_progress(assignment, name, value)
@@ -83,9 +86,8 @@ class Supervisor:
         self._assignments[process] = []
         for number, plan in enumerate(plans):
             bare = plan.queue
-            declaration = repr(
-                (_key_of(bare.connection), bare.name, bare.start, bare.partitions, bare.settings)
-            )
+            declared = bare.name, bare.start, bare.partitions, bare.settings, bare.version
+            declaration = repr((_key_of(bare.connection), *declared))
             occurrences[declaration] += 1
             key = declaration, occurrences[declaration]
             queue = self._declared[key] = earlier[key] if key in earlier else self._serve(plan)

@@ -1,10 +1,11 @@
 """Decides which of the jobs that a process holds for one queue start, end early or go back."""
 
+import contextlib
 import logging
 import math
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from typing import Any
 
@@ -13,12 +14,14 @@ from .._attempt_log import Line
 from .._clock import monotonic
 from .._definition import Definition
 from .._errors import Suspended, TrilogError
-from .._logs import label_of, log_fields_of
+from .._holds import HOLD_SECONDS
+from .._logs import escaped, label_of, log_fields_of
 from .._options import Fields
 from .hooks import Hooks
 from .lifetime import Lifetime
 from .outcomes import ended_error, time_out
 from .protocol import AT_ONCE, HardLimit, timeout_message
+from .slots import MAX_TASKS_WITHOUT_SLOT, MAX_THREADS_WITHOUT_SLOT, Slots, Wake
 
 log = logging.getLogger("trilog")
 
@@ -36,6 +39,7 @@ class Dispatcher:
         hooks: Hooks,
         *,
         has_hard_timeout: bool,
+        has_tasks: bool,
     ) -> None:
         """`tell` sends the supervisor a message of a kind, with the queue's number inserted."""
         self.hooks = hooks
@@ -47,6 +51,10 @@ class Dispatcher:
         self._lock = threading.Lock()
         self._waiting: deque[Attempt] = deque()
         self._running: dict[str, Attempt] = {}
+        self._slots = Slots(
+            concurrency, MAX_TASKS_WITHOUT_SLOT if has_tasks else MAX_THREADS_WITHOUT_SLOT
+        )
+        self._warned_of_hold_at = -math.inf
         #: For each job with a hard limit whose handler has not returned, its calls in threads.
         self._calls: dict[str, set[Future[Any]]] = {}
 
@@ -64,6 +72,11 @@ class Dispatcher:
 
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
         now = monotonic()
+        # A bad release holds thousands of jobs again and again, so one line a minute must do.
+        if attempt.hold is not None and now - self._warned_of_hold_at >= HOLD_SECONDS:
+            self._warned_of_hold_at = now
+            text, reason = "Job %s is held, and will be tried every minute: %s", attempt.hold.reason
+            log.warning(text, label_of(attempt), escaped(reason), extra=log_fields_of(attempt))
         self.hooks.before_report(attempt, route, fields)
         # Both refer back to the attempt, so the handler's variables would await a full collection.
         attempt.failure = attempt.view = None
@@ -88,14 +101,45 @@ class Dispatcher:
     def next(self) -> Attempt | None:
         """Gives a free slot to an attempt. Its runner must call `begin`, and always `finish`."""
         with self._lock:
-            while self._waiting and len(self._running) < self.concurrency:
+            while self._waiting and self._slots.has_room:
                 if self._lifetime.is_over:
                     break
                 attempt = self._waiting.popleft()
                 if attempt.end_reason is None:
                     self._running[attempt.name] = attempt
+                    self._slots.occupy(attempt.name)
+                    attempt.slot_owner = self
                     return attempt
         return None
+
+    def vacate_slot(self, attempt: Attempt) -> None:
+        with self._slots_changing():
+            if not self._slots.vacate(attempt.name):
+                return
+            self._tell("vacate", attempt.name)
+        # The thread that supervises starts a prefetched job.
+        self._lifetime.alarm.set()
+
+    def regain_slot(self, attempt: Attempt, wake: Wake) -> None:
+        with self._slots_changing():
+            if self._slots.ask_again(attempt.name, wake):
+                self._tell("regain", attempt.name)
+
+    def lacks_slot(self, attempt: Attempt) -> bool:
+        return self._slots.is_vacated(attempt.name)
+
+    @contextlib.contextmanager
+    def _slots_changing(self) -> Iterator[None]:
+        with self._lock:
+            yield
+            wakes = self._slots.hand_over()
+        for wake in wakes:
+            wake()
+
+    def _remove(self, attempt: Attempt) -> None:
+        with self._slots_changing():
+            self._running.pop(attempt.name, None)
+            self._slots.free(attempt.name)
 
     def begin(self, attempt: Attempt) -> bool:
         """Returns whether the handler may be called. Nothing may block between this and the call.
@@ -139,8 +183,7 @@ class Dispatcher:
             self._announce_return(attempt.name, list(calls.copy()) if is_aborted else [])
         if attempt.started_at:
             self._lifetime.check_memory()
-        with self._lock:
-            self._running.pop(attempt.name, None)
+        self._remove(attempt)
         if self._lifetime.is_over:
             self._lifetime.alarm.set()
 
@@ -187,8 +230,7 @@ class Dispatcher:
         free_at = (attempt.aborted_at or now) + _ABORT_SECONDS
         if now < free_at:
             return self._lifetime.alarm.set(free_at)
-        with self._lock:
-            self._running.pop(attempt.name, None)
+        self._remove(attempt)
 
     def _apply_timeout(self, attempt: Attempt, now: float) -> None:
         timeout = attempt.terms["timeout_seconds"]

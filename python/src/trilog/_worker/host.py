@@ -114,7 +114,16 @@ class Host:
 
         lifetime, is_hard = self._lifetime, self._options.hard_timeout
         hooks = Hooks(queue, self._context, self._loop, on_idle_hooks)
-        return Dispatcher(queue, plan.concurrency, tell, lifetime, hooks, has_hard_timeout=is_hard)
+        has_tasks = queue.handler is not None and is_async(queue.handler)
+        return Dispatcher(
+            queue,
+            plan.concurrency,
+            tell,
+            lifetime,
+            hooks,
+            has_hard_timeout=is_hard,
+            has_tasks=has_tasks,
+        )
 
     def run_jobs(self) -> None:
         """Returns once the process is stopping or retired, and holds no jobs."""

@@ -106,6 +106,8 @@ def _is_deliberate(cause: BaseException) -> bool:
 def log_failure(
     attempt: Attempt, message: str, error: BaseException | None = None, *, is_final: bool = False
 ) -> None:
+    if attempt.hold is not None:
+        return
     is_final = is_final or attempt.is_last
     _log(
         attempt,

@@ -7,6 +7,7 @@ A handler process sends:
     hello(plans), or refused(code, message) if it cannot load its queues
     start(number, name, hard_limit), progress(number, name, value)
     restart(number, name, hard_limit), when a workflow has stored a step or a cursor
+    vacate(number, name) and regain(number, name), when a run gives up its slot and needs one again
     line(number, address, line), for a job that may have ended
     end(number, name, route, fields, run_seconds)
     returned(number, name), once no code of a job with a hard limit runs any more
@@ -67,7 +68,7 @@ class Plan:
         declared = [queue.name, queue.partitions, queue.settings, queue.event, queue.start]
         name, partitions, settings, event, start = json.loads(dumps(declared, "start the worker"))
         bare = Definition(connection, name, None, None, partitions, settings)
-        bare.event, bare.start = event, start
+        bare.event, bare.start, bare.version = event, start, queue.version
         return cls(bare, concurrency, bool(queue.hooks))
 
 

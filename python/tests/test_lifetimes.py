@@ -1,0 +1,285 @@
+"""These tests cover restarts, messages at the end, cancellations, timeouts and signal ids."""
+
+import asyncio
+import contextlib
+import dataclasses
+import threading
+
+import pytest
+from processes import PATIENCE, eventually, fails_with
+from releases import blocking, mismatch_of, passing, reaches
+
+import trilog
+
+
+@pytest.fixture
+def removals(client, name):
+    return client.queue(f"{name}-removals")
+
+
+def messages_of(queue):
+    return sorted(job["message"].strip('"') for job in queue.list())
+
+
+@dataclasses.dataclass
+class Month:
+    number: int
+
+
+def test_a_restart_begins_the_job_again_with_new_keys(releases, removals):
+    keys = []
+
+    async def handle(job):
+        await job.step("bill", lambda step: keys.append(step.idempotency_key))
+        await job.wait_for("go")
+        if job.data.number == 2:
+            return [job.id, job.restarts, job.version]
+        job.send(removals, f"month {job.data.number}")
+        await job.restart(Month(job.data.number + 1))
+
+    job = releases.deploy(handle, 1, input=Month).add(Month(0), id="ada")
+    job.signal("go", id="first")
+    eventually(lambda: len(keys) == 2)
+    lifetime = reaches(job, "suspended").timeline()["lifetime"]
+    assert (lifetime["restarts"], lifetime["state"]) == (1, {"number": 1})
+    releases.deploy(handle, 2, input=Month)
+    assert all(job.signal("go", id=id) for id in ("first", "second", "third"))
+    assert job.result(PATIENCE) == ["ada", 2, 2]
+    assert len(set(keys)) == len(keys) == 3
+    eventually(lambda: messages_of(removals) == ["month 0", "month 1"])
+
+
+def test_a_restart_may_have_no_state(releases):
+    async def handle(job):
+        return job.restarts if job.data is None else await job.restart(None)
+
+    assert releases.deploy(handle, 1).add("first").result(PATIENCE) == 1
+
+
+def test_a_state_is_checked_before_and_after_its_restart(releases):
+    async def handle(job):
+        if job.restarts:
+            await job.wait_for("go")
+        with contextlib.suppress(Exception):
+            await job.restart(Month(1) if job.data.number else {"number": "one"})
+        await releases.step(job, "refund")
+
+    queue = releases.deploy(handle, 1, input=Month, retries=0)
+    with fails_with("job_failed", "Cannot restart the job with this state"):
+        queue.add(Month(0)).result(PATIENCE)
+    job = reaches(queue.add(Month(1)), "suspended")
+    releases.deploy(handle, 2, input=str, invalid_input_grace=0)
+    job.signal("go")
+    mismatch = mismatch_of(job)
+    assert mismatch["held"] and "Cannot use the input of the job" in mismatch["reason"]
+    assert releases.effects == []
+
+
+def test_messages_at_the_end_follow_the_way_in_which_a_job_ends(releases, removals):
+    async def handle(job):
+        def register(step):
+            step.send_at_end(removals, f"{job.data} box")
+            step.send_at_end(removals, f"{job.data} lock", if_dead=True, key="locks")
+
+        await job.step("register", register)
+        await job.wait_for("go")
+        if job.data == "dead":
+            raise trilog.PermanentError("declined")
+
+    queue = releases.deploy(handle, 1)
+    jobs = {way: reaches(queue.add(way, id=way), "suspended") for way in ("done", "dead", "gone")}
+    assert jobs["done"].timeline()["lifetime"]["end_messages"] == [
+        {"topic": removals.name, "if_dead": False},
+        {"topic": removals.name, "if_dead": True},
+    ]
+    assert messages_of(removals) == []
+    jobs["done"].signal("go")
+    jobs["dead"].signal("go")
+    queue.cancel(id="gone")
+    expected = ["dead lock", "done box", "done lock", "gone box", "gone lock"]
+    eventually(lambda: messages_of(removals) == expected)
+    assert jobs["dead"].timeline()["lifetime"]["cleaned_up"]
+
+
+@pytest.mark.parametrize("next_call", ["step", "wait"])
+def test_a_cancellation_lets_the_running_step_be_stored(releases, removals, next_call):
+    started, may_end = threading.Event(), threading.Event()
+
+    async def handle(job):
+        async def create(step):
+            started.set()
+            await passing(job, may_end)
+            step.send_at_end(removals, "box")
+
+        await job.step("create", create)
+        await (releases.step(job, "publish") if next_call == "step" else job.wait_for("go"))
+
+    queue = releases.deploy(handle, 1)
+    job = queue.add(None, id="chat")
+    assert started.wait(PATIENCE)
+    assert queue.cancel(id="chat") == 1
+    assert job.timeline()["lifetime"]["cancelling"]
+    may_end.set()
+    reaches(job, "cancelled")
+    eventually(lambda: messages_of(removals) == ["box"])
+    assert releases.effects == []
+
+
+def test_a_forced_cancellation_does_not_wait(releases):
+    started, may_end = threading.Event(), threading.Event()
+
+    async def handle(job):
+        await job.step("hang", lambda _: started.set() or passing(job, may_end))
+
+    queue = releases.deploy(handle, 1)
+    job = queue.add(None, id="chat")
+    assert started.wait(PATIENCE)
+    assert queue.cancel(id="chat", force=True) == 1
+    assert job.status().state == "cancelled"
+    may_end.set()
+
+
+def test_a_save_ends_its_step_once_the_job_is_being_cancelled(releases):
+    started, may_go_on, pages = threading.Event(), threading.Event(), []
+
+    async def handle(job):
+        async def copy(_):
+            for page in range(3):
+                started.set()
+                await passing(job, may_go_on)
+                pages.append(page)
+                with contextlib.suppress(Exception):
+                    await job.save("page", page)
+
+        with contextlib.suppress(Exception):
+            await job.step("copy", copy)
+        await releases.step(job, "publish")
+
+    queue = releases.deploy(handle, 1, retries=0)
+    job = queue.add(None, id="copy")
+    assert started.wait(PATIENCE)
+    queue.cancel(id="copy")
+    may_go_on.set()
+    reaches(job, "cancelled")
+    assert (pages, releases.effects) == ([0], [])
+
+
+@pytest.mark.parametrize("version", [None, 1])
+def test_a_timeout_fails_one_try_and_discards_what_comes_late(client, name, work, version):
+    queue, tries = client.workflow(name, version=version, backoff=0), []
+    sent = client.queue(f"{name}-sent")
+
+    @queue.handler
+    async def handle(job):
+        async def stubborn(step):
+            try:
+                await asyncio.Event().wait()
+            except asyncio.CancelledError:
+                tries.append("cancelled")
+            step.send(sent, "late")
+            job.send(sent, "late")
+            await job.save("late", 1)
+
+        def quick(step):
+            step.send(sent, "timely")
+
+        try:
+            await job.step("ask", stubborn, timeout=0.01, retries=1)
+        except trilog.StepError as error:
+            await job.step("tell", quick, timeout=PATIENCE)
+            return [error.name, error.message, error.may_have_succeeded]
+
+    work(queue)
+    job = queue.add(None)
+    message = "Cannot finish step 'ask': it ran longer than its timeout of 0.01 seconds"
+    assert job.result(PATIENCE) == ["TimeoutError", message, True]
+    assert tries == ["cancelled"] * 2
+    assert [step["name"] for step in job.history().steps] == ["ask", "tell"]
+    assert eventually(lambda: messages_of(sent)) == ["timely"]
+
+
+def test_a_blocking_handler_refuses_a_timeout(client, name, work):
+    async def handle(job):
+        with contextlib.suppress(Exception):
+            await job.step("ask", lambda _: None, timeout=1)
+
+    queue = client.workflow(name, version=1, retries=0)
+    queue.handler(blocking(handle))
+    work(queue)
+    with fails_with("job_failed", "a thread cannot be stopped"):
+        queue.add(None).result(PATIENCE)
+
+
+@pytest.mark.parametrize("version", [None, 1])
+def test_with_a_version_only_permanent_errors_rule_out_an_effect(releases, version):
+    async def handle(job):
+        def book(_):
+            kind = job.data.pop(0) if job.attempt == 1 else job.data[-1]
+            raise trilog.PermanentError() if kind == "permanent" else ConnectionError()
+
+        try:
+            await job.step("book", book)
+        except trilog.StepError as error:
+            return error.may_have_succeeded
+
+    queue = releases.deploy(handle, version, retries=1)
+    tries = [["permanent"], ["lost", "permanent"], ["lost", "lost"]]
+    results = [queue.add(one).result(PATIENCE) for one in tries]
+    assert results == [False, version == 1, version == 1]
+
+
+def test_signals_with_ids_queue_and_count_once(server, releases):
+    async def handle(job):
+        return [(await job.wait_for(f"paid {at}", signals=["paid"])).value for at in range(3)]
+
+    async def send(queue, id):
+        async with trilog.AsyncClient(server.address) as client:
+            return await client.workflow(queue.name).job(id="order").signal("paid", id, id=id)
+
+    queue = releases.declare(handle, None)
+    job = queue.add(None, id="order")
+    assert all(job.signal("paid", id, id=id) for id in "aab")
+    assert all(asyncio.run(send(queue, id)) for id in "bc")
+    with fails_with("invalid_argument"):
+        job.signal("paid", id="")
+    releases.deploy(handle, None)
+    assert job.result(PATIENCE) == ["a", "b", "c"]
+
+
+def test_a_value_and_a_state_have_up_to_256_kib(releases):
+    async def handle(job):
+        if job.restarts:
+            return len(job.data)
+        step_size, state_size = job.data
+        await job.step("read", lambda _: "x" * step_size)
+        await job.restart("x" * state_size)
+
+    queue, largest = releases.deploy(handle, 1), 256 * 1024 - len('""')
+    assert queue.add([largest, largest]).result(PATIENCE) == largest
+    for sizes in ([largest + 1, 0], [0, largest + 1]):
+        with fails_with("job_failed", "the limit is 262,144"):
+            queue.add(sizes).result(PATIENCE)
+
+
+def test_the_calls_of_versions_say_what_they_need(releases, removals):
+    async def handle(job):
+        match job.data:
+            case "waive":
+                job.waive("receipt")
+            case "restart":
+                await job.restart(None)
+            case "restart in step":
+                await job.step("a", lambda _: job.restart(None))
+            case "delay":
+                await job.step("a", lambda step: step.send_at_end(removals, 1, delay=5))
+            case _:
+                await job.step("a", lambda step: step.send_at_end(removals, 1))
+
+    queue = releases.deploy(handle, None, retries=0)
+    for way in ("waive", "restart", "send at end"):
+        with fails_with("job_failed", "Pass version=1 to client.workflow"):
+            queue.add(way).result(PATIENCE)
+    releases.deploy(handle, 1, retries=0)
+    for way, reason in (("restart in step", "a step cannot do that"), ("delay", "neither a delay")):
+        with fails_with("job_failed", reason):
+            queue.add(way).result(PATIENCE)
