@@ -51,7 +51,7 @@ async def passing(job, gate):
 
 class Releases:
     def __init__(self, client, name, form):
-        self._client, self._name, self.form = client, name, form
+        self._client, self.name, self.form = client, name, form
         self._running = None
         self.effects = []
 
@@ -67,7 +67,7 @@ class Releases:
         return job.step(name, run, **options)
 
     def declare(self, handler, version, **options):
-        queue = self._client.workflow(self._name, version=version, **{"backoff": 0, **options})
+        queue = self._client.workflow(self.name, version=version, **{"backoff": 0, **options})
         queue.handler(self.form(handler))
         return queue
 

@@ -5,7 +5,7 @@ import contextlib
 import threading
 
 import pytest
-from processes import PATIENCE, eventually, fails_with
+from processes import PATIENCE, Server, eventually, fails_with
 from releases import Releases, mismatch_of, passing, reaches
 
 import trilog
@@ -61,6 +61,10 @@ def test_no_way_of_going_on_passes_an_uncalled_entry(releases, caplog):
         await releases.step(job, "refund")
         await job.wait_for("go", signals=["go", "cancel"])
 
+    async def with_later_wait(job):
+        await first(job)
+        await job.wait_for("end")
+
     async def second(job):
         match job.data:
             case "finally":
@@ -93,10 +97,8 @@ def test_no_way_of_going_on_passes_an_uncalled_entry(releases, caplog):
         "signal": "signal 'cancel' has ended its wait 'go'",
         "dies": "fails before it has replayed 'refund'",
     }
-    queue = releases.deploy(first, 1)
+    queue = releases.deploy(with_later_wait, 1)
     jobs = {way: reaches(queue.add(way), "suspended") for way in reasons}
-    # Only a stored answer can be one that the next release does not accept.
-    releases.deploy(lambda job: _then_wait(first, job), 1)
     for way, job in jobs.items():
         if way != "open wait":
             job.signal("cancel" if way == "signal" else "go")
@@ -110,11 +112,6 @@ def test_no_way_of_going_on_passes_an_uncalled_entry(releases, caplog):
     assert releases.effects == []
     assert "is held, and will be tried every minute" in caplog.text
     assert "will not be retried" not in caplog.text
-
-
-async def _then_wait(handler, job):
-    await handler(job)
-    await job.wait_for("end")
 
 
 def test_a_waiver_exempts_an_entry_and_tells_whether_the_job_has_it(releases):
@@ -330,3 +327,31 @@ def test_a_subscription_has_a_version(client, name, work):
     subscription.handler(lambda job: job.step("send", lambda _: job.version))
     work(subscription)
     assert subscription.job(event.publish(None).address).result(PATIENCE) == 3
+
+
+def test_a_cluster_below_level_8_refuses_what_it_would_ignore(tmp_path, form, monkeypatch):
+    async def first(job):
+        with contextlib.suppress(trilog.StepError):
+            await releases.step(job, "receipt", DECLINED)
+        await job.wait_for("go")
+
+    monkeypatch.setattr(uncalled_steps, "PATIENCE", 0.05)
+    with Server(tmp_path, "--max-level", "7") as server, trilog.Client(server.address) as client:
+        releases = Releases(client, "orders", form)
+        queue = releases.declare(first, 1)
+        job = queue.add(None, id="order")
+        with fails_with("unsupported_version", "workflow orders with a version: .* level 8"):
+            trilog.Worker(queue).run()
+        with fails_with("unsupported_version", "a signal with an id: .* level 8"):
+            job.signal("go", id="first")
+        assert releases.effects == []
+        try:
+            releases.deploy(first, None)
+            reaches(job, "suspended")
+            releases.deploy(order(releases, "ship"), None, retries=1)
+            job.signal("go")
+            with fails_with("job_failed", "it may have compensated"):
+                job.result(PATIENCE)
+            assert job.status().attempts == 2
+        finally:
+            releases.stop()

@@ -105,3 +105,20 @@ async def inspect(queue: trilog.AsyncQueue[Order, int]) -> None:
     assert_type(await queue.list(), list[trilog.JobDict])
     assert_type(await queue.get(id="a"), trilog.JobDict | None)
     assert_type(await queue.job(id="a").timeline(), trilog.TimelineDict)
+
+
+monthly = trilog.Client().workflow("monthly", version=1, input=int)
+assert_type(monthly, trilog.Queue[int, Any])
+assert_type(paid.workflow("invoice", version=2, output=int), trilog.Subscription[Order, int])
+trilog.Client().queue("plain", version=1)  # type: ignore[call-overload]
+
+
+async def renew(job: trilog.AsyncJob[int]) -> int:
+    assert_type(await job.step("bill", lambda _: job.version, timeout=60), int)
+    await job.step("box", lambda step: step.send_at_end(packing, "tea", if_dead=True))
+    await job.restart(job.data + 1)
+
+
+def renew_in_thread(job: trilog.Job[int]) -> int:
+    job.step("bill", lambda _: None, timeout=60)  # type: ignore[call-overload]
+    job.restart("next")  # type: ignore[arg-type]

@@ -44,7 +44,10 @@ export const PYTHON_MODULES: readonly Library[] = [
   },
   {
     name: "trilog.testing",
-    sections: { "Testing": "run_job run_job_async RunOptions JobRun SentMessage Wait Server" },
+    sections: {
+      "Testing": "run_job run_job_async RunOptions SentSignal JobRun SentMessage Wait Server " +
+        "replay_jobs replay_jobs_async ReplayReport ReplayedJob ReplayError",
+    },
   },
   {
     name: "trilog.testing.plugin",
@@ -55,5 +58,5 @@ export const PYTHON_MODULES: readonly Library[] = [
 /** The classes whose constructors programs call. The library creates the objects of all others. */
 export const CONSTRUCTED_CLASSES: ReadonlySet<string> = new Set(
   ("Client AsyncClient Worker NewJob NewMessage Signal Rate PerKey Debounce History Retry " +
-    "Release JobLogHandler Relay Server").split(" "),
+    "Release JobLogHandler Relay Server SentSignal").split(" "),
 );

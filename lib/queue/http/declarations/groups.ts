@@ -201,6 +201,10 @@ export const listedJob = record("Job", {
     "The timestamp of the message, or null if it is deleted or hidden.",
   ),
   ...storedContent,
+  idempotency_key: optional(
+    text,
+    "The key that workers receive until the job first restarts. It is present only with `idempotency_keys`, and if the message is readable.",
+  ),
   progress: progressField,
   errors: required(list(attempt), "The first failed attempt and the last nine, oldest first."),
 });
@@ -358,6 +362,7 @@ export const GROUP_ROUTES = {
       id,
       after: optional(jobAddress, "The `next` of the previous page."),
       limit: withDefault(integer(1, MAX_LISTED_JOBS), 100, "The maximum number of jobs."),
+      idempotency_keys: optional(flag, "Whether each job has its `idempotency_key`."),
     },
     answers: {
       jobs: required(list(listedJob), "The jobs. Large jobs or a long search make a page shorter."),

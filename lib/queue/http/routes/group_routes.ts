@@ -21,7 +21,7 @@ import { callerClient } from "./caller_client.ts";
 import type { InputOf } from "../schema/declaration.ts";
 import type { GROUP_ROUTES } from "../declarations/groups.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
-import { countFields, groupFields, jobFields } from "./job_fields.ts";
+import { countFields, groupFields, jobFields, keyedJobFields } from "./job_fields.ts";
 import { type HttpResponse, type JsonFields, success } from "../message.ts";
 import { millisecondsOf, optionalMs } from "../schema/schema.ts";
 import { timesOf } from "./search_routes.ts";
@@ -84,15 +84,17 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
       const counts = keys.map(({ key, waiting, running }) => ({ key, waiting, running }));
       return success({ keys: counts, key_count: keyCount, complete: isComplete });
     },
-    async "GET /groups/{group}/jobs"(exchange, { group, id, ...options }) {
+    async "GET /groups/{group}/jobs"(exchange, { group, id, idempotency_keys, ...options }) {
       const jobs = jobsOf(exchange, group);
+      const fieldsOf = idempotency_keys ? keyedJobFields.bind(null, group) : jobFields;
       if (id === undefined) {
         const warnings: string[] = [];
         const page = await jobs.list({ ...options, onWarning: (text) => warnings.push(text) });
-        return pageResponse(page, await warningsFor(client, exchange)(warnings));
+        return pageResponse(page, fieldsOf, await warningsFor(client, exchange)(warnings));
       }
       const job = await jobs.get({ id });
-      return pageResponse({ jobs: job !== null && matches(job, options) ? [job] : [], next: null });
+      const found = job !== null && matches(job, options) ? [job] : [];
+      return pageResponse({ jobs: found, next: null }, fieldsOf);
     },
     async "GET /groups/{group}/jobs/{topic}/{partition}/{offset}"(exchange, input) {
       const address = formatJobAddress(input);
@@ -214,14 +216,18 @@ function matches(job: JobDetails, conditions: JobFilter & { readonly after?: str
   return state === job.state && topic === position.topic && isAfterStart && hasError && hasKey;
 }
 
-function pageResponse(page: JobPage, more: JsonFields = {}): HttpResponse {
+function pageResponse(
+  page: JobPage,
+  fieldsOf: typeof jobFields,
+  more: JsonFields = {},
+): HttpResponse {
   const jobs: JsonFields[] = [];
   let characters = 0;
   for (const job of page.jobs) {
     if (characters >= PAGE_CHARACTERS) {
       return success({ jobs, next: jobs.at(-1)!.address, ...more });
     }
-    jobs.push(jobFields(job));
+    jobs.push(fieldsOf(job));
     characters += serializeJson(jobs.at(-1)).length;
   }
   return success({ jobs, next: page.next, ...more });

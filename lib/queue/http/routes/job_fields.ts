@@ -1,7 +1,7 @@
 /** This module converts groups, jobs and schedules to the fields of HTTP responses. */
 
 import { optionalJsonText } from "../../../base/encoding/json_text.ts";
-import { formatJobAddress } from "../../client/jobs/job_address.ts";
+import { formatJobAddress, parseJobAddress } from "../../client/jobs/job_address.ts";
 import { supersededFields } from "../../client/jobs/superseded.ts";
 import type {
   JobAttempt,
@@ -11,6 +11,8 @@ import type {
   JobRate,
 } from "../../client/jobs/job_types.ts";
 import type { Schedule } from "../../client/jobs/schedule_options.ts";
+import { idempotencyKeyOf } from "../../client/workers/idempotency_key.ts";
+import { asDelivered } from "../../client/workers/sent_origin.ts";
 import { hasEnded, type ListedResult, type WireJobStatus } from "../../protocol/mod.ts";
 import type { jobStatus, storedResult } from "../declarations/results.ts";
 import type { Json } from "../message.ts";
@@ -113,6 +115,15 @@ export function jobFields(job: JobDetails): ValueOf<typeof listedJob> {
     progress: job.progress as Json,
     errors: job.errors.map(attemptFields),
   };
+}
+
+/** A client that replays a job cannot derive this key, because it lacks the bytes of the headers. */
+export function keyedJobFields(group: string, job: JobDetails): ValueOf<typeof listedJob> {
+  const { address, timestampMs, key, value, headers } = job;
+  if (timestampMs === null) return jobFields(job);
+  const stored = { ...parseJobAddress(address), timestampMs, key, value, headers };
+  const idempotencyKey = idempotencyKeyOf(group, asDelivered(group, stored));
+  return { ...jobFields(job), idempotency_key: idempotencyKey };
 }
 
 export function attemptFields({ attempt, atMs, worker, message, stack }: JobAttempt) {

@@ -16,6 +16,11 @@ def step_key(job_key: str, name: str) -> str:
     return hashlib.sha256(f"{job_key}\n{name}".encode()).hexdigest()[:32]
 
 
+def restart_key(job_key: str, restarts: int) -> str:
+    """Returns the key that a server gives a job after its restarts, for runs without a delivery."""
+    return step_key(job_key, f"\nrestart {restarts}") if restarts else job_key
+
+
 def is_name(name: object) -> bool:
     if not isinstance(name, str):
         return False

@@ -1,7 +1,23 @@
 """Helps to test applications, with or without a server. pytest gets these as fixtures."""
 
+from ._replay_jobs import replay_jobs, replay_jobs_async
+from ._replay_records import ReplayedJob, ReplayError, ReplayReport
 from ._run import run_job, run_job_async
-from ._run_records import JobRun, RunOptions, SentMessage, Wait
+from ._run_records import JobRun, RunOptions, SentMessage, SentSignal, Wait
 from ._server import Server
 
-__all__ = ["JobRun", "RunOptions", "SentMessage", "Server", "Wait", "run_job", "run_job_async"]
+__all__ = [
+    "JobRun",
+    "ReplayError",
+    "ReplayReport",
+    "ReplayedJob",
+    "RunOptions",
+    "SentMessage",
+    "SentSignal",
+    "Server",
+    "Wait",
+    "replay_jobs",
+    "replay_jobs_async",
+    "run_job",
+    "run_job_async",
+]

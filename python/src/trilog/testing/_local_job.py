@@ -18,11 +18,13 @@ from .._definition import Definition
 from .._errors import TrilogError, awaiting_repair, invalid
 from .._json import convert, dumps
 from .._options import Fields
-from .._requests import Operation, Pause, Request
-from .._steps import deferred_failures, input_defaults, step_key
+from .._steps import step_key
 from .._steps.failed_steps import step_error_of
 from .._steps.messages import SENT_HEADER
 from .._worker.wrappers import Handler
+from ._local_lifetime import LocalLifetime
+from ._local_run import LocalRun
+from ._replay import OWN_CURSORS, Replay
 from ._run_records import JobRun, SentMessage, Wait
 
 #: These five values are those of a server.
@@ -44,34 +46,28 @@ class Surroundings:
     #: The signals that no wait has consumed.
     signals: list[Fields]
     handlers: Mapping[str, Handler]
+    max_restarts: int
 
 
-class Delivery(Attempt):
+class Delivery(LocalRun):
     """One run of the handler, which the caller of `LocalJob.deliveries` performs."""
 
     def __init__(self, owner: "LocalJob", job: Fields, terms: Fields) -> None:
-        super().__init__(owner, owner.queue, job, terms)
+        super().__init__(owner, owner.queue, owner.handler, job, terms)
         self._owner = owner
-        self.handler = owner.handler
-        self.given_steps = owner.given_steps
-        self.started_at = _clock.monotonic()
-        self.child_queues: dict[str, Definition] = {}
+        self.give_steps(owner.given_steps)
+        #: The request of the wait or the restart that has ended the run.
         self.wait: Fields = {}
-        #: The route of the outcome, which is None after a wait, with its fields and its exception.
+        #: The route of the outcome, which is None after those, with its fields and its exception.
         self.outcome: tuple[str | None, Fields, BaseException | None] = None, {}, None
 
-    def prepare_child(self, queue: Definition) -> Operation[None]:
-        self.child_queues[queue.name] = queue
-        yield from ()
-
-    def prepare_recipient(self, recipient: Definition) -> Operation[None]:
-        yield from ()
-
-    def respond(self, request: Request | Pause) -> Fields:
-        assert isinstance(request, Request) and request.fields is not None
-        route, fields = request.path.rpartition("/")[2], copy.deepcopy(request.fields)
+    def respond(self, route: str, fields: Fields) -> Fields:
+        fields = copy.deepcopy(fields)
+        if route == "restart":
+            self.wait = fields
+            return {}
         name, value, owner = fields["name"], fields.get("value"), self._owner
-        if limit := owner.exceeded_limit(name, value):
+        if limit := owner.exceeded_limit(name, value) or owner.lifetime.add_end_messages(fields):
             error = TrilogError("value_too_large", f"Cannot store step {name!r}: {limit}")
             self.end("reject", {"error": str(error)}, awaiting_repair(str(error)))
             raise error
@@ -101,10 +97,12 @@ class LocalJob:
         self.attempt = 1
         self.given_steps: frozenset[str] = frozenset()
         self.run: JobRun[Any] = JobRun(queue.name, json.loads(job["text"]))
+        self.lifetime = LocalLifetime(queue)
         self._ended: dict[str, Fields] = {}
         self._sizes: dict[str, int] = {}
         self._outcome: Fields = {}
         self._has_failed_permanently = False
+        self._is_cleaned_up = False
         address = f"{queue.topic}/0/{next(_offsets)}"
         self._job: Fields = {
             **{"id": None, "key": None, "idempotency_key": uuid.uuid4().hex, **job},
@@ -112,15 +110,27 @@ class LocalJob:
             "time": datetime.fromtimestamp(_clock.application_time(), timezone.utc).isoformat(),
         }
 
-    def deliveries(self) -> Iterator[Delivery]:
+    def deliveries(self) -> Iterator[LocalRun]:
         """Yields each run of a handler, including those of descendants, until the job ends."""
+        yield from self._attempts()
+        if self.run.state != "suspended":
+            due = self.lifetime.end(is_dead=self.run.state == "dead")
+            self.send(due)
+            self._is_cleaned_up = bool(due)
+            yield from self._require_replayable()
+        self.run.end_messages = list(map(_sent_message_of, self.lifetime.unsent))
+
+    def _attempts(self) -> Iterator[LocalRun]:
         for _ in range(_MAX_DELIVERIES):
             yield (delivery := self._deliver())
             route, fields, error = delivery.outcome
+            if delivery.hold is not None:
+                raise _held_error(delivery.hold.message)
             if fields.get("steps_ended") is False:
                 self._job["interrupted_after"] = len(self._ended)
             if route is None:
-                if not (yield from self._end_wait(delivery)):
+                end = self._restart if "state" in delivery.wait else self._end_wait
+                if not (yield from end(delivery)):
                     return
             elif route == "done":
                 self.send(fields.get("messages", []))
@@ -147,6 +157,28 @@ class LocalJob:
         reason = f"it has not ended after {_MAX_DELIVERIES:,} runs of its handler"
         raise invalid("run the job", reason)
 
+    def _require_replayable(self) -> Iterator[LocalRun]:
+        """A crash may precede any ending, so even a handler without waits must match its record."""
+        if self.lifetime.version:
+            replay = Replay(self.queue, self.handler, self._delivered())
+            replay.give_steps(self.given_steps)
+            yield replay
+            if replay.verdict.outcome == "held":
+                raise _held_error(str(replay.verdict.error))
+
+    def _restart(self, delivery: Delivery) -> Generator[LocalRun, None, bool]:
+        """Returns False if the job must not run again."""
+        yield from self._require_replayable()
+        self.send(delivery.wait["messages"])
+        self.lifetime.restart(delivery.wait["state"])
+        self.run.restarts.append(delivery.wait["state"])
+        if len(self.run.restarts) >= self._surroundings.max_restarts:
+            return False
+        self._ended, self._sizes, self.run.steps, self.run.failures = {}, {}, {}, {}
+        self.attempt, self.given_steps = 1, frozenset()
+        self._job.pop("interrupted_after", None)
+        return True
+
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
         assert isinstance(attempt, Delivery)
         attempt.outcome = route, fields, attempt.failure
@@ -170,7 +202,7 @@ class LocalJob:
         self._ended[name] = {"name": name, "kind": kind, "value": value}
         if kind in ("step", "cursor"):
             self._sizes[name] = _size_of(value)
-            if name not in (input_defaults.CURSOR, deferred_failures.CURSOR):
+            if name not in OWN_CURSORS:
                 self.run.steps[name] = value
 
     def store_failure(self, name: str, failure: Fields) -> None:
@@ -187,21 +219,26 @@ class LocalJob:
         """A server also counts some overhead for each step."""
         if name not in self._ended and len(self._ended) >= _MAX_STEPS:
             return f"a job has at most {_MAX_STEPS:,} steps"
-        if sum({**self._sizes, name: _size_of(value)}.values()) > _MAX_RECORD_BYTES:
+        size = self.lifetime.size + sum({**self._sizes, name: _size_of(value)}.values())
+        if size > _MAX_RECORD_BYTES:
             return f"the steps of a job have at most {_MAX_RECORD_BYTES:,} bytes"
         return None
+
+    def _delivered(self) -> Fields:
+        job = self.lifetime.delivered(self._job)
+        if not self.queue.settings.get("steps"):
+            return job
+        return {**job, "steps": json.loads(json.dumps(list(self._ended.values())))}
 
     def _deliver(self) -> Delivery:
         settings = self.queue.settings
         retries, has_steps = settings.get("retries", _DEFAULT_RETRIES), settings.get("steps")
-        job = {**self._job, "attempt": self.attempt, "last_attempt": self.attempt > retries}
-        if has_steps:
-            job["steps"] = json.loads(json.dumps(list(self._ended.values())))
+        job = {**self._delivered(), "attempt": self.attempt, "last_attempt": self.attempt > retries}
         keeps_results = has_steps or settings.get("keep_results_seconds") != 0
         terms = {"retries": retries, "keeps_results": keeps_results, "keeps_logs": True}
         return Delivery(self, job, terms)
 
-    def _end_wait(self, delivery: Delivery) -> Generator[Delivery, None, bool]:
+    def _end_wait(self, delivery: Delivery) -> Generator[LocalRun, None, bool]:
         """Stores the answer of a wait, or returns False if it has none."""
         wait = delivery.wait
         name, seconds = wait["name"], wait.get("seconds")
@@ -212,8 +249,8 @@ class LocalJob:
             outcomes = yield from self._run_children(delivery)
             for outcome in outcomes:
                 is_permanent = outcome.pop("is_permanent")
-                waits = wait.get("repairable") or (
-                    wait.get("report_permanent") and not is_permanent
+                waits = not outcome.pop("is_cleaned_up") and (
+                    wait.get("repairable") or (wait.get("report_permanent") and not is_permanent)
                 )
                 if outcome["state"] == "suspended" or (outcome["state"] == "dead" and waits):
                     if seconds is None:
@@ -245,8 +282,8 @@ class LocalJob:
                 self._sizes[name] += size
         self.store(name, "children", outcomes)
 
-    def _run_children(self, delivery: Delivery) -> Generator[Delivery, None, list[Fields]]:
-        call_key = step_key(self._job["idempotency_key"], delivery.wait["name"])
+    def _run_children(self, delivery: Delivery) -> Generator[LocalRun, None, list[Fields]]:
+        call_key = step_key(delivery.job["idempotency_key"], delivery.wait["name"])
         parent = {"group": self.queue.name, "address": self._job["address"]}
         outcomes = []
         for index, message in enumerate(delivery.wait["children"]):
@@ -264,8 +301,13 @@ class LocalJob:
             yield from child.deliveries()
             address = child._job["address"]
             ending = {"state": child.run.state, "is_permanent": child._has_failed_permanently}
+            ending["is_cleaned_up"] = child._is_cleaned_up
             outcomes.append({"address": address, **ending, **child._outcome})
         return outcomes
+
+
+def _held_error(message: str) -> TrilogError:
+    return TrilogError("invalid_argument", f"{message}. A worker would hold this job")
 
 
 def _size_of(value: object) -> int:

@@ -1,25 +1,24 @@
 """Runs a job and its children to their end without a server."""
 
 import asyncio
-import contextvars
+import contextlib
 from typing import Any
 
 from typing_extensions import Unpack
 
-from .._async_transport import AsyncTransport
 from .._errors import StepError, invalid
-from .._json import as_json
+from .._json import MAX_STEP_VALUE_BYTES, as_json
 from .._options import Fields, fields_of
 from .._queue import BaseQueue
 from .._records import Input, NewJob, Output, Signal
-from .._requests import Pause, Request
 from .._steps.failed_steps import failure_of
-from .._transport import Transport
-from .._worker.runners import TaskRunner, ThreadRunner
-from .._worker.wrappers import awaitable_handler, is_async
-from ._local_job import Delivery, LocalJob, Surroundings
+from .._worker.wrappers import is_async
+from ._local_job import LocalJob, Surroundings
+from ._local_run import own_loop
 from ._log_level import worker_log_level
-from ._run_records import JobRun, RunOptions
+from ._run_records import JobRun, RunOptions, SentSignal
+
+_DEFAULT_MAX_RESTARTS = 100
 
 
 def run_job(
@@ -29,27 +28,20 @@ def run_job(
 
     No time passes: retries and sleeps end at once, and so does a timeout if none of the wait's
     signals is given. As on a server, the handler starts again after each wait.
+
+    The finished record of a job with a version is replayed once. If a worker would hold the job,
+    because its handler takes another path in a replay, the call raises `invalid_argument`.
     """
     job = _job_of(queue, data, options)
     # As in a worker, all runs share one event loop, to which a pool of connections may be bound.
     loop = None
-    try:
-        with worker_log_level():
-            for delivery in job.deliveries():
-                if not is_async(delivery.handler):
-                    contextvars.copy_context().run(_BlockingRunner(delivery)._run, delivery)
-                    continue
-                loop = loop or _new_loop()
-                loop.run_until_complete(_AsyncRunner(delivery)._run(delivery))
-    finally:
-        if loop is not None:
-            # A failed handler may have left a wait behind.
-            if tasks := asyncio.all_tasks(loop):
-                for task in tasks:
-                    task.cancel()
-                loop.run_until_complete(asyncio.gather(*tasks, return_exceptions=True))
-            loop.run_until_complete(loop.shutdown_asyncgens())
-            loop.close()
+    with contextlib.ExitStack() as stack, worker_log_level():
+        for delivery in job.deliveries():
+            if is_async(delivery.handler):
+                loop = loop or stack.enter_context(own_loop("run the job", "run_job_async"))
+                loop.run_until_complete(delivery.run_async())
+            else:
+                delivery.run_blocking()
     return job.run
 
 
@@ -61,18 +53,10 @@ async def run_job_async(
     with worker_log_level():
         for delivery in job.deliveries():
             if is_async(delivery.handler):
-                await _AsyncRunner(delivery)._run(delivery)
+                await delivery.run_async()
             else:
-                await asyncio.to_thread(_BlockingRunner(delivery)._run, delivery)
+                await asyncio.to_thread(delivery.run_blocking)
     return job.run
-
-
-def _new_loop() -> asyncio.AbstractEventLoop:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return asyncio.new_event_loop()
-    raise invalid("run the job", "an event loop is running. Await run_job_async instead")
 
 
 def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> LocalJob:
@@ -85,19 +69,29 @@ def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> Lo
     children = fields.pop("children", {})
     if not all(isinstance(name, str) for name in children):
         raise invalid("use option children", "its keys must be the names of queues")
-    surroundings = Surroundings(
-        [{"name": one.name, "value": as_json(one.value, "send the signal")} for one in signals],
-        children,
-    )
+    max_restarts = fields.pop("max_restarts", _DEFAULT_MAX_RESTARTS)
+    if type(max_restarts) is not int or max_restarts < 1:
+        raise invalid("use option max_restarts", "it is not a whole number of 1 or more")
+    highest = queue._definition.version
+    version = fields.pop("version", highest)
+    if type(version) is not int or not 0 <= version <= highest:
+        reason = f"it is not a whole number from 0 to the workflow's version, which is {highest}"
+        raise invalid("use option version", reason)
+    surroundings = Surroundings(_stored_signals(signals), children, max_restarts)
     stored = {"step": fields.pop("steps", {}), "cursor": fields.pop("cursors", {})}
     failures = fields.pop("failures", {})
     if not all(isinstance(error, Exception) for error in failures.values()):
         raise invalid("use option failures", "its values must be exceptions")
     message = queue._message(NewJob(data, **fields), "run a job with this input")
     job = LocalJob(surroundings, queue._definition, queue._definition.handler, message)
+    job.lifetime.version = version
     for kind, values in stored.items():
         for name, value in values.items():
-            job.store(name, kind, as_json(value, f"store the value of {kind} {name!r}"))
+            job.store(
+                name,
+                kind,
+                as_json(value, f"store the value of {kind} {name!r}", MAX_STEP_VALUE_BYTES),
+            )
     for name, error in failures.items():
         is_unclear = isinstance(error, StepError) and error.may_have_succeeded
         job.store_failure(name, failure_of(error, may_have_succeeded=is_unclear))
@@ -105,28 +99,10 @@ def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> Lo
     return job
 
 
-class _Transport(Transport):
-    def __init__(self, delivery: Delivery) -> None:
-        self._delivery = delivery
-
-    def send(self, request: Request | Pause) -> Fields:
-        return self._delivery.respond(request)
-
-
-class _AsyncTransport(AsyncTransport):
-    def __init__(self, delivery: Delivery) -> None:
-        self._delivery = delivery
-
-    async def send(self, request: Request | Pause) -> Fields:
-        return self._delivery.respond(request)
-
-
-class _BlockingRunner(ThreadRunner):
-    def __init__(self, delivery: Delivery) -> None:
-        self._handler, self._transport = delivery.handler, _Transport(delivery)
-
-
-class _AsyncRunner(TaskRunner):
-    def __init__(self, delivery: Delivery) -> None:
-        self._handler = awaitable_handler(delivery.handler)
-        self._transport = _AsyncTransport(delivery)
+def _stored_signals(signals: list[Signal]) -> list[Fields]:
+    stored: dict[object, Fields] = {}
+    for at, signal in enumerate(signals):
+        id = signal.id if isinstance(signal, SentSignal) else None
+        fields = {"name": signal.name, "value": as_json(signal.value, "send the signal")}
+        stored.setdefault(at if id is None else (signal.name, id), fields)
+    return list(stored.values())

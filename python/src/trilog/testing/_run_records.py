@@ -26,10 +26,23 @@ class RunOptions(TypedDict, total=False):
     failures: Mapping[str, Exception]
     #: The values that `job.saved` returns until the handler saves others, by name.
     cursors: Mapping[str, object]
-    #: The signals that arrive, oldest first. The job and its children consume each one once.
+    #: The signals that arrive, oldest first. The job and its children consume each one once. A
+    #: `SentSignal` also has an id.
     signals: Iterable[Signal]
     #: Handlers that replace the declared ones for children, by the name of their queue.
     children: Mapping[str, Callable[[Any], Any]]
+    #: The version with which the job has begun, to test an old path. The default is the workflow's.
+    version: int
+    #: The number of restarts after which the job stays `suspended`. The default is 100.
+    max_restarts: int
+
+
+@dataclass(frozen=True)
+class SentSignal(Signal):
+    """A signal for the option `signals`, which has no effect if it repeats a name and an id."""
+
+    #: The id with which it is sent, or None.
+    id: str | None = None
 
 
 @dataclass(frozen=True)
@@ -67,12 +80,13 @@ class JobRun(Generic[Output]):
     #: The input in its JSON form.
     data: Any
     #: A job stays suspended if it or a child waits, without a timeout, for a missing signal.
+    #: It also does after `max_restarts`.
     state: Literal["done", "dead", "suspended"] = "suspended"
     #: The result of a job that is done.
     result: Output | None = None
     #: The exceptions of the failed attempts, oldest first.
     errors: list[Exception] = field(default_factory=list)
-    #: The values of the stored steps and cursors, by name.
+    #: The values of the steps and cursors that were stored since the last restart, by name.
     steps: dict[str, Any] = field(default_factory=dict)
     #: The waits that the job has begun, oldest first.
     waits: list[Wait] = field(default_factory=list)
@@ -86,3 +100,7 @@ class JobRun(Generic[Output]):
     logs: list[str] = field(default_factory=list)
     #: The stored failures by the names of their steps. A workflow stores those that it has caught.
     failures: dict[str, StepError] = field(default_factory=dict)
+    #: The messages of `Step.send_at_end` that the job's end or cancellation has yet to send.
+    end_messages: list[SentMessage] = field(default_factory=list)
+    #: The state of each restart in its JSON form, oldest first.
+    restarts: list[Any] = field(default_factory=list)

@@ -1,0 +1,61 @@
+"""Reads the unfinished jobs of a workflow in the form of deliveries. It creates nothing."""
+
+from .._compat import level_8_refusal
+from .._definition import Definition
+from .._errors import TrilogError
+from .._json import dumps
+from .._options import Fields
+from .._requests import Operation, Request
+from .._steps.names import restart_key
+
+
+def read_page(queue: Definition, after: str | None) -> Operation[Fields]:
+    fields = {"idempotency_keys": "true", **({} if after is None else {"after": after})}
+    try:
+        with queue.own_errors():
+            return (yield Request("GET", queue.group_path("jobs"), fields))
+    except TrilogError as error:
+        if refusal := level_8_refusal(error, "idempotency_keys", "replay jobs"):
+            raise refusal from error
+        raise
+
+
+def read_timeline(queue: Definition, address: str) -> Operation[Fields]:
+    return (yield Request("GET", queue.group_path("job", "timeline"), {"address": address}))
+
+
+def starting_version(timeline: Fields, own: int) -> int:
+    version: int | None = timeline.get("lifetime", {}).get("version")
+    return version if version is not None else 0 if timeline["steps"] else own
+
+
+def delivery_of(listed: Fields, timeline: Fields, version: int) -> Fields:
+    if listed["time"] is None:
+        action = "Cannot read the input of the job"
+        if listed.get("message_hidden"):
+            raise TrilogError("not_authorized", f"{action}: that needs the permission to consume")
+        raise TrilogError("offset_out_of_range", f"{action}: its message has been deleted")
+    restarts, entries = timeline.get("lifetime", {}).get("restarts", 0), timeline["steps"]
+    open_waits = [entry for entry in entries if entry["ended_at"] is None]
+    job = {
+        **listed,
+        "job": listed["address"],
+        "idempotency_key": restart_key(listed["idempotency_key"], restarts),
+        "parent": timeline["parent"],
+        "steps": [_delivered(entry) for entry in entries if entry["ended_at"] is not None],
+        "in_wait": bool(open_waits),
+        "versioned": {"version": version, "restarts": restarts, "open_waits": open_waits},
+    }
+    if restarts:
+        job["message"] = dumps(timeline["lifetime"]["state"], "read the state of the job")
+        job.pop("message_base64", None)
+    return job
+
+
+def _delivered(entry: Fields) -> Fields:
+    """Gives an entry of a timeline the value that its call returns."""
+    if entry["kind"] == "children":
+        return {**entry, "value": entry["children"]}
+    if entry["kind"] == "signal" and entry["signal"] is not None:
+        return {**entry, "value": {"name": entry["signal"], "value": entry["value"]}}
+    return entry
