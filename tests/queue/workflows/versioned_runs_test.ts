@@ -28,6 +28,10 @@ Deno.test("mistakes fail the attempt before another step starts", async () => {
       /in a race/,
       (job) => Promise.race([step(job), (async () => void await job.waitFor("stop"))()]),
     ],
+    [
+      /in a race/,
+      (job) => Promise.race([(async () => void await job.waitFor("stop"))(), step(job)]),
+    ],
     [/a step cannot/, (job) => job.step("a", () => job.restart(1))],
     [/neither a delay/, (job) => job.step("a", (step) => step.sendAtEnd("t", 1, { delayMs: 5 }))],
   ];
@@ -41,6 +45,24 @@ Deno.test("mistakes fail the attempt before another step starts", async () => {
   }
   for (const handler of [(job) => job.restart(1), (job) => job.waive("a")]) {
     assertMatch((await runJob(unversioned, handler, 1)).errors[0].message, /Pass version: 1/);
+  }
+});
+
+Deno.test("a wait may follow a race whose loser still runs, or run beside a race", async () => {
+  const follows = async (job) => {
+    const loser = Promise.withResolvers();
+    const rival = async () => await job.step("fast", () => 1);
+    await Promise.race([job.step("slow", () => loser.promise), rival()]);
+    loser.resolve(2);
+    await job.sleep("pause", 1);
+  };
+  const beside = async (job) => {
+    const pause = async () => await job.sleep("pause", 1);
+    await Promise.all([Promise.race([job.step("fast", () => 1), new Promise(() => {})]), pause()]);
+  };
+  for (const handler of [follows, beside]) {
+    const { state, errors } = await runJob(orders, handler, 1);
+    assertEquals([state, errors], ["done", []]);
   }
 });
 

@@ -142,7 +142,7 @@ export class JobSteps {
   }
 
   step(name: string, run: StepFunction, options?: StepOptions): Promise<unknown> {
-    const race = new RaceWatch();
+    const race = new RaceWatch(this.waits.noteConsumerOfStep);
     return this.watched(name, this.steps.step(name, run, options, race), race);
   }
 
@@ -212,9 +212,6 @@ export class JobSteps {
     void result.then(() => {
       state.races.noteResult();
       state.failures.noteValue();
-      // An async function may hide the wait from its race.
-      const wait = state.isWorkflow ? state.openWait : null;
-      if (wait && !wait.race?.isCombined && race.hasHiddenRival) this.waits.reportRace(wait.name);
     }, (error) => {
       state.races.noteResult();
       const isLate = state.hasHandlerEnded || state.requested !== null;

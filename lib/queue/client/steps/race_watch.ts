@@ -98,12 +98,18 @@ export class RaceWatch {
   private watchOfDerived: (() => RaceWatch) | null = null;
   private consumerListener: (() => void) | null = null;
 
+  /** `noteConsumer` is called whenever a race, a wrapper or a function like them takes the step. */
+  constructor(private readonly noteConsumer?: (race: RaceWatch) => void) {}
+
   /** Returns the promise to give to the handler, whose rejection never counts as unhandled. */
   watched<Value>(result: Promise<Value>): Promise<Value> {
     const promise = new WatchedPromise<Value>((resolve, reject) => result.then(resolve, reject));
     promise.catch(ignoreBecause("the handler need not await a step"));
     promise.watchOfDerived = this.watchOfDerived;
-    promise.onConsumer = () => this.consumerListener?.();
+    promise.onConsumer = () => {
+      this.consumerListener?.();
+      this.noteConsumer?.(this);
+    };
     return this.promise = Object.assign(promise, { reactions: this.reactions, isObserved: false });
   }
 

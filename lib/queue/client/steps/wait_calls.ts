@@ -6,6 +6,7 @@ import { visible } from "../../../base/text/visible.ts";
 import type { StepKind } from "../../protocol/jobs/job_steps.ts";
 import type { ChildJob, ChildSource } from "./child_job.ts";
 import { messageOf } from "./message_list.ts";
+import type { RaceWatch } from "./race_watch.ts";
 import { endedError, type OpenWait, type RunState } from "./run_state.ts";
 import type { StepCall } from "./step_host.ts";
 import { type EndedStep, invalidCall, otherKindError } from "./step_names.ts";
@@ -22,6 +23,9 @@ type Children = readonly ChildSource<unknown>[];
 type Preparation = () => Promise<readonly SentMessage[]>;
 
 export class WaitCalls {
+  /** The wait that the handler has called since it last awaited anything. */
+  private justCalled: OpenWait | null = null;
+
   constructor(private readonly state: RunState) {}
 
   async wait(
@@ -85,11 +89,21 @@ export class WaitCalls {
     throw new TrilogError("invalid_argument", `Cannot restart the job: ${reason}`);
   }
 
+  /** An async function hides a wait from its race, but the race takes its step right after that call. */
+  readonly noteConsumerOfStep = (step: RaceWatch): void => {
+    const wait = this.justCalled;
+    if (wait === null || !this.state.isWorkflow) return;
+    void Promise.resolve().then(() => {
+      if (wait.race?.isCombined || !step.hasHiddenRival) return;
+      this.reportRace(wait.name, ". If it only runs beside that race, begin the race first");
+    });
+  };
+
   /** A wait begins only when no step is running, so it loses every race with one. */
-  reportRace(name: string): void {
+  reportRace(name: string, otherRemedy = ""): void {
     const { state } = this;
     const remedy = "which it can never win. Give the wait or the step a timeoutMs, or check for " +
-      "a signal between steps with timeoutMs: 0";
+      `a signal between steps with timeoutMs: 0${otherRemedy}`;
     if (state.version.isStrict) {
       state.noteMistake(invalidCall("begin wait", name, `it is in a race, ${remedy}`));
     } else state.advice.once("raced wait", `has wait ${visible(name)} in a race, ${remedy}`);
@@ -142,6 +156,8 @@ export class WaitCalls {
   private async begin(call: Call, prepare?: Preparation): Promise<unknown> {
     const { state } = this;
     const wait = state.openWait = { name: call.name, race: null, followsFailure: false };
+    this.justCalled = wait;
+    void Promise.resolve().then(() => this.justCalled = null);
     try {
       const send = () => state.afterReplay(() => this.sendWhenIdle(wait, call, prepare));
       if (prepare) return await state.afterRaces(send);
