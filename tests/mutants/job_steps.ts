@@ -11,6 +11,7 @@ function killedBy(file: string, filter: string) {
 }
 
 const MODEL = killedBy("model", "across a crash of all servers");
+const RELEASES = killedBy("generated_releases", "generated releases");
 
 export const jobStepMutants: readonly Mutant[] = [
   {
@@ -84,5 +85,29 @@ export const jobStepMutants: readonly Mutant[] = [
     put: "true",
     breaks: "After a rollback that removes its failed step, a refunded order is shipped.",
     ...killedBy("generated", "a sample of generated workflows"),
+  },
+  {
+    name: "open-wait-may-be-skipped",
+    file: "lib/queue/client/steps/uncalled_steps.ts",
+    find: "...host.versioned!.openWaits",
+    put: "",
+    breaks: "A step that a release has added before a wait runs for every job in that wait.",
+    ...RELEASES,
+  },
+  {
+    name: "lower-version-receives-a-job",
+    file: `${GROUPS}/steps/postponed_jobs.ts`,
+    find: "worker.version >= highestVersion",
+    put: "true",
+    breaks: "After a rollback, old code continues a job in which newer code has had an effect.",
+    ...RELEASES,
+  },
+  {
+    name: "replay-misses-a-hold",
+    file: "lib/queue/testing/replay.ts",
+    find: 'outcome: "held"',
+    put: 'outcome: "continues"',
+    breaks: "replayJobs passes a release that holds jobs.",
+    ...RELEASES,
   },
 ];

@@ -280,6 +280,9 @@ export class Interpreter {
       case "send":
         await this.through(part.detour, () => job.send(TOPIC, name));
         return [name];
+      case "waived":
+        job.waive(name);
+        return [name];
       case "cursor":
         return [name, await this.pages(job, part, name)];
       case "sleep":
@@ -322,6 +325,7 @@ export class Interpreter {
       this.running.add(name);
       if (part.ending === "hangs") await new Promise(() => {});
       if (part.hasInnerStep) await job.step(`${name} inner`, () => this.ended(`${name} inner`, 1));
+      if (part.cursor) await this.pages(job, part.cursor, `${name} cursor`);
       await this.through(part.detour, async () => {
         await this.pause(part.ms);
         if (part.send !== null) (part.send === "job" ? job : step).send(TOPIC, name);

@@ -201,6 +201,16 @@ class Expectation {
   }
 }
 
+/** Returns what an uninterrupted job of a program does, given the winners of its races. */
+export function expectationOf(program: Program, winners: Outcome["winners"]) {
+  const expectation = new Expectation(program, { winners, steps: {} } as Outcome);
+  const result = expectation.ofProgram();
+  const steps = Object.keys(expectation.steps).filter((one) =>
+    Array.isArray(expectation.steps[one])
+  );
+  return { dies: result instanceof Declined, result, steps, messages: expectation.messages };
+}
+
 function problemOfRefusal({ body }: Program, { state, error, reactions }: Outcome): string | null {
   const { call } = partsOf(body).at(-1) as Part & { kind: "refused" };
   if (state !== "dead" || !REFUSALS[call].test(error!)) return `${call} ends ${state}: ${error}`;

@@ -1,7 +1,7 @@
 /** This module runs one job of a generated program on virtual time, with the library's own classes. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { type Clock, sleep, type Timer } from "../../../../lib/base/time/clock.ts";
+import { sleep } from "../../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { runnerOf } from "../../../../lib/queue/client/queues/queue_worker.ts";
 import { AttemptLog } from "../../../../lib/queue/client/logs/attempt_log.ts";
@@ -12,6 +12,7 @@ import { Interpreter } from "./interpreter.ts";
 import { type Interruption, type Outcome, RETRIES } from "./judge.ts";
 import { MemoryRecord } from "./memory_record.ts";
 import type { Program } from "./programs.ts";
+import { TurnClock } from "./turn_clock.ts";
 
 /** The classes of this build. A test passes those of a release instead. */
 export const LIBRARY = { Job, JobSteps, runnerOf };
@@ -20,36 +21,6 @@ const LATENCY_MS = 1;
 const FENCED = { status: "fenced", value: null, attempt: 0, error: null };
 const CONTENT = { topic: "q", partition: 0, offset: 0, timestampMs: 0, key: null, value: null };
 const withoutContext = AsyncLocalStorage.snapshot();
-
-/** Each event gets a real turn of the event loop, so that every chain of promises ends before the next. */
-class TurnClock implements Clock {
-  private nowMs = 0;
-  private readonly events: { atMs: number; run: () => void }[] = [];
-
-  monotonicMs = () => this.nowMs;
-  wallMs = () => this.nowMs;
-  nextTurn = (run: () => void) => void this.after(0, run);
-
-  after(delayMs: number, run: () => void): Timer {
-    const event = { atMs: this.nowMs + delayMs, run };
-    this.events.splice(this.events.findLastIndex(({ atMs }) => atMs <= event.atMs) + 1, 0, event);
-    return { cancel: () => void (event.run = () => {}) };
-  }
-
-  /** Runs until no event is left. */
-  run(): Promise<void> {
-    return new Promise((resolve) => {
-      const next = () => {
-        const event = this.events.shift();
-        if (event === undefined) return resolve();
-        this.nowMs = event.atMs;
-        event.run();
-        setImmediate(next);
-      };
-      setImmediate(next);
-    });
-  }
-}
 
 export class MemoryJob {
   readonly clock = new TurnClock();

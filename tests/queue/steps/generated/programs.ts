@@ -40,6 +40,8 @@ export interface StepFields {
   hasInnerStep: boolean;
   /** The wait whose signal the function sends. */
   answers: string | null;
+  /** The loop that the function runs, which is how a workflow with a version uses a cursor. */
+  cursor?: Part;
 }
 
 type Fields =
@@ -48,9 +50,11 @@ type Fields =
   /** With `rests`, a sleep follows each save, and the woken job never calls it again. */
   | { kind: "cursor"; pages: number; ms: number; send: "save" | "job" | null; rests: boolean }
   | { kind: "sleep" | "deadline"; ms: number }
-  /** The signal comes from a step, or after the job is suspended, or never. */
-  | { kind: "signal"; source: "step" | "late" | "never" }
+  /** The signal comes from a step, or after the job is suspended, or never. `other` is late too. */
+  | { kind: "signal"; source: "step" | "late" | "other" | "never" }
   | { kind: "children"; count: number }
+  /** What a release has left of a step or a wait that it has removed. */
+  | { kind: "waived" }
   /** A step that hangs, in a race with a timer. It is the last thing that its handler does. */
   | { kind: "timeout" }
   /** A workflow's step that a timer beats, after which the handler would compensate for it. */
@@ -382,6 +386,12 @@ function markPlacesForWaits(part: Part, mayWait: boolean): void {
   }
 }
 
+/** With threads, each branch is the task of a pool, in which `job.send` outside steps is a mistake. */
+export function suitsThreads(body: Part): boolean {
+  return !flattened(body).filter(isParallel).flatMap(flattened)
+    .some((part) => part.kind === "send" || part.kind === "cursor" && part.send === "job");
+}
+
 export function generateProgram(
   seed: number,
   { isReleased = false, isWorkflow = false } = {},
@@ -394,10 +404,7 @@ export function generateProgram(
     for (const part of flattened(partsOf(guarded)[0])) part.isGuarded = true;
   }
   const hasLimiter = parts.some((part) => part.kind === "limit" || part.detour === "limiter");
-  // With threads, each branch is the task of a pool, in which `job.send` outside steps is a mistake.
-  const sendsInBranch = parts.filter(isParallel).flatMap(flattened)
-    .some((part) => part.kind === "send" || part.kind === "cursor" && part.send === "job");
-  const usesThreads = random.chance(0.2) && !sendsInBranch;
+  const usesThreads = random.chance(0.2) && suitsThreads(body);
   const busyMs = hasLimiter ? random.pick([0, 20]) : 0;
   // A race may rightly ignore an error, and a limiter runs no two steps at once.
   const hasSiblings = parts.some(isParallel) &&

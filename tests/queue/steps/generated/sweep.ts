@@ -28,8 +28,10 @@ export interface Summary {
   readonly problems: string[];
 }
 
-/** Runs jobs together, and blames each of them for the rejections that nothing has handled. */
-async function outcomesOf(jobs: readonly MemoryJob[]): Promise<Outcome[]> {
+/** Returns the result of `run`, and the rejections that nothing has handled meanwhile. */
+export async function withUnhandled<Result>(
+  run: () => Promise<Result>,
+): Promise<[Result, string[]]> {
   const unhandled: string[] = [];
   const listener = (event: PromiseRejectionEvent) => {
     event.preventDefault();
@@ -37,11 +39,18 @@ async function outcomesOf(jobs: readonly MemoryJob[]): Promise<Outcome[]> {
   };
   addEventListener("unhandledrejection", listener);
   try {
-    const outcomes = await Promise.all(jobs.map((job) => job.run()));
-    return outcomes.map((outcome) => ({ ...outcome, unhandled }));
+    return [await run(), unhandled];
   } finally {
     removeEventListener("unhandledrejection", listener);
   }
+}
+
+/** Runs jobs together, and blames each of them for the rejections that nothing has handled. */
+async function outcomesOf(jobs: readonly MemoryJob[]): Promise<Outcome[]> {
+  const [outcomes, unhandled] = await withUnhandled(() =>
+    Promise.all(jobs.map((job) => job.run()))
+  );
+  return outcomes.map((outcome) => ({ ...outcome, unhandled }));
 }
 
 export const inTypeScript: Runner = async function* (cases) {
