@@ -233,6 +233,29 @@ def test_a_stored_failure_does_not_cancel_a_task_before_its_stored_steps(client,
     assert queue.add(None).result(PATIENCE) == "check"
 
 
+def test_the_winner_of_a_race_does_not_cancel_a_task_before_its_stored_steps(client, name, work):
+    queue = client.workflow(name, version=1)
+
+    @queue.handler
+    async def handle(job):
+        async def loser():
+            await asyncio.sleep(0.05)
+            await job.step("quote", lambda _: None)
+            quoted.set()
+            await asyncio.Event().wait()
+
+        quoted = asyncio.Event()
+        tasks = [loser(), job.step("winner", lambda _: quoted.wait())]
+        tasks = list(map(asyncio.create_task, tasks))
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        tasks[0].cancel()
+        await job.sleep("rest", 0.01)
+        return await job.step("book", lambda _: "booked")
+
+    work(queue)
+    assert queue.add(None).result(PATIENCE) == "booked"
+
+
 def test_what_would_let_a_replay_skip_steps_is_refused(releases):
     async def handle(job):
         async def pages(_):

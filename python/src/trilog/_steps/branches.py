@@ -33,6 +33,10 @@ def watch_races() -> Callable[[], bool]:
     return has_lost
 
 
+def is_in_race() -> bool:
+    return any(True for _ in _races_of(_current_task()))
+
+
 def _current_task() -> "asyncio.Task[Any] | None":
     try:
         return asyncio.current_task()

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from .._errors import TrilogError, invalid
 from .._holds import RecordMatch
 from .._options import Fields
+from .branches import is_in_race
 from .failed_steps import is_cancellation
 from .names import Ended
 
@@ -46,9 +47,9 @@ class UncalledSteps:
 
     def is_early(self, name: str, ended: Ended) -> bool:
         """Whether this result could cancel a task that has yet to call an earlier entry."""
-        if not self.keeps_order or (ended.error is None and not self._has_cancellations):
+        if not self.keeps_order or name not in self._required or next(iter(self._required)) == name:
             return False
-        return name in self._required and next(iter(self._required)) != name
+        return ended.error is not None or self._has_cancellations or is_in_race()
 
     def note_unaccepted_signal(self, wait: str, signal: str) -> bool:
         """Returns False if the wait may be replayed all the same, because it is waived."""
