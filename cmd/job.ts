@@ -29,7 +29,8 @@ const list = defineCommand({
   details: "A job's address is TOPIC/PARTITION/OFFSET. A job is ready, delayed (scheduled\n" +
     "for later or waiting for a retry), blocked (waiting for an earlier job with the\n" +
     "same key), running, suspended (waiting for a time, a signal or its children), or\n" +
-    "dead (it will not be retried automatically).",
+    "dead (it will not be retried automatically). A job of a workflow is also marked\n" +
+    "as held, stopped or postponed if its workers cannot continue it.",
   examples: [
     "trilog job list senders",
     "trilog job list senders --state dead --error timeout --after mail/0/900",
@@ -68,7 +69,9 @@ const show = defineCommand({
     "parent and its children. In the bars, = is a step, - is a wait, > means that the\n" +
     "wait still lasts, x is a failed attempt, and * is a signal that is not consumed.\n" +
     "A finished job has only its result, unless the queue has a history. The command\n" +
-    "then also shows its message, its errors, its timeline and the end of its log.",
+    "then also shows its message, its errors, its timeline and the end of its log.\n" +
+    "An unfinished job of a workflow has its version, its restarts and their state,\n" +
+    "its messages at the end, and the reason if it is held, stopped or postponed.",
   examples: ["trilog job show senders mail/0/1234", "trilog job show senders --id welcome-42"],
   positionals: { group, address },
   flags: showFlags,
@@ -155,7 +158,8 @@ const rerun = defineCommand({
     "the oldest job comes first, and warnings name the jobs that were left out, such as\n" +
     "those without a stored input. The command refuses a debounced queue. No other\n" +
     "subscription or work group runs the new jobs. A dead original is cancelled, or\n" +
-    "else a warning says why not. A job that you name must also meet any filter.",
+    "else a warning says why not. A job that you name must also meet any filter.\n" +
+    "A job that has restarted is refused, or left out with a warning.",
   examples: [
     "trilog job rerun hooks hooks/0/1234",
     "trilog job rerun hooks --state done --text timeout --ended-since 24h --tag fix-1",

@@ -616,6 +616,44 @@ groups:
             A job with a stored failure goes only to a worker that supports it. Start a worker with
             the library of version 0.8.0 or later.
 
+      - alert: TrilogJobsAreHeld
+        expr: |
+          max by (job, group, reason) (trilog_jobs_held) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Jobs of workflow {{ $labels.group }} are held. Reason: {{ $labels.reason }}"
+          description: >-
+            A handler has not called all the steps that its jobs have stored. They lose no
+            attempts, and continue after a rollback or a corrected release. `trilog group describe
+            GROUP` names the steps.
+
+      - alert: TrilogJobsAreStopped
+        expr: |
+          max by (job, group, reason) (trilog_jobs_stopped) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Jobs of workflow {{ $labels.group }} are stopped. Reason: {{ $labels.reason }}"
+          description: >-
+            A handler has skipped a failed step of jobs that began without a version. They die
+            after their last attempt. Release corrected code, and retry the dead ones. `trilog
+            group describe GROUP` names the steps.
+
+      - alert: TrilogJobsNeedHigherVersion
+        expr: |
+          max by (job, group, needed_version) (trilog_jobs_need_higher_version) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Jobs of workflow {{ $labels.group }} wait for a worker with version {{ $labels.needed_version }}"
+          description: >-
+            No job goes to a lower version than has run it. After a rollback, release the corrected
+            code with a higher version.
+
       - alert: TrilogOutboxIsFull
         expr: |
           max by (job, group) (trilog_jobs_held_back{reason="outbox_full"}) > 0

@@ -444,6 +444,21 @@ const JOB_METRICS = {
     "Jobs with a failed step that were postponed, because only older workers asked for jobs.",
     "group",
   ),
+  trilog_jobs_held: gauge(
+    "Jobs that are held, because their handler does not match their steps. The reason is that of one. In a cluster with users, HTTP shows a fixed text instead.",
+    "group",
+    "reason",
+  ),
+  trilog_jobs_stopped: gauge(
+    "Jobs whose last attempt has failed for such a mismatch, and that are not dead yet.",
+    "group",
+    "reason",
+  ),
+  trilog_jobs_need_higher_version: gauge(
+    "Jobs that were postponed, because only workers with too low a version asked for jobs.",
+    "group",
+    "needed_version",
+  ),
   trilog_jobs_outbox_bytes: gauge(
     "Size of the messages, children and outcomes that are not sent yet.",
     "group",

@@ -306,6 +306,14 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     labels: 'group="g"',
     silent: [{ trilog_jobs_need_newer_worker: justNow(0, 1) }],
   },
+  TrilogJobsAreHeld: lasting("trilog_jobs_held", 1, 0, 'group="g", reason="r"'),
+  TrilogJobsAreStopped: lasting("trilog_jobs_stopped", 1, 0, 'group="g", reason="r"'),
+  TrilogJobsNeedHigherVersion: lasting(
+    "trilog_jobs_need_higher_version",
+    1,
+    0,
+    'group="g", needed_version="2"',
+  ),
   TrilogOutboxIsFull: heldBackCase("outbox_full", "records_full"),
   TrilogOutboxCannotSend: lasting("trilog_jobs_outbox_failing_seconds", 60, 59, RECEIVER),
   TrilogJobMessagesWereDropped: threshold(

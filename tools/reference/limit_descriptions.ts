@@ -55,6 +55,7 @@ import { MAX_DETAILS_BYTES } from "../../lib/queue/coordinator/work_groups/histo
 import * as history from "../../lib/queue/protocol/jobs/job_history.ts";
 import * as logs from "../../lib/queue/protocol/jobs/job_logs.ts";
 import { MAX_SENT_BYTES, MAX_SENT_MESSAGES } from "../../lib/queue/protocol/jobs/job_messages.ts";
+import * as versions from "../../lib/queue/protocol/jobs/job_versions.ts";
 import * as steps from "../../lib/queue/protocol/jobs/job_steps.ts";
 import { MAX_LISTED_JOBS } from "../../lib/queue/protocol/jobs/jobs.ts";
 import { COORDINATOR_PARTITIONS, MAX_TRANSACTION_MS } from "../../lib/queue/protocol/mod.ts";
@@ -365,9 +366,31 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "The call is refused with `invalid_argument`.",
     ],
     [
-      "Value of a step, a cursor or a signal",
+      "Value of a step or a cursor, or state of a restart",
+      `${size(versions.MAX_STEP_VALUE_BYTES)} of JSON, or ${
+        size(MAX_RESULT_BYTES)
+      } below feature level 8`,
+      "The job becomes dead.",
+    ],
+    [
+      "Value of a signal",
       `${size(MAX_RESULT_BYTES)} of JSON`,
-      "A step or a cursor makes the job dead. A signal is refused with `value_too_large`.",
+      "The signal is refused with `value_too_large`.",
+    ],
+    [
+      "Id of a signal",
+      size(versions.MAX_SIGNAL_ID_BYTES),
+      "The signal is refused with `invalid_argument`.",
+    ],
+    [
+      "Signal ids that a job remembers",
+      count(versions.MAX_SIGNAL_IDS),
+      "The oldest id is forgotten, so its repetition is a new signal.",
+    ],
+    [
+      "Messages that one job sends at its end",
+      size(versions.MAX_END_MESSAGES_BYTES),
+      "The job becomes dead.",
     ],
     [
       "Record of one job",

@@ -23,7 +23,7 @@ export const PYTHON_MODULES: readonly Library[] = [
       "Returned dictionaries": "QueueDict CountsDict SettingsDict RateDict PerKeyDict " +
         "DebounceDict HistoryDict WorkerDict JobDict FailedAttemptDict TimelineDict ParentDict " +
         "TimelineStepDict TimelineChildDict StepFailureDict PendingSignalDict LifetimeDict " +
-        "MismatchDict EndMessageDict",
+        "MismatchDict EndMessageDict ObstacleDict",
       "Producers and consumers": "Producer Consumer Message",
       "Errors": "TrilogError",
       "asyncio and ASGI": "AsyncClient AsyncQueue AsyncJob AsyncJobHandle AsyncAddedJob " +

@@ -174,6 +174,7 @@ export function levelFor(part: Part): number {
   if (part.kind === "work_failures") return JOB_ERRORS_LEVEL;
   if (part.kind === "work_results") {
     const { results, ids } = part.page;
+    if (results.some(({ restarts }) => restarts > 0)) return WORKFLOW_VERSIONS_LEVEL;
     if ([...results, ...ids].some(({ isImitation }) => isImitation)) return WORKFLOWS_LEVEL;
     return part.page.unrecordedUntilMs ? JOB_HISTORY_LEVEL : JOB_RESULTS_LEVEL;
   }

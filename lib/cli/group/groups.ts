@@ -55,6 +55,7 @@ import { deletionCommand, withClient } from "../shared/queue_client.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
 import { ago } from "../shared/cluster_view.ts";
 import { cleanedUpWarning } from "../../queue/client/jobs/cleaned_up_jobs.ts";
+import { versionSummaryOf } from "./version_view.ts";
 import { deadLines, jobCountFields, workLines } from "./work_view.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
 import { isValidName } from "../../base/limits.ts";
@@ -101,13 +102,18 @@ export function describeGroup(
       const letters = workGroup.settings.deadLetters === null
         ? []
         : await deadLetterLagOf(client, workGroup.group, REQUEST_TIMEOUT_MS);
+      const versions = workGroup.settings.workflow
+        ? await versionSummaryOf(client, workGroup.group)
+        : null;
       const object = {
         ...workGroup,
         oldestAtMs: oldest,
         unsentDeadLetters: letters,
         ...counts && jobCountFields(workGroup, counts),
+        ...versions && { jobVersions: versions },
       };
-      await printResult(output, object, workLines(workGroup, ageMs, counts, letters ?? []));
+      const lines = workLines(workGroup, ageMs, counts, letters ?? [], versions);
+      await printResult(output, object, lines);
       return 0;
     }
     const request = { group: storedName(args.group) };

@@ -24,6 +24,8 @@ import {
 } from "../../base/text/units.ts";
 import { groupLabel, queueKindOf } from "../../queue/protocol/jobs/queue_terms.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
+import type { VersionSummary } from "../../queue/client/jobs/version_summary.ts";
+import { versionLines } from "./version_view.ts";
 
 /**
  * Returns the description of a work group. A job is *open* until it is finished or dead. `ageMs` is
@@ -36,6 +38,7 @@ export function workLines(
   ageMs: number | null,
   counts: GroupJobCounts | null = null,
   letters: readonly LetterLag[] = [],
+  versions: VersionSummary | null = null,
 ): string[] {
   const sum = (count: (sharePartition: DescribedWork["lanes"][number]) => number) =>
     sharePartitions.reduce((total, sharePartition) => total + count(sharePartition), 0);
@@ -56,6 +59,7 @@ export function workLines(
     `${groupLabel(group, topics, "work group")}: ${state}`,
     ...settingsLines(group, topics, publicSettingsOf(settings)),
     ...counts === null ? [] : countLines(counts.counts, settings.steps),
+    ...versions === null ? [] : versionLines(versions),
     ...sharePartitions.filter(({ isFull }) => isFull).map(({ topic, partition }) =>
       `no new jobs of ${topic}/${partition}: ${FULL_TABLE_REASON}`
     ),

@@ -51,6 +51,7 @@ export function historyObject(history: StoredHistory): object {
     ...statusObject(statusOf(history)),
     ...jobObject({ key, value, headers }),
     input,
+    ...history.job.restarts > 0 && { restarts: history.job.restarts },
     errors,
     details,
     timeline: timelineObject(history.timeline),
@@ -64,6 +65,7 @@ export function historyLines(history: StoredHistory, maxWidth: number): string[]
   const { input, key, value, errors, endedAtMs, timeMs } = job;
   const fields = {
     key: key && displayText(key),
+    restarts: job.restarts > 0 ? `${job.restarts}; the timeline begins at the last one` : null,
     parent: parent && `${formatJobAddress(parent)} of ${groupLabel(parent.group, [parent.topic])}`,
   };
   return [

@@ -17,7 +17,7 @@ import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { printError, printLines } from "../../terminal/terminal.ts";
 import { withGroupClient } from "./group_client.ts";
-import { cell, jobObject, valueCell } from "./job_view.ts";
+import { cell, jobObject, stateText, valueCell } from "./job_view.ts";
 
 export const conditionFlags = {
   address: { type: "string", help: "only the job with this address" },
@@ -122,9 +122,11 @@ export function findJobs(
   });
 }
 
-/** Returns a job with the fields of the library's `FoundJob`. The input is only in `value`. */
+/** Returns a job with the fields of the library's `FoundJob`, and more. The input is only in `value`. */
 export function jsonLine(job: SearchedJob): string {
-  const found = { ...publicJobOf(job), data: undefined, result: resultJsonOf(job) };
+  const { restarts, obstacle } = job;
+  const ofWorkflow = { ...restarts > 0 && { restarts }, ...obstacle && { obstacle } };
+  const found = { ...publicJobOf(job), data: undefined, result: resultJsonOf(job), ...ofWorkflow };
   return withoutControls(serializeJson(jobObject(found)));
 }
 
@@ -133,12 +135,12 @@ export function foundRow(job: SearchedJob, nowMs: number): (string | number)[] {
   return [
     queue,
     formatJobAddress(job),
-    count === 1 ? state : `${state} (${counted(count, "job")})`,
+    count === 1 ? stateText(job) : `${state} (${counted(count, "job")})`,
     attempts,
     `${roundedDuration(Math.max(0, nowMs - timeMs))} ago`,
     id ?? "-",
     input === "kept" || input === "shortened" ? valueCell(value) : "(not kept)",
-    cell((state === "done" ? result : errors.at(-1)?.message) ?? ""),
+    cell((state === "done" ? result : job.obstacle?.reason ?? errors.at(-1)?.message) ?? ""),
   ];
 }
 

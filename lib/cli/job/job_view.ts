@@ -7,10 +7,11 @@ import { printable } from "../../base/text/visible.ts";
 import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
 import type { JobAttempt, JobDetails } from "../../queue/client/jobs/job_types.ts";
 import { successorOf, supersededFields } from "../../queue/client/jobs/superseded.ts";
-import type { GroupJob, WireJobStatus } from "../../queue/protocol/mod.ts";
+import type { Obstacle, WireJobStatus, WireTimeline } from "../../queue/protocol/mod.ts";
 import { PARENT_HEADER } from "../../queue/protocol/jobs/parent_link.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { timestampText } from "../consume/message_printer.ts";
+import { lifetimeFields } from "./job_lifetime.ts";
 import { groupLabel } from "../../queue/protocol/jobs/queue_terms.ts";
 
 /** The maximum length of a job's value or error in the job table, in characters. */
@@ -44,7 +45,14 @@ export function jobRow(job: JobDetails, nowMs: number): (string | number)[] {
     ? `in ${roundedDuration(Math.max(0, atMs - nowMs))}`
     : `${roundedDuration(Math.max(0, nowMs - atMs))} ago`;
   const valueText = job.isMessageHidden ? "(hidden)" : valueCell(value);
-  return [address, state, attempts, when, id ?? "-", valueText, cell(errors.at(-1)?.message)];
+  const problem = cell(job.obstacle?.reason ?? errors.at(-1)?.message);
+  return [address, stateText(job), attempts, when, id ?? "-", valueText, problem];
+}
+
+export function stateText(
+  { state, obstacle }: { readonly state: string; readonly obstacle?: Obstacle | null },
+): string {
+  return obstacle ? `${state} (${obstacle.kind})` : state;
 }
 
 export function jobTable(rows: readonly (string | number)[][], maxWidth: number): string[] {
@@ -70,17 +78,18 @@ function attemptsText(
 /** Returns the description of one job, with its value, its timeline and its failed attempts. */
 export function jobLines(
   job: JobDetails,
-  parent: GroupJob | null = null,
+  stored: Omit<WireTimeline, "next"> | null = null,
   timeline: readonly string[] = [],
-  hasSteps = false,
 ): string[] {
-  const { address, state, key, value, timestampMs, errors } = job;
+  const { address, state, key, value, timestampMs, errors, obstacle } = job;
+  const { parent = null, steps = [], lifetime = null } = stored ?? {};
   const fields: [string, string | null][] = [
     ["id", job.id],
     [
       "parent",
       parent && `${formatJobAddress(parent)} of ${groupLabel(parent.group, [parent.topic])}`,
     ],
+    ...lifetime ? lifetimeFields(lifetime) : [],
     ["priority", job.priority],
     ["enqueued", timeText(timestampMs)],
     [isDueLater(state) ? "due" : "ready", timeText(job.readyAtMs)],
@@ -94,16 +103,19 @@ export function jobLines(
     ),
   ];
   const copyText = job.isDeadLettered ? ", copied to the dead-letter topic" : "";
+  const attempts = attemptsText(job, steps.length > 0 ? errors.length : 0);
   const noValue = job.isMessageHidden
     ? "the message is hidden, because reading it needs the consume permission"
     : timestampMs === null
     ? "the message has been deleted"
     : "the value is null";
   return [
-    `job ${address} is ${state}: ${attemptsText(job, hasSteps ? errors.length : 0)}${copyText}`,
+    `job ${address} is ${stateText(job)}: ${attempts}${copyText}`,
     ...fields.flatMap(([name, text]) => text === null ? [] : printable(name.padEnd(10) + text)),
+    ...obstacle ? ["", `${obstacle.kind}:`, ...indented(obstacle.reason)] : [],
     "",
     ...value === null ? [noValue] : ["value:", ...indented(displayText(value))],
+    ...lifetime?.state ? ["", "state, since its last restart:", ...indented(lifetime.state)] : [],
     ...timeline,
     ...errors.flatMap(attemptLines),
   ];

@@ -214,7 +214,7 @@ async function printJob(
   await printResult(
     output,
     object,
-    jobLines(job, timeline.parent, drawn, timeline.steps.length > 0),
+    jobLines(job, timeline, drawn),
   );
 }
 

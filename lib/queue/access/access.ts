@@ -130,6 +130,14 @@ export class Access implements UserDirectory {
   }
 
   /**
+   * Returns whether the metrics for a caller may hold texts of jobs. A server asks on behalf of anyone
+   * who has logged in, so it gets them only while the cluster has no users.
+   */
+  maySeeJobsInMetrics(principal: Principal): boolean {
+    return principal.kind === "user" ? this.allows(principal, "inspect", CLUSTER) : !this.required;
+  }
+
+  /**
    * Returns whether a caller may read the Raft log of a topic's partitions. {@link CLUSTER} selects
    * the managers' log, which contains the names and permissions of users.
    */

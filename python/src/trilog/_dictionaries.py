@@ -178,6 +178,16 @@ class FailedAttemptDict(TypedDict):
     stack: str | None
 
 
+class ObstacleDict(TypedDict):
+    """Why the workers of a workflow cannot continue a job."""
+
+    #: A held job does not match its handler, and loses no attempts. A stopped one has lost an
+    #: attempt for that. A postponed one waits for a worker with a higher version.
+    kind: Literal["held", "stopped", "postponed"]
+    #: The cause and the remedy.
+    reason: str
+
+
 class JobDict(TypedDict):
     """An unfinished job, as `list` and `get` return it. Its times are ISO 8601 strings."""
 
@@ -216,6 +226,8 @@ class JobDict(TypedDict):
     progress: Any
     #: The first failed attempt and the last nine, oldest first.
     errors: list[FailedAttemptDict]
+    #: It is present if the workers of a workflow cannot continue the job.
+    obstacle: NotRequired[ObstacleDict]
 
 
 class ParentDict(TypedDict):

@@ -3,6 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { jobLines } from "../../../lib/cli/job/job_view.ts";
 import { describeWork, oldestAtMs } from "../../../lib/queue/client/jobs/work_groups.ts";
+import { metricsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { SecuredCluster } from "./secured_cluster.ts";
 
@@ -99,4 +100,27 @@ Deno.test("a user who may signal a job needs consume to end its wait early", () 
     await rejectsWith("not_authorized", () => job.signal("trilog-wake"));
     await cluster.setGrant(web, "consume orders", true);
     assertEquals(await job.signal("trilog-wake"), true);
+  }));
+
+Deno.test("the reason for a held job reaches only those who may inspect it", () =>
+  SecuredCluster.run(async (cluster) => {
+    const { root } = cluster;
+    await root.client.enqueue("orders", "1");
+    await root.client.jobs("mail").configure({ topics: ["orders"], workflow: true });
+    const post = async (route, fields) =>
+      JSON.parse((await root.http(`POST /topics/orders/groups/mail/${route}`, fields)).body);
+    const { jobs: [{ job }] } = await post("take", { version: 1, wait_seconds: 5 });
+    await post("step", { job, version: 1, name: "bill ann" });
+    await post("release", { job, mismatch: true, error: "step bill ann", pause_seconds: 60 });
+    const metricsOf = async ({ client }) =>
+      JSON.stringify(
+        await client.askServer(cluster.address, metricsMethod, { asker: "test" }, 5_000),
+      );
+    const stranger = await cluster.addUser("stranger", "inspect other");
+    for (const text of [await metricsOf(stranger), (await stranger.http("GET /metrics")).body]) {
+      assertEquals([/trilog_jobs_held\b/.test(text), text.includes("bill ann")], [true, false]);
+    }
+    assertStringIncludes(await metricsOf(root), "bill ann");
+    const web = await cluster.addUser("web", "inspect orders");
+    assertStringIncludes((await web.http("GET /groups/mail/versions")).body, "bill ann");
   }));

@@ -82,10 +82,16 @@ Deno.test("a queue whose dead jobs fill its room has metrics, however many queue
     const outbox = { dropped: new Map(), groupBytes: new Map() };
     const sizes = { maxRecordsBytes: 100, projectedRecordsBytes: 100 };
     return {
-      machine: { list: () => [group], group: () => group, records, outbox },
+      machine: {
+        list: () => [group],
+        group: () => group,
+        sharePartitionsOf: () => [],
+        records,
+        outbox,
+      },
       limits: { ...sizes, total: () => bytes, pressureOn: () => null },
       failures: new Map(),
-      postponedJobs: { countOf: () => 0 },
+      postponedJobs: { countOf: () => 0, awaitingVersion: () => ({ postponed: 0 }) },
     };
   };
   const idle = Array.from({ length: MAX_QUEUES }, (_, at) => partitionWith(`idle-${at}`, 0));

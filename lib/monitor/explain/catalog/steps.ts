@@ -78,6 +78,52 @@ export const STEP_FINDINGS = {
         "Start a worker with the library of version 0.8.0 or later.",
     },
   },
+  jobs_held: {
+    level: "suspect",
+    meaning: "Jobs of a workflow are held, because its handler does not match their stored steps.",
+    label: "jobs held",
+    alert: {
+      name: "TrilogJobsAreHeld",
+      expression: ["max by (job, group, reason) (trilog_jobs_held) > 0"],
+      duration: "5m",
+      severity: "warning",
+      summary: "Jobs of workflow {{ $labels.group }} are held. Reason: {{ $labels.reason }}",
+      description: "A handler has not called all the steps that its jobs have stored. They lose " +
+        "no attempts, and continue after a rollback or a corrected release. " +
+        "`trilog group describe GROUP` names the steps.",
+    },
+  },
+  jobs_stopped: {
+    level: "suspect",
+    meaning:
+      "Jobs of a workflow lose attempts, because its handler does not match their stored steps.",
+    label: "jobs stopped",
+    alert: {
+      name: "TrilogJobsAreStopped",
+      expression: ["max by (job, group, reason) (trilog_jobs_stopped) > 0"],
+      duration: "1m",
+      severity: "warning",
+      summary: "Jobs of workflow {{ $labels.group }} are stopped. Reason: {{ $labels.reason }}",
+      description: "A handler has skipped a failed step of jobs that began without a version. " +
+        "They die after their last attempt. Release corrected code, and retry the dead ones. " +
+        "`trilog group describe GROUP` names the steps.",
+    },
+  },
+  jobs_need_higher_version: {
+    level: "suspect",
+    meaning: "Jobs of a workflow are postponed, because its workers have too low a version.",
+    label: "version too low",
+    alert: {
+      name: "TrilogJobsNeedHigherVersion",
+      expression: ["max by (job, group, needed_version) (trilog_jobs_need_higher_version) > 0"],
+      duration: "5m",
+      severity: "warning",
+      summary: "Jobs of workflow {{ $labels.group }} wait for a worker with version " +
+        "{{ $labels.needed_version }}",
+      description: "No job goes to a lower version than has run it. After a rollback, release " +
+        "the corrected code with a higher version.",
+    },
+  },
   outbox_full: {
     level: "trouble",
     meaning:

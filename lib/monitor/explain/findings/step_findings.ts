@@ -5,7 +5,8 @@ import { deadRecordsAdvice, deadRecordsText } from "../../../queue/protocol/jobs
 import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
 import { STEP_FINDINGS } from "../catalog/steps.ts";
 import type { Finding } from "../evidence.ts";
-import type { StepReport } from "../reports/step_reports.ts";
+import { printable } from "../../../base/text/visible.ts";
+import type { ObstructedJobs, StepReport } from "../reports/step_reports.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
 
 type Statement = Pick<Finding, "text" | "fact" | "advice"> & {
@@ -21,7 +22,8 @@ export function explainSteps(
   ageMs: number,
 ): Finding[] {
   const { server, group } = report;
-  return [largeRecords, deadRecords, olderWorkers, fullOutbox, failingOutbox, droppedMessages]
+  const ofJobs = [largeRecords, deadRecords, olderWorkers, heldJobs, stoppedJobs, lowerVersions];
+  return [...ofJobs, fullOutbox, failingOutbox, droppedMessages]
     .flatMap((rule) => rule(report) ?? [])
     .map(({ code, text, fact, advice, args }) => ({
       ...codeAndLevel(code),
@@ -77,6 +79,47 @@ function olderWorkers({ group, postponedJobs }: StepReport): Statement | null {
     advice:
       "Nothing is lost. Start a worker with the library of version 0.8.0 or later, or an HTTP " +
       "worker that sends Trilog-Knows-Failures. To see the jobs",
+    args: `job list ${argumentWord(group)} --state delayed`,
+  };
+}
+
+function heldJobs({ group, held }: StepReport): Statement | null {
+  return held && {
+    code: "jobs_held",
+    text: `Group ${group} holds ${
+      counted(held.count, "job")
+    } whose stored steps do not match its handler`,
+    fact: "has stored that verdict of a worker, and delivers each job again after a minute",
+    ...remedyFor(group, held),
+  };
+}
+
+function stoppedJobs({ group, stopped }: StepReport): Statement | null {
+  return stopped && {
+    code: "jobs_stopped",
+    text: `Group ${group} has stopped ${
+      counted(stopped.count, "job")
+    } whose stored steps do not match its handler`,
+    fact: "has stored that verdict of a worker, and counts each stop as a failed attempt",
+    ...remedyFor(group, stopped),
+  };
+}
+
+function lowerVersions({ group, needHigherVersion: jobs }: StepReport): Statement | null {
+  return jobs && {
+    code: "jobs_need_higher_version",
+    text: `Group ${group} postpones ${
+      counted(jobs.count, "job")
+    }: the version of its workers is too low`,
+    fact: "delivers no job to a lower version than has run it",
+    ...remedyFor(group, jobs),
+  };
+}
+
+/** The reason is a worker's text. */
+function remedyFor(group: string, { reason }: ObstructedJobs): Pick<Statement, "advice" | "args"> {
+  return {
+    advice: `The reason for one job: ${printable(reason)}. To see the jobs`,
     args: `job list ${argumentWord(group)} --state delayed`,
   };
 }

@@ -1,6 +1,7 @@
 /** PURE. This module reads the state of job records and of the outbox from the metrics of a server. */
 
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
+import { postponementReason } from "../../../queue/protocol/jobs/job_versions.ts";
 
 /** The records and the outbox of a group with steps, as its coordinator reports them. */
 export interface StepReport {
@@ -17,12 +18,22 @@ export interface StepReport {
   readonly usedRatio: number;
   /** The jobs with a stored failure that no worker of the group supports. */
   readonly postponedJobs: number;
+  /** The jobs that do not match their handler, with the reason of one. Null stands for none. */
+  readonly held: ObstructedJobs | null;
+  readonly stopped: ObstructedJobs | null;
+  /** The jobs for which only workers with too low a version have asked. */
+  readonly needHigherVersion: ObstructedJobs | null;
   readonly outboxBytes: number;
   /** The receiver to which nothing could be sent for the longest time, or null. */
   readonly failing: ReceiverEvent | null;
   readonly droppedMessages: number;
   /** The deleted topic of the last dropped message, or null. */
   readonly lastDrop: ReceiverEvent | null;
+}
+
+export interface ObstructedJobs {
+  readonly count: number;
+  readonly reason: string;
 }
 
 interface ReceiverEvent {
@@ -42,9 +53,9 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
   ].map(byGroup);
   const deadRatios = byGroup("dead_records_ratio");
   const postponed = byGroup("need_newer_worker");
-  const groups = [held, failing, drops, deadRatios, postponed].flatMap((
-    samples,
-  ) => [...samples.keys()]);
+  const obstructed = ["held", "stopped", "need_higher_version"].map(byGroup);
+  const groups = [held, failing, drops, deadRatios, postponed, ...obstructed]
+    .flatMap((samples) => [...samples.keys()]);
   return [...new Set(groups)].map((group) => {
     const valueIn = (samples: typeof held) => samples.get(group)?.value ?? 0;
     const eventIn = (samples: typeof held) => {
@@ -52,6 +63,12 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
       if (sample === undefined) return null;
       return { receiver: labelOf(sample.labels, "receiver"), ageMs: sample.value * 1_000 };
     };
+    const [heldJobs, stopped, needHigherVersion] = obstructed.map((samples) => {
+      const { labels = [], value: count = 0 } = samples.get(group) ?? {};
+      const version = labelOf(labels, "needed_version");
+      const reason = version ? postponementReason(Number(version)) : labelOf(labels, "reason");
+      return count > 0 ? { count, reason } : null;
+    });
     return {
       server,
       group,
@@ -62,6 +79,9 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
       limitBytes: valueIn(limit),
       usedRatio: valueIn(used),
       postponedJobs: valueIn(postponed),
+      held: heldJobs,
+      stopped,
+      needHigherVersion,
       outboxBytes: valueIn(outbox),
       failing: eventIn(failing),
       droppedMessages: valueIn(dropped),

@@ -144,6 +144,7 @@ function detailsOf(
     headers: headers.map(({ key, value }) => ({ key, value: value?.slice() ?? null })),
     progress: readProgress(job.progress) ?? null,
     errors,
+    ...job.obstacle && { obstacle: job.obstacle },
   };
 }
 

@@ -91,6 +91,12 @@ export interface JobDetails {
    * timestamp, the key and the value are then null, and there are no headers.
    */
   readonly isMessageHidden?: true;
+  /**
+   * It is present if the workers of a workflow cannot continue the job. A `held` job does not match its
+   * handler, and loses no attempts. A `stopped` one has lost an attempt for that. A `postponed` one
+   * waits for a worker with a higher version. The reason names the remedy.
+   */
+  readonly obstacle?: { readonly kind: "held" | "stopped" | "postponed"; readonly reason: string };
   /** The timestamp of the message, or null if retention or compaction has deleted the message. */
   readonly timestampMs: number | null;
   /** The key of the message. */

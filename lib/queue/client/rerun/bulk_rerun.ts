@@ -26,6 +26,7 @@ import {
   isReportedChild,
   type Obstacle,
   obstacleOf,
+  reportedReasonOf,
   type RerunAccess,
 } from "./rerun_rules.ts";
 import type { FullRerunReport, RerunOptions } from "./rerun_types.ts";
@@ -39,6 +40,7 @@ const CAUSES: Readonly<Record<Obstacle, string>> = {
   unfinished: "still waiting or running",
   awaited: "whose parent waits for a retry",
   cancelled_or_expired: "cancelled or expired, because the filter does not name that state",
+  restarted: "with restarts, whose first input would repeat all earlier runs",
   no_input: "without a stored input",
   shortened_input: "with a shortened input",
   same_id: "whose id already has a rerun",
@@ -150,7 +152,7 @@ class BulkRerun {
     if (sentCount < chosen.size) this.leftOut.add("changed", null, chosen.size - sentCount);
     const leftOut = this.leftOut.list()
       .map(({ reason, ...jobs }) => ({
-        reason: reason === "awaited" ? "unfinished" : reason,
+        reason: reportedReasonOf(reason),
         ...jobs,
       }));
     const omissions = [...this.omissions.values()];

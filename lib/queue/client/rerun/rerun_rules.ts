@@ -12,8 +12,12 @@ import type { LeftOutReason } from "./rerun_types.ts";
 
 export type RerunAccess = EnqueueAccess & SearchAccess;
 
-/** A report gives `awaited` as `unfinished`, because released programs know no further reason. */
-export type Obstacle = LeftOutReason | "awaited";
+export type Obstacle = LeftOutReason | "awaited" | "restarted";
+
+/** Released programs know no further reason, so only the message of a report tells these apart. */
+export function reportedReasonOf(obstacle: Obstacle): LeftOutReason {
+  return obstacle === "awaited" ? "unfinished" : obstacle === "restarted" ? "no_input" : obstacle;
+}
 
 const REQUEST_TIMEOUT_MS = 5_000;
 
@@ -68,6 +72,12 @@ export function obstacleOf(
   if (state === "dead" && childHeaderIn(headers, queue) !== null && !isReportedChild(job)) {
     const text = "its parent waits for it, and a new job would not continue that. Retry it instead";
     return { reason: "awaited", text };
+  }
+  if (job.restarts > 0) {
+    const text =
+      "it has restarted, so a new job with its first input would repeat all its earlier " +
+      `runs. ${state === "dead" ? "Retry it, or add" : "Add"} a job with the state that it needs`;
+    return { reason: "restarted", text };
   }
   if (input !== "kept") {
     const reason = input === "shortened" ? "shortened_input" : "no_input";

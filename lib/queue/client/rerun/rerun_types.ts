@@ -27,7 +27,7 @@ export interface RerunOptions {
  * Why a job was not run again.
  * - `unfinished` means that it is still waiting or running, or a dead `repairable` child.
  * - `cancelled_or_expired` means that it has one of these states, and the filter does not name it.
- * - `no_input` means that its input is not stored.
+ * - `no_input` means that its input is not stored, or that a restart has replaced it.
  * - `shortened_input` means that only a part of its input is stored.
  * - `same_id` means that a newer job has its id, apart from a rerun's suffix, or that it has been
  *   run again since it died.

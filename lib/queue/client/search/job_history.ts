@@ -11,6 +11,7 @@ import {
   exceededLimitOf,
   getJobMethod,
   MAX_RESULT_BYTES,
+  MAX_STEP_VALUE_BYTES,
   type WireTimeline,
   type WorkSettings,
 } from "../../protocol/mod.ts";
@@ -137,7 +138,7 @@ function withValidValues(step: EntryStep): WireTimeline["steps"][number] {
   return {
     ...step,
     error: step.error ?? null,
-    value: validJson(step.value),
+    value: validJson(step.value, MAX_STEP_VALUE_BYTES),
     signals: step.kind === "signal" ? step.signals ?? [] : step.signals,
     children: step.children?.map((child) => ({
       ...child,
@@ -146,8 +147,8 @@ function withValidValues(step: EntryStep): WireTimeline["steps"][number] {
   };
 }
 
-function validJson(text: string | null): string | null {
-  if (text === null || exceededLimitOf(text, MAX_RESULT_BYTES) !== null) return null;
+function validJson(text: string | null, maxBytes = MAX_RESULT_BYTES): string | null {
+  if (text === null || exceededLimitOf(text, maxBytes) !== null) return null;
   try {
     JSON.parse(text);
     return text;

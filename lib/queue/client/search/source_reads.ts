@@ -213,6 +213,8 @@ function jobOf(entry: HistoryEntry, offset: number | undefined): SearchedJob {
     // A shortened entry still has its small headers.
     isImitation: (input === "kept" || input === "shortened") && imitatesRerun(id, headers, topic),
     isReported: false,
+    restarts: entry.restarts ?? 0,
+    obstacle: null,
     entry,
   };
 }

@@ -75,6 +75,8 @@ export function factsOfResult(
     deathStamp: null,
     isImitation: stored.isImitation,
     isReported: false,
+    restarts: stored.restarts,
+    obstacle: null,
   };
 }
 
@@ -112,6 +114,8 @@ export function factsAt(
     isImitation,
     isReported: job?.state === "dead" &&
       isReportedChild(context.records.get(number, offset), context.level),
+    restarts: context.records.get(number, offset)?.lifetime?.restarts ?? 0,
+    obstacle: job?.obstacle ?? null,
   };
 }
 

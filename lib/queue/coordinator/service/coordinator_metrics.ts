@@ -14,6 +14,7 @@ export function coordinatorFamilies(
   leaderships: ReadonlyMap<CoordinatorPartition, Leadership>,
   jobMetrics: JobMetrics,
   nowMs: number,
+  showsReasons: boolean,
 ): MetricFamily[] {
   const groups = [...leaderships].flatMap(([coordinatorPartition, { work }]) =>
     work === null || !coordinatorPartition.replica.isLeader
@@ -53,6 +54,6 @@ export function coordinatorFamilies(
     ...jobMetrics.families(scanned),
     ...resultFamilies(scanned),
     ...historyFamilies(scanned, nowMs),
-    ...stepFamilies(led, nowMs),
+    ...stepFamilies(led, nowMs, showsReasons),
   ];
 }

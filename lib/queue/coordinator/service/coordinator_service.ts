@@ -139,9 +139,9 @@ export class CoordinatorService {
     await transactions.close(ended);
   }
 
-  metricFamilies(): MetricFamily[] {
+  metricFamilies(showsReasons: boolean): MetricFamily[] {
     const nowMs = this.options.clock.monotonicMs();
-    return coordinatorFamilies(this.leaderships.all, this.jobMetrics, nowMs);
+    return coordinatorFamilies(this.leaderships.all, this.jobMetrics, nowMs, showsReasons);
   }
 
   /** Proposes the rate counters for the next leaders. It must precede a clean {@link stop}. */

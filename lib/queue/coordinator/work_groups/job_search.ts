@@ -29,6 +29,7 @@ export interface SearchContext {
   readonly nowMs: LogMs;
   readonly time: Dates;
   readonly runOf?: (sharePartition: number, offset: number) => RunningJob | null;
+  readonly obstacleOf?: (owner: SharePartition, offset: number) => ListedJob["obstacle"];
 }
 
 /** The fields of a listed job that only the leader of its coordinator knows. */
@@ -95,7 +96,7 @@ export function listMatches(context: SearchContext, found: Iterable<Match>, limi
       const job = describeJob(context, sharePartition, offset)!;
       listed.push(job);
       // A UTF-16 code unit takes at most three bytes.
-      bytes += 3 * (job.progress?.length ?? 0);
+      bytes += 3 * ((job.progress?.length ?? 0) + (job.obstacle?.reason.length ?? 0));
       for (const { worker, message, stack } of job.errors) {
         bytes += RECORD_BYTES + 3 * (worker.length + message.length + (stack?.length ?? 0));
       }
@@ -163,7 +164,7 @@ export function selectionOf(found: Iterable<Match>, query: Pick<JobQuery, "state
 
 /** Returns one job, or null if it is finished or the table does not cover it. */
 export function describeJob(
-  { failures, nowMs, time, runOf }: SearchContext,
+  { failures, nowMs, time, runOf, obstacleOf }: SearchContext,
   sharePartition: SharePartition,
   offset: number,
 ): ListedJob | null {
@@ -192,6 +193,7 @@ export function describeJob(
       .map((error) => ({ ...error, atMs: time.toDate(error.atMs, nowMs) })),
     progress: run?.progress ?? null,
     startedAtMs: run?.startedAtMs ?? null,
+    obstacle: obstacleOf?.(sharePartition, offset) ?? null,
   };
 }
 

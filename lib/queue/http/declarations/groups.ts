@@ -4,6 +4,7 @@ import { limits } from "../../../base/limits.ts";
 import { MAX_DELAY_MS } from "../../protocol/jobs/delays.ts";
 import { MAX_LISTED_KEYS } from "../../protocol/jobs/job_keys.ts";
 import { JOB_STATES, MAX_LISTED_JOBS } from "../../protocol/jobs/jobs.ts";
+import { OBSTACLE_KINDS } from "../../protocol/jobs/job_versions.ts";
 import {
   confirmation,
   type Declarations,
@@ -179,6 +180,19 @@ export const progressField = required(
   "What a running attempt has last reported, or null.",
 );
 
+const obstacle = record("JobObstacle", {
+  kind: required(
+    word(...OBSTACLE_KINDS),
+    "A `held` job does not match its handler, and loses no attempts. A `stopped` one has lost an attempt for that. A `postponed` one waits for a worker with a higher version.",
+  ),
+  reason: required(text, "The cause and the remedy."),
+});
+
+export const obstacleField = optional(
+  obstacle,
+  "Why the workers of a workflow cannot continue the job. It is absent if they can.",
+);
+
 export const listedJob = record("Job", {
   address: addressField,
   id: idField,
@@ -207,6 +221,7 @@ export const listedJob = record("Job", {
   ),
   progress: progressField,
   errors: required(list(attempt), "The first failed attempt and the last nine, oldest first."),
+  obstacle: obstacleField,
 });
 
 const keyCounts = record("KeyCounts", {
@@ -350,6 +365,32 @@ export const GROUP_ROUTES = {
       keys: required(list(keyCounts), "The keys, with the most waiting jobs first."),
       key_count: required(whole, "The number of keys, including those beyond the limit."),
       complete: required(flag, "Whether every job was counted. If not, keys may be missing."),
+    },
+  },
+  "GET /groups/{group}/versions": {
+    operation: "countJobVersions",
+    effect: READ,
+    does: "count the unfinished jobs of a workflow by version, and those that cannot continue",
+    path,
+    answers: {
+      versions: required(
+        list(record("VersionCount", {
+          version: required(whole, "The version with which the jobs began, or 0 for none."),
+          jobs: required(whole, "Their number, including dead ones."),
+        })),
+        "The jobs that have begun, by ascending version. Any other job takes that of its first worker.",
+      ),
+      held: required(whole, "The number of jobs that are held because a handler does not match."),
+      stopped: required(whole, "The number of jobs whose last attempt has failed for that reason."),
+      postponed: required(whole, "The number of jobs for which only lower versions have asked."),
+      needed_version: required(whole, "The version that receives all postponed jobs, or 0."),
+      examples: required(
+        list(record("ObstructedJob", {
+          address: addressField,
+          obstacle: required(obstacle, "Why it cannot continue."),
+        })),
+        "One held or stopped job for each of a few reasons.",
+      ),
     },
   },
   "GET /groups/{group}/jobs": {

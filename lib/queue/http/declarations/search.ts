@@ -21,7 +21,7 @@ import {
   whole,
   word,
 } from "../schema/schema.ts";
-import { attempt } from "./groups.ts";
+import { attempt, obstacleField } from "./groups.ts";
 import { addressField, jobAddress, storedContent } from "./messages.ts";
 import { anyJson } from "./workers.ts";
 import { READ } from "../../../base/requests/effects.ts";
@@ -72,6 +72,8 @@ export const foundJob = record("FoundJob", {
   run_seconds: required(nullable(seconds()), "The duration of the attempt that completed the job."),
   superseded: optional(flag, "It is true if a newer job has replaced this one, or else absent."),
   successor: optional(text, "The address of the job that has superseded this one."),
+  restarts: optional(whole, "How often the job has restarted. It is absent if it never has."),
+  obstacle: obstacleField,
 });
 
 export const searchOmission = record("SearchOmission", {

@@ -21,7 +21,13 @@ import { callerClient } from "./caller_client.ts";
 import type { InputOf } from "../schema/declaration.ts";
 import type { GROUP_ROUTES } from "../declarations/groups.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
-import { countFields, groupFields, jobFields, keyedJobFields } from "./job_fields.ts";
+import {
+  countFields,
+  groupFields,
+  jobFields,
+  keyedJobFields,
+  versionFields,
+} from "./job_fields.ts";
 import { type HttpResponse, type JsonFields, success } from "../message.ts";
 import { millisecondsOf, optionalMs } from "../schema/schema.ts";
 import { timesOf } from "./search_routes.ts";
@@ -84,6 +90,8 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
       const counts = keys.map(({ key, waiting, running }) => ({ key, waiting, running }));
       return success({ keys: counts, key_count: keyCount, complete: isComplete });
     },
+    "GET /groups/{group}/versions": async (exchange, { group }) =>
+      success(versionFields(await jobsOf(exchange, group).versions())),
     async "GET /groups/{group}/jobs"(exchange, { group, id, idempotency_keys, ...options }) {
       const jobs = jobsOf(exchange, group);
       const fieldsOf = idempotency_keys ? keyedJobFields.bind(null, group) : jobFields;

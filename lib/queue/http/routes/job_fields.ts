@@ -13,9 +13,15 @@ import type {
 import type { Schedule } from "../../client/jobs/schedule_options.ts";
 import { idempotencyKeyOf } from "../../client/workers/idempotency_key.ts";
 import { asDelivered } from "../../client/workers/sent_origin.ts";
-import { hasEnded, type ListedResult, type WireJobStatus } from "../../protocol/mod.ts";
+import {
+  hasEnded,
+  type JobVersions,
+  type ListedResult,
+  type WireJobStatus,
+} from "../../protocol/mod.ts";
 import type { jobStatus, storedResult } from "../declarations/results.ts";
-import type { Json } from "../message.ts";
+import { describeVersions } from "../../client/jobs/version_summary.ts";
+import type { Json, JsonFields } from "../message.ts";
 import type { groupDetails, jobCounts, listedJob } from "../declarations/groups.ts";
 import type { schedule as scheduleSchema } from "../declarations/schedules.ts";
 import { contentFields } from "./message_fields.ts";
@@ -91,6 +97,11 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
   };
 }
 
+export function versionFields(versions: JobVersions): JsonFields {
+  const { neededVersion, ...counts } = describeVersions(versions);
+  return { ...counts, needed_version: neededVersion };
+}
+
 function rateFields(rate: JobRate | null) {
   return rate && { limit: rate.limit, period_seconds: rate.periodMs / 1_000 };
 }
@@ -114,6 +125,7 @@ export function jobFields(job: JobDetails): ValueOf<typeof listedJob> {
     ...contentFields(job),
     progress: job.progress as Json,
     errors: job.errors.map(attemptFields),
+    ...job.obstacle && { obstacle: job.obstacle },
   };
 }
 

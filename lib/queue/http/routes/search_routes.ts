@@ -94,6 +94,8 @@ export function foundJobFields(job: SearchedJob): ValueOf<typeof foundJob> {
     ended_at: optionalTime(job.endedAtMs),
     run_seconds: runMs === null ? null : runMs / 1_000,
     ...supersededFields(job),
+    ...job.restarts > 0 && { restarts: job.restarts },
+    ...job.obstacle && { obstacle: job.obstacle },
   };
 }
 

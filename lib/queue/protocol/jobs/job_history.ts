@@ -4,10 +4,10 @@
  *
  * An entry has the key and the value of its job, the time of the ending as its timestamp, and two
  * headers in MessagePack. The first is a small summary, which is all that most searches decode. The
- * second holds the details. A third follows if steps have failed, because the readers of earlier
- * releases would skip an entry whose details had a further field. Texts are stored as plain UTF-8, so a search may look for their
- * bytes before it decodes anything. Any producer of the topic can write any message, so the decoders
- * return null instead of throwing.
+ * second holds the details. Further headers follow if steps have failed or the job has restarted,
+ * because the readers of earlier releases would skip an entry whose details had a further field. Texts
+ * are stored as plain UTF-8, so a search may look for their bytes before it decodes anything. Any
+ * producer of the topic can write any message, so the decoders return null instead of throwing.
  */
 
 import { utf8Length } from "../../../base/encoding/bytes.ts";
@@ -22,6 +22,7 @@ import { groupJob } from "./parent_link.ts";
 export const SUMMARY_HEADER = "trilog-history";
 export const DETAILS_HEADER = "trilog-history-details";
 const FAILURES_HEADER = "trilog-history-failures";
+const RESTARTS_HEADER = "trilog-history-restarts";
 export const GAP_HEADER = "trilog-history-gap";
 
 /** The size of the value of a job's message that an entry keeps. */
@@ -172,6 +173,8 @@ export interface HistoryEntry {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly details: EntryDetails;
+  /** It is absent unless the job has restarted. The steps are then those after its last restart. */
+  readonly restarts?: number;
 }
 
 /** Encodes an entry, and shortens and flags the parts that exceed their limits. */
@@ -185,6 +188,7 @@ export function encodeEntry(entry: HistoryEntry): HistoryMessage {
   if (failed.length > 0) {
     headers.push({ key: FAILURES_HEADER, value: packTemporary(failedSteps.encode(failed)) });
   }
+  if (entry.restarts) headers.push({ key: RESTARTS_HEADER, value: packTemporary(entry.restarts) });
   return { key, value, timestampMs: summary.endedAtMs, headers };
 }
 
@@ -217,7 +221,10 @@ export function detailsOf({ headers }: Headers): EntryDetails | null {
 export function entryOf(message: Omit<HistoryMessage, "timestampMs">): HistoryEntry | null {
   const summary = summaryOf(message);
   const details = summary && detailsOf(message);
-  return summary && details && { summary, key: message.key, value: message.value, details };
+  if (summary === null || details === null) return null;
+  const { key, value, headers } = message;
+  const restarts = decoded(t.whole, headers.at(-1), RESTARTS_HEADER, MAX_SUMMARY_BYTES);
+  return { summary, key, value, details, ...restarts && { restarts } };
 }
 
 /** Returns a gap, or null if the message is not one. */

@@ -9,7 +9,7 @@ import { exceedsJsonLimits } from "../../../base/encoding/json.ts";
 import { DEBOUNCE_LEVEL, JOB_HISTORY_LEVEL, JOB_RESULTS_LEVEL } from "../../../base/levels.ts";
 import { failedAttempt, JOB_STATES } from "./jobs.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
-import { imitationField } from "./reruns.ts";
+import { imitationField, restartsField } from "./reruns.ts";
 import { harmlessBecause } from "../../../base/requests/effects.ts";
 
 const RESULTS = { since: JOB_RESULTS_LEVEL, act: "read the results of jobs" } as const;
@@ -231,6 +231,7 @@ const savedResultFields = {
   ...resultFields,
   successor: successorField,
   isImitation: imitationField,
+  restarts: restartsField,
 } as const;
 const savedIdFields = {
   offset: t.whole,

@@ -12,7 +12,7 @@ export const MAX_STEP_VALUE_BYTES = 256 * 1024;
 export const MAX_END_MESSAGES_BYTES = 64 * 1024;
 /** A job remembers the ids of this many signals. */
 export const MAX_SIGNAL_IDS = 1_000;
-const MAX_SIGNAL_ID_BYTES = 256;
+export const MAX_SIGNAL_ID_BYTES = 256;
 export const MAX_MISMATCH_LENGTH = 1_000;
 /** The time for which a job is released if its handler does not match its record. */
 export const HOLD_MS = 60_000;
@@ -31,6 +31,23 @@ export type EndMessage = t.Decoded<typeof endMessage>;
 /** Why a handler did not match a job's record. Unless the job was held, it lost an attempt. */
 export const mismatch = t.record({ reason: t.text, isHeld: t.flag });
 export type Mismatch = t.Decoded<typeof mismatch>;
+
+export const OBSTACLE_KINDS = ["held", "stopped", "postponed"] as const;
+
+/** Why the workers that ask for an unfinished job cannot continue it. The reason names the remedy. */
+export const obstacleField = t.since(
+  WORKFLOW_VERSIONS_LEVEL,
+  t.nullable(t.record({ kind: t.word(...OBSTACLE_KINDS), reason: t.text })),
+  null,
+);
+export type Obstacle = NonNullable<t.Decoded<typeof obstacleField>>;
+
+/** Returns why jobs are postponed that need a worker with some version. */
+export function postponementReason(version: number): string {
+  return `version ${version} has run it, and only workers with a lower version have asked for it. ` +
+    `Start a worker with version ${version} or higher. After a rollback, release the corrected ` +
+    "code with a higher version";
+}
 
 const shownFields = {
   /** The version with which the job began, or null until a worker with a version has written. */
@@ -89,7 +106,7 @@ export const jobVersionsMethod = readMethod(
     versions: t.list(t.record({ version: t.whole, jobs: t.whole })),
     held: t.whole,
     stopped: t.whole,
-    /** One held or stopped job for each of the first few reasons. */
+    /** One held job for each of a few reasons, and then the same for stopped jobs. */
     examples: t.list(t.record({ topic: t.name, partition: t.whole, offset: t.whole, mismatch })),
     /** The number of jobs that only workers with too low a version have asked for. */
     postponed: t.whole,

@@ -18,6 +18,7 @@ import {
   WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../base/levels.ts";
+import { obstacleField } from "./job_versions.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
 import { PRIORITIES, settingsUpdate } from "./work.ts";
 import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
@@ -83,6 +84,7 @@ export const listedJob = t.record({
   progress: t.since(JOB_RESULTS_LEVEL, t.nullable(t.text), null),
   /** When a running job was delivered, or when the present coordinator took its lease over. */
   startedAtMs: t.since(START_TIMES_LEVEL, t.nullable(t.whole), null),
+  obstacle: obstacleField,
 });
 export type ListedJob = t.Decoded<typeof listedJob>;
 

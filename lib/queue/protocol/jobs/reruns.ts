@@ -1,7 +1,11 @@
 /** PURE. This module defines what clients and coordinators share about jobs that are run again. */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { RETIRED_JOBS_LEVEL, WORKFLOWS_LEVEL } from "../../../base/levels.ts";
+import {
+  RETIRED_JOBS_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
+  WORKFLOWS_LEVEL,
+} from "../../../base/levels.ts";
 import { method, partitionFields } from "../method.ts";
 import { COPY_GROUP_HEADER, type Header, ONLY_GROUP_HEADER, onlyGroupOf } from "./only_group.ts";
 import { ID_HEADER } from "./job_ids.ts";
@@ -96,3 +100,6 @@ export const retireJobsMethod = method(
   { outcomes: t.list(retirement) },
   { since: RETIRED_JOBS_LEVEL, act: "cancel the originals of reruns" },
 );
+
+/** How often a job has restarted. Its input is then that of its first run, so it is not run again. */
+export const restartsField: t.Codec<number> = t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0);

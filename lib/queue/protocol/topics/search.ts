@@ -17,7 +17,8 @@ import { contentFields } from "../jobs/job_messages.ts";
 import { STATUS_STATES } from "../jobs/job_results.ts";
 import { failedAttempt } from "../jobs/jobs.ts";
 import { partitionFields, readMethod, type RequestOf, type ResponseOf } from "../method.ts";
-import { imitationField } from "../jobs/reruns.ts";
+import { obstacleField } from "../jobs/job_versions.ts";
+import { imitationField, restartsField } from "../jobs/reruns.ts";
 
 const SEARCH = { since: JOB_SEARCH_LEVEL, act: "search for jobs" } as const;
 
@@ -184,6 +185,8 @@ const foundJob = t.record({
   isImitation: imitationField,
   /** Whether the job is listed as dead, and is a child whose parent has been told of its death. */
   isReported: t.since(WORKFLOWS_LEVEL, t.flag, false),
+  restarts: restartsField,
+  obstacle: obstacleField,
 });
 export type WireFoundJob = t.Decoded<typeof foundJob>;
 

@@ -144,6 +144,7 @@ const jobRows: readonly Row[] = [
   groupRow("GET /groups/{group}/job/stream", { id: "welcome" }),
   groupRow("GET /groups/{group}/results"),
   groupRow("GET /groups/{group}/statistics"),
+  groupRow("GET /groups/{group}/versions"),
   row(CONSUME, "GET /groups/{group}/job/history", async (user) => {
     return { group: await objects.workGroup(user), id: "welcome" };
   }, { note: "all topics of the group, and the topics of its history for what is in them" }),
@@ -165,6 +166,12 @@ const jobRows: readonly Row[] = [
   },
   stepRow("step", {}, "`produce` for the topics of its messages"),
   stepRow("save", {}),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/version", async (user) => {
+    return { group: await objects.workGroup(user), ...job, version: 1 };
+  }),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/restart", async (user) => {
+    return { group: await objects.workGroup(user), ...job, version: 1, state: 1 };
+  }, { note: "`produce` for the topics of its messages" }),
   row(INSPECT, "POST /topics/{topic}/groups/{group}/log", async (user) => {
     return { group: await objects.workGroup(user), address: "orders/0/0", attempt: 1, lines: "a" };
   }, { note: "`produce` for the topic of log lines" }),

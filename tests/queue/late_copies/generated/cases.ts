@@ -416,10 +416,16 @@ const dataCases = [
     `${WORK}/done`,
     leased(),
   ], [`${WORK}/reject`, leased()]),
-  cases({ ...leaseStory, reverse: take }, [`${WORK}/release`, leased()], [
-    `${WORK}/retry`,
-    leased({ pause_seconds: 0 }),
-  ], [`${WORK}/wait`, leased({ name: "a", seconds: 1 })]),
+  cases(
+    { ...leaseStory, reverse: take },
+    [`${WORK}/release`, leased()],
+    [
+      `${WORK}/retry`,
+      leased({ pause_seconds: 0 }),
+    ],
+    [`${WORK}/wait`, leased({ name: "a", seconds: 1 })],
+    [`${WORK}/restart`, leased({ version: 1, state: 1 })],
+  ),
   cases(
     { ...leaseStory, reverse: all(release, send(`${WORK}/save`, leased({ name: "b", value: 2 }))) },
     [`${WORK}/renew`, leased({ progress: 1 })],

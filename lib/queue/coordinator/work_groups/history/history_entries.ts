@@ -69,6 +69,7 @@ export function entryFor(
       steps: details?.record?.steps.map((step) => stepWithDates(step, dateOf)) ?? [],
       parent: details?.record?.link?.parent ?? null,
     },
+    ...result.restarts > 0 && { restarts: result.restarts },
   };
 }
 

@@ -106,9 +106,8 @@ function checkRecords(machine: GroupMachine, owner: SharePartition): number {
     counted.count(record, 1);
     items += 1 + steps.length;
   }
-  for (
-    const total of ["bytes", "earlyBytes", "begunCount", "failedCount", "endMessageCount"] as const
-  ) {
+  const counts = ["begunCount", "failedCount", "endMessageCount", "restartedCount"] as const;
+  for (const total of ["bytes", "earlyBytes", ...counts] as const) {
     assert(stored[total] === counted[total], `${total} of a share partition equals its records`);
   }
   for (const set of ["parents", "cancelled", "newChildren", "mismatched"] as const) {

@@ -22,7 +22,7 @@ import {
 import { type IdentifiedJob, JobIndex, newestOf, RangeIndex } from "./job_index.ts";
 import type { OpenId } from "./result_batch.ts";
 import { assert } from "../../../../base/assert.ts";
-import { imitationField } from "../../../protocol/jobs/reruns.ts";
+import { imitationField, restartsField } from "../../../protocol/jobs/reruns.ts";
 
 export const storedResult = t.record({
   sequence: t.whole,
@@ -36,6 +36,7 @@ export const storedResult = t.record({
   ...resultFields,
   successor: successorField,
   isImitation: imitationField,
+  restarts: restartsField,
 });
 export type StoredResult = t.Decoded<typeof storedResult>;
 

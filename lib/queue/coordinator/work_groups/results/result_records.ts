@@ -4,7 +4,7 @@ import { binarySearch } from "../../../../base/collections/binary_search.ts";
 import type { ResultOutcome } from "../../../protocol/jobs/job_results.ts";
 import type { FailureLog } from "../failures/failure_log.ts";
 import type { DetailsBuffer } from "../history/details_buffer.ts";
-import type { JobRecord } from "../steps/job_record.ts";
+import { type JobRecord, lifetimeOf } from "../steps/job_record.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import type { Change, ChangeKind } from "../table/changes.ts";
 import type { JobRange } from "../table/job_states.ts";
@@ -45,7 +45,7 @@ const OUTCOMES: { readonly [Kind in ChangeKind]?: ResultOutcome | null } = {
 };
 /**
  * Further jobs of an entry are stored as ranges, apart from those that have details: an id, a
- * completion or an error.
+ * completion, an error or a restart.
  */
 const MAX_SINGLE_RESULTS = 1_000;
 /** In a longer change, it is faster to sort the jobs that have details than to check each job. */
@@ -112,10 +112,14 @@ export class ResultRecorder {
     }
   }
 
-  /** Keeps the steps of jobs for their history. It must precede the deletion of their records. */
+  /**
+   * Keeps the steps of jobs for their history, and their restarts for their results. It must precede
+   * the deletion of their records.
+   */
   keepRecords({ group, number }: SharePartition, { kind, from, to }: Change): void {
     const { results, records } = this.state;
-    const isNeeded = OUTCOMES[kind] && records.of(number) && results.of(group)?.cursor;
+    const stored = OUTCOMES[kind] && records.of(number);
+    const isNeeded = stored && (stored.restartedCount > 0 || results.of(group)?.cursor);
     this.endingRecords = isNeeded
       ? new Map(records.within(number, from, to).map((record) => [record.offset, record]))
       : null;
@@ -169,7 +173,7 @@ export class ResultRecorder {
       const singles = [];
       for (let offset = from; offset < to; offset += 1) {
         const isSingle = hasRoom || completions?.has(offset) || results.idOf(number, offset) ||
-          failures.of(sharePartition, offset).length > 0;
+          failures.of(sharePartition, offset).length > 0 || this.restartsOf(offset) > 0;
         if (isSingle) singles.push(offset);
       }
       return singles;
@@ -182,7 +186,19 @@ export class ResultRecorder {
     (this.detailedOffsets ??= new Map()).set(number, detailed);
     const positionOf = (offset: number) =>
       binarySearch(0, detailed.length, (at) => detailed[at] >= offset);
-    return new Set(detailed.subarray(positionOf(from), positionOf(to)));
+    const singles = new Set(detailed.subarray(positionOf(from), positionOf(to)));
+    if (this.endingRecords === null) return singles;
+    // A range may be far longer than the list of records, and there may be as many ranges as records.
+    const isShort = to - from < this.endingRecords.size;
+    const offsets = isShort
+      ? Array.from({ length: to - from }, (_, at) => from + at)
+      : this.endingRecords.keys().filter((offset) => offset >= from && offset < to);
+    for (const offset of offsets) if (this.restartsOf(offset) > 0) singles.add(offset);
+    return Float64Array.from(singles).sort();
+  }
+
+  private restartsOf(offset: number): number {
+    return lifetimeOf(this.endingRecords?.get(offset)).restarts;
   }
 
   private recordJobs(
@@ -237,6 +253,7 @@ export class ResultRecorder {
       runMs: completion?.runMs ?? null,
       successor,
       isImitation: openId?.isImitation ?? false,
+      restarts: this.restartsOf(offset),
     };
     const isStored = !completion?.isOmitted;
     if (isStored) results.add(result);

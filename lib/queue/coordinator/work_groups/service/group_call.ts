@@ -21,6 +21,7 @@ import type { WorkGroupCoordinator } from "../coordinator.ts";
 import { MAX_AWAITED_OFFSETS } from "../dispatch/job_supply.ts";
 import { currentSharePartitions, matchesNewJobs } from "../job_search.ts";
 import type { StatusContext } from "../results/job_status.ts";
+import { obstacleOf } from "../steps/version_counts.ts";
 import { followLatestTopics } from "./added_partitions.ts";
 import type { CoordinatorPartition } from "../../coordinator_partition.ts";
 import type { TransactionOptions } from "../../transactions/transaction_service.ts";
@@ -149,6 +150,8 @@ export class GroupCall {
       timeSteps: replica.time.clusterSteps,
       maySeeIds: (topic) => this.options.access.allows(this.call.principal, "consume", topic),
       runOf: (sharePartition, offset) => this.coordinator.results.runOf(sharePartition, offset),
+      obstacleOf: (owner, offset) =>
+        obstacleOf(machine, this.coordinator.steps.postponedJobs, owner, offset),
     };
   }
 

@@ -62,6 +62,11 @@ export class PostponedJobs {
     return this.neededVersions(group).filter((version) => version === 0).length;
   }
 
+  /** Returns the version that a postponed job waits for, or 0 if it waits for none. */
+  versionAwaitedBy(owner: SharePartition, offset: number): number {
+    return this.postponed.get(owner)?.get(offset) ?? 0;
+  }
+
   /** Returns the number of jobs that wait for a higher version, and the one that would run all. */
   awaitingVersion(group: string): Pick<JobVersions, "postponed" | "neededVersion"> {
     const versions = this.neededVersions(group).filter((version) => version > 0);

@@ -47,6 +47,8 @@ export class PartitionRecords {
   failedCount = 0;
   /** The number of messages that the ends of the jobs will send. */
   endMessageCount = 0;
+  /** The number of jobs that have restarted. */
+  restartedCount = 0;
   /** The sum of a checksum of the fields that do not count towards `bytes`. */
   flagSum = 0;
 
@@ -73,6 +75,7 @@ export class PartitionRecords {
       record.lifetime;
     const flags = 4 * restarts + 2 * Number(isCleanedUp) + Number(isCancelling);
     this.flagSum += sign * mixOf(version ?? 0, highestVersion, flags);
+    if (restarts > 0) this.restartedCount += sign;
     this.endMessageCount += sign * endMessages.length;
     if (mismatch !== null) this.mismatched[operation](offset);
   }

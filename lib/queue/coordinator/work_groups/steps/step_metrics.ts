@@ -9,6 +9,10 @@ import type { OutboxFailure } from "../outbox/outbox_sender.ts";
 import { type DeadRecords, deadRecordsOf } from "./dead_records.ts";
 import type { StepLimits } from "./step_limits.ts";
 import type { PostponedJobs } from "./postponed_jobs.ts";
+import type { JobVersions } from "../../../protocol/jobs/job_versions.ts";
+import { versionCountsOf } from "./version_counts.ts";
+
+const HIDDEN_REASON = "it is shown with the job, to users who may inspect its queue";
 
 /** A coordinator partition that this broker leads. */
 export interface LedPartition {
@@ -20,8 +24,12 @@ export interface LedPartition {
   readonly logTimeMs: number;
 }
 
-/** `nowMs` is the monotonic time. */
-export function stepFamilies(partitions: readonly LedPartition[], nowMs: number): MetricFamily[] {
+/** `nowMs` is the monotonic time. A reason names a step, which not every caller may see. */
+export function stepFamilies(
+  partitions: readonly LedPartition[],
+  nowMs: number,
+  showsReasons = false,
+): MetricFamily[] {
   const collector = new MetricCollector();
   const groups = partitions.flatMap((partition) => {
     const { machine, failures } = partition;
@@ -35,19 +43,22 @@ export function stepFamilies(partitions: readonly LedPartition[], nowMs: number)
     ]);
     return [...names].map((name) => {
       const group = machine.group(name);
+      const versions = versionCountsOf(machine, partition.postponedJobs, name);
       const hasProblem = failures.has(name) || dropped.has(name) ||
+        versions.held + versions.stopped + versions.postponed > 0 ||
         partition.postponedJobs.countOf(name) > 0 ||
         (dead.get(name)?.ratio ?? 0) >= DEAD_RECORDS_WARNING_RATIO ||
         (group !== undefined && partition.limits.pressureOn(group) !== null);
-      return { partition, name, group, dead: dead.get(name), hasProblem };
+      return { partition, name, group, dead: dead.get(name), versions, hasProblem };
     });
   });
   // Findings and alerts see only the groups that are exported.
   if (groups.length > MAX_QUEUES) {
     groups.sort((left, right) => Number(right.hasProblem) - Number(left.hasProblem));
   }
-  for (const { partition, name, group, dead } of groups.slice(0, MAX_QUEUES)) {
+  for (const { partition, name, group, dead, versions } of groups.slice(0, MAX_QUEUES)) {
     if (group?.settings.steps) addRecords(collector, partition, group, dead);
+    addObstacles(collector, name, versions, showsReasons);
     addOutbox(collector, partition, name, nowMs);
   }
   return collector.families();
@@ -73,6 +84,23 @@ function addRecords(
   for (const topic of new Set(group.sharePartitions.values().map(({ topic }) => topic))) {
     collector.add("trilog_jobs_held_back", [group.name, topic, pressure], 1);
   }
+}
+
+function addObstacles(
+  collector: MetricCollector,
+  group: string,
+  versions: JobVersions,
+  showsReasons: boolean,
+): void {
+  for (const kind of ["held", "stopped"] as const) {
+    const example = versions.examples.find(({ mismatch }) => mismatch.isHeld === (kind === "held"));
+    if (example === undefined) continue;
+    const reason = showsReasons ? example.mismatch.reason : HIDDEN_REASON;
+    collector.add(`trilog_jobs_${kind}`, [group, reason], versions[kind]);
+  }
+  const { postponed, neededVersion } = versions;
+  if (postponed === 0) return;
+  collector.add("trilog_jobs_need_higher_version", [group, String(neededVersion)], postponed);
 }
 
 function addOutbox(

@@ -1,11 +1,40 @@
 /** This module counts the jobs of a workflow by version, and those that its workers cannot continue. */
 
-import type { JobVersions } from "../../../protocol/jobs/job_versions.ts";
-import type { GroupMachine } from "../../machine.ts";
+import {
+  type JobVersions,
+  type Obstacle,
+  postponementReason,
+} from "../../../protocol/jobs/job_versions.ts";
+import type { GroupMachine, SharePartition } from "../../machine.ts";
 import { lifetimeOf } from "./job_record.ts";
 import type { PostponedJobs } from "./postponed_jobs.ts";
 
-const MAX_EXAMPLES = 5;
+const MAX_EXAMPLES = 3;
+
+type Example = JobVersions["examples"][number];
+
+/** A dead job has no obstacle, because it is reported as dead. A postponement is the later event. */
+export function obstacleOf(
+  machine: GroupMachine,
+  postponedJobs: PostponedJobs,
+  owner: SharePartition,
+  offset: number,
+): Obstacle | null {
+  const lifetime = machine.records.get(owner.number, offset)?.lifetime;
+  const state = lifetime && owner.table.at(offset)?.state;
+  if (!lifetime || state === "dead" || state === "copied") return null;
+  const version = postponedJobs.versionAwaitedBy(owner, offset);
+  if (version > 0) return { kind: "postponed", reason: postponementReason(version) };
+  const { mismatch } = lifetime;
+  return mismatch && { kind: mismatch.isHeld ? "held" : "stopped", reason: mismatch.reason };
+}
+
+/** Sorting keeps the reason in an alert the same while the jobs are tried again and again. */
+function firstExamples(examples: Iterable<Example>, isHeld: boolean): Example[] {
+  return [...examples].filter(({ mismatch }) => mismatch.isHeld === isHeld)
+    .sort((left, right) => left.mismatch.reason < right.mismatch.reason ? -1 : 1)
+    .slice(0, MAX_EXAMPLES);
+}
 
 export function versionCountsOf(
   machine: GroupMachine,
@@ -13,28 +42,28 @@ export function versionCountsOf(
   group: string,
 ): JobVersions {
   const versions = new Map<number, number>();
-  const examples = new Map<string, JobVersions["examples"][number]>();
+  const examples = new Map<string, Example>();
   const counts = { held: 0, stopped: 0 };
-  for (const { number, topic, partition, table } of machine.sharePartitionsOf(group)) {
+  for (const owner of machine.sharePartitionsOf(group)) {
+    const { number, topic, partition } = owner;
     const stored = machine.records.of(number);
     if (stored === undefined) continue;
     for (const [version, jobs] of stored.versions) {
       versions.set(version, (versions.get(version) ?? 0) + jobs);
     }
     for (const offset of stored.mismatched) {
-      const state = table.at(offset)?.state;
-      if (state === "dead" || state === "copied") continue;
+      const kind = obstacleOf(machine, postponedJobs, owner, offset)?.kind;
+      if (kind === undefined || kind === "postponed") continue;
       const mismatch = lifetimeOf(stored.records.get(offset)).mismatch!;
-      counts[mismatch.isHeld ? "held" : "stopped"] += 1;
-      if (examples.size >= MAX_EXAMPLES) continue;
-      examples.getOrInsert(mismatch.reason, { topic, partition, offset, mismatch });
+      counts[kind] += 1;
+      examples.getOrInsert(`${kind} ${mismatch.reason}`, { topic, partition, offset, mismatch });
     }
   }
   return {
     versions: [...versions].map(([version, jobs]) => ({ version, jobs }))
       .sort((left, right) => left.version - right.version),
     ...counts,
-    examples: [...examples.values()],
+    examples: [true, false].flatMap((isHeld) => firstExamples(examples.values(), isHeld)),
     ...postponedJobs.awaitingVersion(group),
   };
 }

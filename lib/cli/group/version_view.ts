@@ -1,0 +1,40 @@
+/** This module reads and formats the counts of a workflow by version for `trilog group describe`. */
+
+import { isUnsupportedVersion } from "../../base/levels.ts";
+import { counted, groupedNumber } from "../../base/text/units.ts";
+import { printable } from "../../base/text/visible.ts";
+import type { Client } from "../../queue/client/client.ts";
+import { describeVersions, type VersionSummary } from "../../queue/client/jobs/version_summary.ts";
+import { postponementReason } from "../../queue/protocol/mod.ts";
+
+/** Returns null if the cluster is too old to know versions. */
+export async function versionSummaryOf(
+  client: Client,
+  group: string,
+): Promise<VersionSummary | null> {
+  try {
+    return describeVersions(await client.jobs(group).versions());
+  } catch (thrown) {
+    if (isUnsupportedVersion(thrown)) return null;
+    throw thrown;
+  }
+}
+
+export function versionLines(summary: VersionSummary): string[] {
+  const { versions, examples, postponed, neededVersion } = summary;
+  const counts = versions.map(({ version, jobs }) =>
+    `${groupedNumber(jobs)} with version ${version}`
+  );
+  const mismatched = (["held", "stopped"] as const).filter((kind) => summary[kind] > 0);
+  return [
+    ...counts.length > 0 ? [`begun and unfinished: ${counts.join(", ")}`] : [],
+    ...mismatched.flatMap((kind) => [
+      `${kind}: ${counted(summary[kind], "job")}`,
+      ...examples.filter(({ obstacle }) => obstacle.kind === kind)
+        .map(({ address, obstacle }) => `  ${address}: ${printable(obstacle.reason)}`),
+    ]),
+    ...postponed > 0
+      ? [`postponed: ${counted(postponed, "job")}`, `  ${postponementReason(neededVersion)}`]
+      : [],
+  ];
+}
