@@ -3,6 +3,11 @@
  * topics or offsets.
  */
 
+import {
+  type JobRecord,
+  startingVersionOf,
+} from "../../queue/coordinator/work_groups/steps/job_record.ts";
+import { counted } from "../../base/text/units.ts";
 import { displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { formatCents } from "../../apps/bank/amounts.ts";
 import { bankApp } from "../../apps/bank/application.ts";
@@ -110,18 +115,36 @@ function* committedOffsetsOf(machine: GroupMachine): Generator<StatePart> {
         const job = `${topic}/${partition}/${offset}`;
         yield { name: `errors of job ${job} in work group ${name}`, value: errors.join("; ") };
       }
-      for (const { offset, steps } of machine.records.within(sharePartition.number, 0, Infinity)) {
-        for (const { name: step, error } of steps) {
-          if (error === null) continue;
-          yield {
-            name:
-              `failed step ${step} of job ${topic}/${partition}/${offset} in work group ${name}`,
-            value: `${error.name}: ${error.message}`,
-          };
-        }
+      for (const record of machine.records.within(sharePartition.number, 0, Infinity)) {
+        yield* partsOfRecord(
+          record,
+          `job ${topic}/${partition}/${record.offset} in work group ${name}`,
+        );
       }
     }
   }
+}
+
+function* partsOfRecord(record: JobRecord, job: string): Generator<StatePart> {
+  for (const { name, error } of record.steps) {
+    if (error === null) continue;
+    yield { name: `failed step ${name} of ${job}`, value: `${error.name}: ${error.message}` };
+  }
+  if (!record.lifetime) return;
+  const { highestVersion, restarts, state, endMessages, signalIds, mismatch, ...flags } =
+    record.lifetime;
+  const facts = [
+    `version ${startingVersionOf(record) ?? "unset"}`,
+    `highest version ${highestVersion}`,
+    counted(restarts, "restart"),
+    `${counted(endMessages.length, "message")} at the end`,
+    counted(signalIds.length, "signal id"),
+    flags.isCancelling && "cancelling",
+    flags.isCleanedUp && "cleaned up",
+    mismatch && `${mismatch.isHeld ? "held" : "stopped"}: ${mismatch.reason}`,
+  ];
+  yield { name: `lifetime of ${job}`, value: facts.filter(Boolean).join(", ") };
+  if (state !== null) yield { name: `state of ${job}`, value: state };
 }
 
 function* accountsOf(machine: BankMachine): Generator<StatePart> {
