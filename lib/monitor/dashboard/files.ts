@@ -21,6 +21,7 @@ import past from "./page/history/past.js" with { type: "text" };
 import timeline from "./page/history/timeline.js" with { type: "text" };
 import jobCard from "./page/jobs/job_card.js" with { type: "text" };
 import jobForms from "./page/jobs/job_forms.js" with { type: "text" };
+import jobLifetime from "./page/jobs/job_lifetime.js" with { type: "text" };
 import jobList from "./page/jobs/job_list.js" with { type: "text" };
 import jobLog from "./page/jobs/job_log.js" with { type: "text" };
 import jobLookup from "./page/jobs/job_lookup.js" with { type: "text" };
@@ -47,6 +48,7 @@ import queueKeys from "./page/queues/queue_keys.js" with { type: "text" };
 import queueList from "./page/queues/queue_list.js" with { type: "text" };
 import queueSettings from "./page/queues/queue_settings.js" with { type: "text" };
 import queueStatistics from "./page/queues/queue_statistics.js" with { type: "text" };
+import queueVersions from "./page/queues/queue_versions.js" with { type: "text" };
 import queues from "./page/queues/queues.js" with { type: "text" };
 import schedules from "./page/queues/schedules.js" with { type: "text" };
 import searchStyle from "./page/search/search.css" with { type: "text" };
@@ -91,6 +93,7 @@ const FILES: Readonly<Record<string, string>> = {
   "history/timeline.js": timeline,
   "jobs/job_card.js": jobCard,
   "jobs/job_forms.js": jobForms,
+  "jobs/job_lifetime.js": jobLifetime,
   "jobs/job_list.js": jobList,
   "jobs/job_log.js": jobLog,
   "jobs/job_lookup.js": jobLookup,
@@ -117,6 +120,7 @@ const FILES: Readonly<Record<string, string>> = {
   "queues/queue_list.js": queueList,
   "queues/queue_settings.js": queueSettings,
   "queues/queue_statistics.js": queueStatistics,
+  "queues/queue_versions.js": queueVersions,
   "queues/queues.js": queues,
   "queues/schedules.js": schedules,
   "search/search.css": searchStyle,

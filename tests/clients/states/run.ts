@@ -13,12 +13,14 @@ import { course, failures } from "./course.ts";
 import { lessons } from "./lessons.ts";
 import { disks, operator } from "./operator.ts";
 import { store } from "./store.ts";
+import { versions } from "./versions.ts";
 
 const FOLDER = join(import.meta.dirname!, "..", "..", "..", "dist", "states");
 const PARTS: Readonly<Record<string, (harness: Harness, camera: Camera) => Promise<void>>> = {
   operator,
   disks,
   store,
+  versions,
   lessons,
   course,
   failures,

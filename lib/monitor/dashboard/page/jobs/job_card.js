@@ -6,6 +6,7 @@ import { html } from "../preact.js";
 import { Body, RelativeTime } from "../shared/components.js";
 import { bodyOf, formatInteger, linkTo, previewOf } from "../shared/formatters.js";
 import { CancelDialog, RETRY_LABELS, retryJob } from "./job_forms.js";
+import { Lifetime, ObstacleNote, stateClassOf } from "./job_lifetime.js";
 import { UnfinishedJobLog } from "./job_log.js";
 import { printable, progressParts } from "./job_text.js";
 import { DeadChildren, repairEffects } from "./job_repair.js";
@@ -26,7 +27,9 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
   const wait = state === "suspended" ? timeline && suspensionReason(timeline) : actions.waitOf(job);
   const maySend = sendableTopics.includes(job.address.split("/")[0]);
   const mayRepair = state === "dead" && mayConsume;
-  const mayRerun = mayRepair && maySend && !limits?.isDebounced;
+  const { lifetime = null } = timeline ?? {};
+  const mayRetry = mayConsume && state in RETRY_LABELS && !lifetime?.cleaned_up;
+  const mayRerun = mayRepair && maySend && !limits?.isDebounced && !lifetime?.restarts;
   const effects = repairEffects({ hasSteps, isChild: PARENT_HEADER in (job.headers ?? {}) });
   const sentenceOn = (label) => label in effects ? `${label} ${effects[label]}` : undefined;
   const button = (label, act) =>
@@ -36,7 +39,7 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
   const rerun = () =>
     actions.open(RerunDialog, { group, address: job.address, state, effect: effects["Run again"] });
   return html`
-    <li class="job ${state}">
+    <li class="job ${stateClassOf(job)}">
       <div class="row">
         <${Identity} job=${job} group=${group} stateTitle=${showsState && STATES[state]} />
         ${priority !== "normal" && html`<span class="tag">${priority} priority</span>`}
@@ -46,13 +49,16 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
             html`<button type="button" aria-expanded=${isOpen} onClick=${toggle}>Details</button>`}
           ${hasSteps && maySend &&
             button("Signal", () => actions.open(SignalDialog, { group, job }))}
-          ${mayConsume && state in RETRY_LABELS &&
+          ${mayRetry &&
             button(RETRY_LABELS[state], () => actions.attempt(() => retryJob(group, job)))}
           ${mayRerun && button("Run again", rerun)}
-          ${mayConsume && button("Cancel", () => actions.open(CancelDialog, { group, job }))}
+          ${mayConsume &&
+            button("Cancel", () => actions.open(CancelDialog, { group, job, hasSteps }))}
         </span>
       </div>
-      ${isOpen && mayRepair && effect("Retry")}
+      <${ObstacleNote} obstacle=${job.obstacle} />
+      ${isOpen && html`<${Lifetime} lifetime=${lifetime} />`}
+      ${isOpen && mayRepair && mayRetry && effect("Retry")}
       ${isOpen && mayRerun && effect("Run again")}
       ${timeline !== null &&
         html`<${DeadChildren} job=${job} timeline=${timeline} isListed=${!isOpen} actions=${actions} />`}
@@ -62,7 +68,7 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
         html`<${TimelineView} timeline=${timeline} job=${job} failure=${failure} />`}
       ${isOpen ? html`<${Details} job=${job} />` : html`
         <p class="preview mono">${previewOf(bodyOf(job))}</p>
-        ${errors.length > 0 &&
+        ${errors.length > 0 && errors.at(-1).message !== job.obstacle?.reason &&
           html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}
       `}
       ${isOpen && hasLogs && mayConsume && html`<${UnfinishedJobLog} group=${group} job=${job} />`}

@@ -23,8 +23,9 @@ const withWarnings = (text, { warnings = [] }) =>
   [text, ...warnings.map((warning) => `${warning}.`)].join(" ");
 
 export async function retryJob(group, { address }) {
-  const { count } = await changeJobs(group, "retry", { address });
-  if (count > 0) return `Job ${address} is ready to run.`;
+  const response = await changeJobs(group, "retry", { address });
+  if (response.count > 0) return `Job ${address} is ready to run.`;
+  if (response.cleaned_up) throw new Error(withWarnings(`Cannot retry job ${address}:`, response));
   throw new Error(`Cannot retry job ${address}: it is no longer dead, delayed or suspended`);
 }
 
@@ -51,14 +52,24 @@ export function queuesAndFieldsOf({ [SKIP_REPORTED]: skipsReported, ...queues })
   return [Object.keys(queues), skipsReported ? { skip_reported: true } : {}];
 }
 
-export function CancelDialog({ group, job: { address, state, id }, perform, close }) {
-  const cancel = async ({ freeId }) => {
-    const response = await changeJobs(group, "cancel", { address, free_id: Boolean(freeId) });
+function ForceChoice() {
+  const text = "Do not wait for running steps. A job with a version otherwise stores them first, " +
+    "so that its messages at the end cannot overtake them.";
+  return html`<${Choice} name="force">${text}<//>`;
+}
+
+export function CancelDialog({ group, job: { address, state, id }, hasSteps, perform, close }) {
+  const cancel = async ({ freeId, force }) => {
+    const request = { address, free_id: Boolean(freeId), ...force && { force: true } };
+    const response = await changeJobs(group, "cancel", request);
     if (response.count === 0) {
       throw new Error(`Cannot cancel job ${address}: it has already finished`);
     }
     const freed = response.freed_ids > 0 ? " A new job can use its id." : "";
-    return withWarnings(`Job ${address} was cancelled.${freed}`, response);
+    const outcome = response.cancelling
+      ? "is cancelled once its running steps are stored"
+      : "was cancelled";
+    return withWarnings(`Job ${address} ${outcome}.${freed}`, response);
   };
   return html`
     <${Dialog} title=${`Cancel job ${address}?`} action="Cancel the job" isDestructive
@@ -66,6 +77,7 @@ export function CancelDialog({ group, job: { address, state, id }, perform, clos
       <p>The job is removed from ${group} and cannot be retried.${state === "running" &&
         " Its worker is told to stop, but may already have done the work."}${state ===
           "suspended" && " Its steps are deleted, and any open children are cancelled too."}</p>
+      ${hasSteps && state === "running" && html`<${ForceChoice} />`}
       ${id !== null && html`
         <${Choice}
           name="freeId">Free the id ${printable(
@@ -77,18 +89,22 @@ export function CancelDialog({ group, job: { address, state, id }, perform, clos
 }
 
 /** Confirms an action on all jobs that match a filter. `count` is their number, if it is known. */
-export function BulkDialog({ group, verb, filter, count, perform, close }) {
+export function BulkDialog({ group, verb, filter, count, hasSteps, perform, close }) {
   const { state, topic, error, key } = filter;
   const isRetry = verb === "retry";
-  const run = async ({ freeId, includeMissingErrors, [SKIP_REPORTED]: skipsReported }) => {
+  const run = async ({ freeId, force, includeMissingErrors, [SKIP_REPORTED]: skipsReported }) => {
     const response = await changeJobs(group, verb, {
       ...filter,
       ...(skipsReported ? { skip_reported: true } : {}),
       ...(freeId ? { free_id: true } : {}),
+      ...(force ? { force: true } : {}),
       ...(includeMissingErrors ? { include_missing_errors: true } : {}),
     });
+    const { cancelling = 0 } = response;
+    const marked = ` ${countJobs(cancelling)} will be cancelled once the running steps are stored.`;
+    const done = `${isRetry ? "Retried" : "Cancelled"} ${countJobs(response.count - cancelling)}.`;
     return withWarnings(
-      `${isRetry ? "Retried" : "Cancelled"} ${countJobs(response.count)}.`,
+      cancelling > 0 ? done + marked : done,
       response,
     );
   };
@@ -111,6 +127,7 @@ export function BulkDialog({ group, verb, filter, count, perform, close }) {
           name="includeMissingErrors">Include the failed jobs whose errors are not all stored.<//>
       `}
       ${isRetry && state === "dead" && html`<${SkipReportedChoice} />`}
+      ${hasSteps && state === "running" && html`<${ForceChoice} />`}
       ${!isRetry &&
         html`<${Choice} name="freeId">Free their ids, so that new jobs can use them.<//>`}
       <//>

@@ -65,7 +65,7 @@ function BulkButtons({ queue: { group, counts }, filter, actions }) {
   const count = isFiltered ? null : counts[filter.state];
   const button = (verb, label) =>
     html`<button type="button" onClick=${() =>
-      actions.open(BulkDialog, { group, verb, filter, count })}>${
+      actions.open(BulkDialog, { group, verb, filter, count, hasSteps: actions.hasSteps })}>${
       label.replace("%", isFiltered ? "matching" : "all")
     }</button>`;
   return html`<span class="row push">

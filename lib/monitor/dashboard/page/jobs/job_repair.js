@@ -31,13 +31,18 @@ export function repairEffects({ hasSteps, isChild }) {
 export async function retryEach(jobs, change = changeJobs, fields = {}) {
   const pending = jobs.values();
   const failures = new Map();
-  let [retried, skipped, remaining] = [0, 0, jobs.length];
+  let [retried, skipped, cleanedUp, remaining] = [0, 0, 0, jobs.length];
   const retryPending = async () => {
     for (const { group, address } of pending) {
       if (failures.has(group)) continue;
       try {
         const request = { address, state: "dead", ...fields };
-        const { count, reported = 0 } = await change(group, "retry", request);
+        const { count, reported = 0, cleaned_up: refused = 0 } = await change(
+          group,
+          "retry",
+          request,
+        );
+        cleanedUp += refused;
         retried += count;
         if (count === 0) skipped += reported;
         remaining -= 1;
@@ -48,12 +53,15 @@ export async function retryEach(jobs, change = changeJobs, fields = {}) {
   };
   await Promise.all(Array.from({ length: PARALLEL_RETRIES }, retryPending));
   const text = `Retried ${countJobs(retried)}.` +
-    (skipped === 0 ? "" : ` Left out ${countJobs(skipped)} whose death a parent has been told of.`);
+    (skipped === 0
+      ? ""
+      : ` Left out ${countJobs(skipped)} whose death a parent has been told of.`) +
+    (cleanedUp === 0 ? "" : ` Left out ${countJobs(cleanedUp)} whose death has sent a clean-up.`);
   if (remaining > 0) {
     const rest = `${countJobs(remaining)} of ${[...failures.keys()].join(", ")} may still be dead`;
     throw new Error(`${[...new Set(failures.values())].join(". ")}. ${text} ${rest}.`);
   }
-  const others = jobs.length - retried - skipped;
+  const others = jobs.length - retried - skipped - cleanedUp;
   return others === 0
     ? text
     : `${text} ${countJobs(others)} had been run again, or had left the list of dead jobs.`;

@@ -23,6 +23,7 @@ import {
 } from "../queues/queue_list.js";
 import { QueueSettings } from "../queues/queue_settings.js";
 import { Percentiles, useStatistics } from "../queues/queue_statistics.js";
+import { QueueVersions } from "../queues/queue_versions.js";
 import { groupPath, useQueues } from "../queues/queues.js";
 import { ResultList } from "./result_list.js";
 import { Schedules } from "../queues/schedules.js";
@@ -117,6 +118,8 @@ function Queue({ queue, queues, segments, jobKey, changes }) {
         <${Percentiles} statistics=${statistics} />
         <${Totals} counts=${counts} />
       </section>
+      ${actions.isWorkflow &&
+        html`<${QueueVersions} group=${group} revision=${actions.revision} />`}
       <section class="card">
         <${Tabs} ...${shared} statistics=${statistics} chosen=${tab} jobKey=${jobKey} />
         ${content()}

@@ -17,11 +17,16 @@ export function SignalDialog({ group, job: { address }, perform, close }) {
   // One of several names is never chosen for the user, who might approve what they meant to refuse.
   const name = typed ?? (awaited.length === 1 ? awaited[0] : "");
   const last = useRef(null);
-  const send = async ({ value }) => {
+  const send = async ({ value, signalId }) => {
     const hasValue = value.trim() !== "";
     const problem = hasValue ? jsonError(value) : null;
     if (problem !== null) throw new Error(`Cannot read the value as JSON: ${problem}`);
-    const signal = { address, name, ...hasValue && { value: parseExactly(value) } };
+    const signal = {
+      address,
+      name,
+      ...hasValue && { value: parseExactly(value) },
+      ...signalId && { signal_id: signalId },
+    };
     const path = `${groupPath(group)}/job/signal`;
     const { stored } = await callApi(path, { ...signal, request_id: requestIdFor(last, signal) });
     return stored
@@ -44,6 +49,8 @@ export function SignalDialog({ group, job: { address }, perform, close }) {
           onInput=${(event) => setTyped(event.target.value)} /><//>
         <${Field} label="Value" hint="(optional; JSON)" isWide>
           <textarea name="value" class="mono" rows="4" spellcheck=${false}></textarea><//>
+        <${Field} label="Signal id" hint="(optional; queues the signal, and ignores repetitions)" isWide>
+          <input name="signalId" autocomplete="off" /><//>
       </div>
       ${answer !== null && name !== "" && !awaited.includes(name) &&
         html`

@@ -13,6 +13,9 @@ const formatRate = ({ limit, periodMs }) => `${limit} per ${formatSeconds(period
  */
 export function waitReason(job, queue, limits) {
   if (limits === null || !WAITING_STATES.includes(job.state)) return null;
+  if (job.obstacle) {
+    return `waits for ${job.obstacle.kind === "postponed" ? "a higher version" : "corrected code"}`;
+  }
   if (job.state === "ready") return `waits for ${obstacleOf(job, queue, limits)}`;
   if (job.state === "blocked") return "waits for an earlier job with its key";
   if (job.attempts > 0) return "waits for its next attempt";

@@ -24,6 +24,7 @@ import {
   NOTHING_FOUND,
   SEARCH_FIELDS,
 } from "./search_pages.js";
+import { ObstacleNote, stateClassOf } from "../jobs/job_lifetime.js";
 import { suspensionReason, WAITING_STATES, waitReason } from "../jobs/wait_reasons.js";
 
 const TITLES = {
@@ -217,15 +218,16 @@ function FoundJob({ job, actions }) {
   ];
   const title = job.superseded ? outcomeOf(job).title : TITLES[state];
   return html`
-    <li class="job ${state in STATES ? state : `outcome-${state}`}">
+    <li class="job ${state in STATES ? stateClassOf(job) : `outcome-${state}`}">
       <div class="row">
         <${Identity} job=${job} group=${group} stateTitle=${title} />
         <${Facts} facts=${facts} />
       </div>
       ${timeline !== null &&
         html`<${DeadChildren} job=${job} timeline=${timeline} isListed actions=${actions} />`}
+      <${ObstacleNote} obstacle=${job.obstacle} />
       <p class="preview mono">${previewOf(inputOf(job))}</p>
-      ${errors.length > 0 &&
+      ${errors.length > 0 && errors.at(-1).message !== job.obstacle?.reason &&
         html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}
       <${Successor} job=${job} group=${group} />
     </li>

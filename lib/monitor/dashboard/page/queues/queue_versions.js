@@ -1,0 +1,74 @@
+// This module counts the unfinished jobs of a workflow by version, so that a team sees when it may
+// delete an old path. It also shows the jobs that the workers cannot continue.
+
+import { html } from "../preact.js";
+import { callApi } from "../store.js";
+import { Failure } from "../shared/components.js";
+import { useResponse } from "../shared/requests.js";
+import { countJobs } from "../jobs/job_forms.js";
+import { printable } from "../jobs/job_text.js";
+import { JobLink } from "../jobs/job_timeline.js";
+import { groupPath } from "./queues.js";
+
+const POLL_INTERVAL_MS = 2_000;
+const EFFECTS = {
+  held: "No attempt is lost, and a rollback or a corrected release ends the hold.",
+  stopped: "Each stop costs an attempt.",
+};
+
+const subjectOf = (count) => `${countJobs(count)} ${count === 1 ? "is" : "are"}`;
+
+export function QueueVersions({ group, revision }) {
+  const path = `${groupPath(group)}/versions`;
+  const read = (previous) =>
+    document.hidden && previous ? previous : callApi(path).catch((error) => {
+      if (error.code !== "unsupported_version") throw error;
+      return { versions: [] };
+    });
+  const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, read, revision);
+  if (!answer?.versions.length) return null;
+  const count = ({ version, jobs }) =>
+    html`<li key=${version} class="tag">${`Version ${version}: `}<strong>${
+      countJobs(jobs)
+    }</strong></li>`;
+  const mismatched = (kind) =>
+    answer[kind] > 0 &&
+    html`<${Mismatched} key=${kind} group=${group} kind=${kind} counts=${answer} />`;
+  const hint =
+    "A job keeps the version with which it began, or 0 if that was none. Keep the code " +
+    "for each version that is listed. Dead jobs count, and jobs that have not begun do not.";
+  return html`
+    <section class="card queue-versions">
+      <div class="row"><h3>Unfinished jobs by version</h3><ul class="row">${answer.versions.map(
+        count,
+      )}</ul></div>
+      <p class="small soft">${hint}</p>
+      <${Failure} text=${failure} />
+      ${Object.keys(EFFECTS).map(mismatched)}
+      ${answer.postponed > 0 && html`<${Postponed} ...${answer} />`}
+    </section>
+  `;
+}
+
+function Mismatched({ group, kind, counts }) {
+  const example = ({ address, obstacle: { reason } }) =>
+    html`<p key=${address}><${JobLink} group=${group} address=${address} />${`: ${
+      printable(reason)
+    }.`}</p>`;
+  const title = `${
+    subjectOf(counts[kind])
+  } ${kind}, because the handler does not match the stored steps.`;
+  return html`
+    <div class="obstacle small">
+      <p><strong>${title}</strong>${` ${EFFECTS[kind]}`}</p>
+      ${counts.examples.filter(({ obstacle }) => obstacle.kind === kind).map(example)}
+    </div>
+  `;
+}
+
+function Postponed({ postponed, needed_version: version }) {
+  const title = `${subjectOf(postponed)} postponed, because the version of the workers is too low.`;
+  const remedy = ` Start a worker with version ${version} or higher. After a rollback, release ` +
+    "the corrected code with a higher version.";
+  return html`<p class="obstacle small"><strong>${title}</strong>${remedy}</p>`;
+}
