@@ -92,18 +92,7 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
     },
     "GET /groups/{group}/versions": async (exchange, { group }) =>
       success(versionFields(await jobsOf(exchange, group).versions())),
-    async "GET /groups/{group}/jobs"(exchange, { group, id, idempotency_keys, ...options }) {
-      const jobs = jobsOf(exchange, group);
-      const fieldsOf = idempotency_keys ? keyedJobFields.bind(null, group) : jobFields;
-      if (id === undefined) {
-        const warnings: string[] = [];
-        const page = await jobs.list({ ...options, onWarning: (text) => warnings.push(text) });
-        return pageResponse(page, fieldsOf, await warningsFor(client, exchange)(warnings));
-      }
-      const job = await jobs.get({ id });
-      const found = job !== null && matches(job, options) ? [job] : [];
-      return pageResponse({ jobs: found, next: null }, fieldsOf);
-    },
+    "GET /groups/{group}/jobs": (exchange, input) => listJobs(client, exchange, input),
     async "GET /groups/{group}/jobs/{topic}/{partition}/{offset}"(exchange, input) {
       const address = formatJobAddress(input);
       const job = await jobsOf(exchange, input.group).get(address);
@@ -116,6 +105,23 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
     "POST /groups/{group}/jobs/cancel": (exchange, input) =>
       changeJobs(client, exchange, "cancel", input),
   };
+}
+
+async function listJobs(
+  client: ApiClient,
+  exchange: Exchange,
+  { group, id, idempotency_keys, ...options }: Input<"GET /groups/{group}/jobs">,
+): Promise<HttpResponse> {
+  const jobs = jobGroupOf(client, exchange, group);
+  const fieldsOf = idempotency_keys ? keyedJobFields.bind(null, group) : jobFields;
+  if (id === undefined) {
+    const warnings: string[] = [];
+    const page = await jobs.list({ ...options, onWarning: (text) => warnings.push(text) });
+    return pageResponse(page, fieldsOf, await warningsFor(client, exchange)(warnings));
+  }
+  const job = await jobs.get({ id });
+  const found = job !== null && matches(job, options) ? [job] : [];
+  return pageResponse({ jobs: found, next: null }, fieldsOf);
 }
 
 async function changeJobs(
