@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertAccessible, launch, openPage } from "../browser.ts";
 import { findChromium } from "../../support/programs.ts";
 import { skippedIf } from "../../e2e/harness.ts";
-import { HELD_REASON, serverWithVersions } from "./demo_versions.ts";
+import { HELD_REASON, serverWithVersions } from "../../e2e/versioned_jobs.ts";
 
 const path = findChromium();
 const CONFIRM = "dialog .buttons button:last-child";

@@ -1,7 +1,7 @@
 /** This module captures a workflow whose jobs are held, stopped, postponed, restarted and cleaned up. */
 
 import type { Harness } from "../../e2e/harness.ts";
-import { serverWithVersions } from "../browsers/demo_versions.ts";
+import { serverWithVersions } from "../../e2e/versioned_jobs.ts";
 import type { Camera } from "./camera.ts";
 
 export async function versions(harness: Harness, camera: Camera): Promise<void> {

@@ -1,7 +1,7 @@
 /** This test uses the commands and the operators' routes on a workflow with versions. */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { HELD_REASON, serverWithVersions } from "../../clients/browsers/demo_versions.ts";
+import { HELD_REASON, serverWithVersions } from "../versioned_jobs.ts";
 import { processes } from "../harness.ts";
 
 processes.test("the commands show versions and obstacles, and say what they leave out", async (harness) => {

@@ -96,7 +96,8 @@ function addObstacles(
     const example = versions.examples.find(({ mismatch }) => mismatch.isHeld === (kind === "held"));
     if (example === undefined) continue;
     const reason = showsReasons ? example.mismatch.reason : HIDDEN_REASON;
-    collector.add(`trilog_jobs_${kind}`, [group, reason], versions[kind]);
+    const name = kind === "held" ? "trilog_jobs_held" : "trilog_jobs_stopped";
+    collector.add(name, [group, reason], versions[kind]);
   }
   const { postponed, neededVersion } = versions;
   if (postponed === 0) return;
