@@ -19,8 +19,8 @@ class Report:
 
 tracing.start()
 client = trilog.Client(opentelemetry=True)
-reports = client.workflow("reports", input=Report, lease=5)
-mail = client.workflow("mail")
+reports = client.workflow("reports", input=Report, lease=5, version=1)
+mail = client.workflow("mail", version=1)
 
 
 @reports.handler
