@@ -8,7 +8,7 @@ import { Servers } from "../../e2e/servers.ts";
 
 export const WORKFLOWS = ["saga", "dunning", "approval", "fanout", "campaign", "webhook"];
 /** The jobs of a killed worker wait for the default lease of 30 seconds. */
-const PATIENCE_MS = 120_000;
+export const PATIENCE_MS = 120_000;
 const ID_LIFETIME_MS = 200;
 
 /** The effects of one job, by its workflow and the first word of its input. */
@@ -39,7 +39,7 @@ export class Shop {
   private readonly held = new Map<string, Promise<void>>();
   private readonly servers: Servers;
   private server: RunningProcess;
-  private providerUrl: string;
+  providerUrl: string;
   client: Client;
 
   constructor(private readonly harness: Harness) {
@@ -48,6 +48,11 @@ export class Shop {
 
   get address(): string {
     return this.servers.addresses[0];
+  }
+
+  /** Each effect that was made, once for each of its keys. */
+  get effects(): string[] {
+    return [...this.keys].flatMap(([effect, keys]) => Array.from(keys, () => effect));
   }
 
   async start(): Promise<this> {
@@ -139,8 +144,7 @@ export class Shop {
         .map((name) => `${name} ${kind.split(" ")[1]} ${round}`)
     );
     if (jobs.has("fanout basket")) expected.push(`pack basket ${round} book`);
-    const made = [...this.keys].flatMap(([effect, keys]) => Array.from(keys, () => effect));
-    assertEquals(made.filter((one) => one.includes(` ${round}`)).sort(), expected.sort());
+    assertEquals(this.effects.filter((one) => one.includes(` ${round}`)).sort(), expected.sort());
   }
 
   /** Asserts that the provider got a call again only after a 503 with a retry, or for `repeated`. */
