@@ -12,6 +12,19 @@
  *     --rounds N        the number of measurements after each start (default 5)
  *     --kills N         the number of failovers of each build, after a single start (default 100)
  *     --scale X         multiply the sizes of the loads with jobs by X, to try the benchmark itself
+ *
+ * docs/figures.md describes results, steps, children, everyday and steady. The other loads are:
+ *
+ * - `jobs` is a backlog without results, and `python-worker` gives one to a Python worker.
+ * - `ids` and `ids-one-server` let 1,000 concurrent callers add 10,000 jobs without ids, and then as
+ *   many with new ids.
+ * - `delays` adds 100 jobs that are due 13 ms apart, and measures how late their handlers start.
+ * - `failovers` kills alternately the queue's leader and its coordinator, and measures the time until
+ *   a new job has its result.
+ * - `http` adds jobs with a `request_id` over 50 connections, through each server in turn.
+ * - `trickle` runs 50 jobs a second, after 1,000 jobs that warm the servers up.
+ * - `commands` and `python` time short commands and sequential adds. `bulk` and `sqs` measure the
+ *   rates of one producer and of SQS.
  */
 
 import { parseArgs } from "@std/cli/parse-args";
