@@ -19,7 +19,7 @@ export interface Contents {
 
 export function siteContents(): Contents {
   const paths = new Set(allPages());
-  const pages = new Map([["/index.html", readPage("site/home.md")]]);
+  const pages = new Map([["/index.html", homePage()]]);
   const files = new Map<string, string | Uint8Array>();
   for (const path of paths) {
     const resolve = (link: string) => {
@@ -41,6 +41,17 @@ export function siteContents(): Contents {
     } else files.set(location, sourcePage(path));
   }
   return { pages, files };
+}
+
+/** The home page shows the README's picture and its first program, which a test runs. */
+function homePage(): string {
+  const readme = readPage("README.md");
+  const parts = [/^```ts\n[^]*?^```$/m, /<picture>[^]*?<\/picture>/].map((one) =>
+    one.exec(readme)![0]
+  );
+  const [program, picture] = parts.map((part) => siteMarkdown("README.md", part, locationOf));
+  return readPage("site/home.md")
+    .replace("<!-- program -->", () => program).replace("<!-- picture -->", () => picture);
 }
 
 /** On the site, the page about the lab can also open it. */
