@@ -4,7 +4,7 @@
  * The jobs `old`, `mid` and `new` begin in the releases 1, 2 and 3.
  */
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { Harness, RunningProcess } from "../../e2e/harness.ts";
 import { PATIENCE_MS, Shop } from "./shop.ts";
 
@@ -168,7 +168,7 @@ async function correctedRelease(team: Team): Promise<void> {
 }
 
 async function lastRelease(team: Team): Promise<void> {
-  assertStringIncludes(await team.replay(5, "CARELESS=1") ?? "", 'job.waive("screen")');
+  assertMatch(await team.replay(5, "CARELESS=1") ?? "", /job\.waive\(.screen.\)/);
   await team.deploy(5);
   await team.signal("orders", "new", "approved");
   await team.signal("plans", "old", "renew");
