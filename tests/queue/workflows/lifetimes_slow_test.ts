@@ -56,6 +56,17 @@ Deno.test("a burst of signals with ids stays within the limit", () =>
     await failure(job.signal("go", 0, { id: "more" }), "storage_full", "at most 100 signals");
   }));
 
+Deno.test("the repetitions of a signal that takes the last room succeed, even in its round", () =>
+  releaseScenario(async ({ orders, deploy, reaches }) => {
+    await deploy(1, (job) => job.sleep("rest", 3_600_000));
+    const job = await orders.add(1);
+    await reaches(job, "suspended");
+    const send = (id) => job.signal("go", 0, { id: `${id}` });
+    await Promise.all(Array.from({ length: 98 }, (_, id) => send(id)));
+    assertEquals(await Promise.all([98, 99, 99, 99].map(send)), [true, true, true, true]);
+    assertEquals((await job.timeline()).signals.length, 100);
+  }));
+
 Deno.test("a dead job keeps its clean-up until it is removed, and refuses retries after ifDead", () =>
   releaseScenario(async ({ client, orders, deploy, effects, reaches, wait }) => {
     const removals = recorder(client, effects);

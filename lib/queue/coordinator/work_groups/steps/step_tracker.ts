@@ -210,8 +210,9 @@ export class StepTracker {
         isWokenBy(machine.records.get(sharePartition, offset), signal.name);
       if (wakes) round.changes.add(sharePartition, "wake", offset, offset + 1);
       return () => {
-        if (problem !== null) return new TrilogError("storage_full", problem, { retryable: false });
+        // A repetition in the same round may have taken the last room.
         if (wasStored || isStored()) return "stored" as const;
+        if (problem !== null) return new TrilogError("storage_full", problem, { retryable: false });
         const owner = machine.sharePartition(sharePartition);
         return owner && isUnfinished(owner, offset) ? "duplicate" as const : "finished" as const;
       };
