@@ -51,6 +51,7 @@ import { transactionMutants } from "./transactions.ts";
 import { lateCopyMutants } from "./late_copies.ts";
 import { upgradeMutants } from "./upgrades.ts";
 import { workerMutants } from "./workers.ts";
+import { workflowVersionMutants } from "./workflow_versions.ts";
 import { writeBufferMutants } from "./write_buffers.ts";
 import { betweenFeatureMutants } from "./between_features.ts";
 import { memoryMutants } from "./memory.ts";
@@ -103,6 +104,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...storeBackupMutants,
   ...betweenFeatureMutants,
   ...foundByMixMutants,
+  ...workflowVersionMutants,
   ...jobHistoryMutants,
   ...loadControlMutants,
   ...keyPromiseMutants,

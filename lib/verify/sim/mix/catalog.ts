@@ -38,11 +38,16 @@ import { producers } from "./workloads/streams/producers/mod.ts";
 import { transactions } from "./workloads/streams/transactions/mod.ts";
 import { messages } from "./workloads/streams/messages.ts";
 import { traffic } from "./workloads/traffic/mod.ts";
+import { versions } from "./workloads/versions/mod.ts";
 import { waits } from "./workloads/waits.ts";
 import { workflows } from "./workloads/workflows/mod.ts";
 
-/** A workload that can use the topics of others comes after them, because they plan in this order. */
+/**
+ * They plan in this order. A workload that can use the topics of others therefore comes after them,
+ * and one that can change the feature level comes first.
+ */
 export const WORKLOADS: readonly AnyWorkload[] = [
+  versions,
   store,
   locks,
   sqs,

@@ -32,6 +32,7 @@ const TRAFFIC_PROBABILITY = 0.06;
 const MAIN_FAULTS = ["surge", "lasting_slow_disk", "lasting_slow_quorum"];
 const OTHER_FAULTS = ["crash", "restart", "pause", "starve", "partition", "slow_disk", "transfer"];
 const WAITS_PROBABILITY = 0.04;
+const VERSIONS_PROBABILITY = 0.08;
 const MIB = 1024 * 1024;
 
 /** The timeouts and limits of real servers, with segments that rarely fill up. */
@@ -60,7 +61,9 @@ export function narrowed(seed: number, given: Selection): Selection {
   if ([workloads, level, shape, cluster].some((choice) => choice !== undefined)) return selection;
   let rest = new Prng(seed ^ 0x5e96d0).next();
   const added = ADDED_WORKLOADS.find(([, share]) => (rest -= share) < 0);
-  return added === undefined ? selection : { ...selection, addedWorkload: added[0] };
+  if (added !== undefined) return { ...selection, addedWorkload: added[0] };
+  const hasVersions = new Prng(seed ^ 0x7e6710).chance(VERSIONS_PROBABILITY);
+  return hasVersions ? { ...selection, addedWorkload: "versions" } : selection;
 }
 
 /** Narrows a few seeds of the mix to `waits`, and all of them if `silence` is the only fault. */

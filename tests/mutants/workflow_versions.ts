@@ -1,0 +1,53 @@
+/**
+ * These mutants break what lets a workflow outlive the releases of its code. Each is killed by the
+ * stored plan of the mix with the same name.
+ */
+
+import type { Mutant } from "./mutant.ts";
+
+const STEPS = "lib/queue/coordinator/work_groups/steps";
+
+const FAULTS: readonly Omit<Mutant, "killers">[] = [
+  {
+    name: "clean-up-overtakes-running-step",
+    file: `${STEPS}/cancellations.ts`,
+    find: "isVersioned(record) ? job.deliveryId !== index :",
+    put: "isVersioned(record) ? false :",
+    breaks: "A running job with a version is cancelled before its steps are stored.",
+  },
+  {
+    name: "completion-undoes-cancellation",
+    file: `${STEPS}/cancellations.ts`,
+    find: 'if (isEnding) context.change(owner, "cancel", offset);',
+    put: "",
+    breaks:
+      "A job that is cancelled in its last step is done, although its caller was told otherwise.",
+  },
+  {
+    name: "restart-forgets-signal-ids",
+    file: `${STEPS}/step_writes.ts`,
+    find: "{ version: null, restarts, state,",
+    put: "{ signalIds: [], version: null, restarts, state,",
+    breaks: "A signal that is repeated after a restart counts twice.",
+  },
+  {
+    name: "death-sends-clean-up-twice",
+    file: `${STEPS}/endings.ts`,
+    find: "{ endMessages, isCleanedUp: true }",
+    put: "{ isCleanedUp: true }",
+    breaks: "The removal of a dead job sends again the messages that its death has sent.",
+  },
+  {
+    name: "older-worker-receives-newer-job",
+    file: `${STEPS}/postponed_jobs.ts`,
+    find: "worker.version >= highestVersion ?",
+    put: "worker.version >= Math.min(highestVersion, 1) ?",
+    breaks: "An older worker continues a job in which a newer one has stored steps.",
+  },
+];
+
+export const workflowVersionMutants: readonly Mutant[] = FAULTS.map((fault) => ({
+  ...fault,
+  killers: ["tests/verify/sim/mix/plans_slow_test.ts"],
+  filter: `${fault.name}.json`,
+}));
