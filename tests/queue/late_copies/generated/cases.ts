@@ -357,6 +357,7 @@ const leased = (fields = {}): Step<object> => async (stage, name) => ({
   ...fields,
 });
 const longLeases = send("PUT /groups/{group}", { lease_seconds: 3_000 });
+const takeWithVersion = send(`${WORK}/take`, { wait_seconds: 5, version: 1 });
 const leaseStory = {
   prepare: all(withJob, longLeases),
   observe: all(group, timeline),
@@ -424,14 +425,20 @@ const dataCases = [
       leased({ pause_seconds: 0 }),
     ],
     [`${WORK}/wait`, leased({ name: "a", seconds: 1 })],
-    [`${WORK}/restart`, leased({ version: 1, state: 1 })],
   ),
+  cases({ ...leaseStory, reverse: takeWithVersion }, [
+    `${WORK}/restart`,
+    leased({ version: 1, state: 1 }),
+  ]),
+  cases({ ...leaseStory, reverse: all(release, takeWithVersion) }, [
+    `${WORK}/version`,
+    leased({ version: 1 }),
+  ]),
   cases(
     { ...leaseStory, reverse: all(release, send(`${WORK}/save`, leased({ name: "b", value: 2 }))) },
     [`${WORK}/renew`, leased({ progress: 1 })],
     [`${WORK}/step`, leased({ name: "a", value: 1 })],
     [`${WORK}/save`, leased({ name: "b", value: 1 })],
-    [`${WORK}/version`, leased({ version: 1 })],
   ),
 ];
 
