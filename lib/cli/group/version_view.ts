@@ -4,7 +4,7 @@ import { isUnsupportedVersion } from "../../base/levels.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { describeVersions, type VersionSummary } from "../../queue/client/jobs/version_summary.ts";
+import { readVersions, type VersionSummary } from "../../queue/client/jobs/version_summary.ts";
 import { postponementReason } from "../../queue/protocol/mod.ts";
 
 /** Returns null if the cluster is too old to know versions. */
@@ -13,7 +13,7 @@ export async function versionSummaryOf(
   group: string,
 ): Promise<VersionSummary | null> {
   try {
-    return describeVersions(await client.jobs(group).versions());
+    return await readVersions(client, group);
   } catch (thrown) {
     if (isUnsupportedVersion(thrown)) return null;
     throw thrown;

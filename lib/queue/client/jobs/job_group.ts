@@ -12,8 +12,6 @@ import {
   type JobPosition,
   type JobQuery,
   jobStatisticsMethod,
-  type JobVersions,
-  jobVersionsMethod,
   type ListedJob,
   listJobCountsMethod,
   listJobsMethod,
@@ -131,15 +129,6 @@ export class JobGroup {
   /** Returns the number of jobs in each state, and the group's totals. */
   async counts(): Promise<JobCounts> {
     return (await this.call(jobCountsMethod, {})).counts;
-  }
-
-  /**
-   * Counts the unfinished jobs by version, and those that the workers cannot continue.
-   *
-   * @internal
-   */
-  versions(): Promise<JobVersions> {
-    return this.call(jobVersionsMethod, {});
   }
 
   /** Returns the keys that have waiting or running jobs, with the most waiting jobs first. */

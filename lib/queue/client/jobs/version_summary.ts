@@ -1,13 +1,31 @@
-/** PURE. This module converts the counts of a workflow by version for the commands and the HTTP API. */
+/** This module reads the counts of a workflow by version, for the commands and the HTTP API. */
 
-import type { JobVersions, Obstacle } from "../../protocol/mod.ts";
+import {
+  type JobVersions,
+  jobVersionsMethod,
+  noSuchWorkGroup,
+  type Obstacle,
+} from "../../protocol/mod.ts";
+import type { PartitionRequests } from "../connection/access.ts";
+import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
 import { formatJobAddress } from "./job_address.ts";
+
+const REQUEST_TIMEOUT_MS = 5_000;
 
 export interface VersionSummary extends Omit<JobVersions, "examples"> {
   readonly examples: { readonly address: string; readonly obstacle: Obstacle }[];
 }
 
-export function describeVersions({ examples, ...counts }: JobVersions): VersionSummary {
+export async function readVersions(
+  access: Pick<PartitionRequests, "partitionRequest">,
+  group: string,
+): Promise<VersionSummary> {
+  const { examples, ...counts } = await callCoordinatorOf(access, group, jobVersionsMethod, {
+    group,
+  }, REQUEST_TIMEOUT_MS)
+    .catch((thrown) => {
+      throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
+    });
   return {
     ...counts,
     examples: examples.map(({ mismatch: { isHeld, reason }, ...job }) => ({

@@ -15,6 +15,7 @@ import type {
   JobReference,
   JobRetryFilter,
 } from "../../client/jobs/job_types.ts";
+import { readVersions } from "../../client/jobs/version_summary.ts";
 import { warningsInQueueTerms } from "../../client/queues/queue_lookup.ts";
 import { byTopicPartition, noSuchWorkGroup } from "../../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
@@ -91,7 +92,7 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
       return success({ keys: counts, key_count: keyCount, complete: isComplete });
     },
     "GET /groups/{group}/versions": async (exchange, { group }) =>
-      success(versionFields(await jobsOf(exchange, group).versions())),
+      success(versionFields(await readVersions(callerClient(client, exchange), group))),
     "GET /groups/{group}/jobs": (exchange, input) => listJobs(client, exchange, input),
     async "GET /groups/{group}/jobs/{topic}/{partition}/{offset}"(exchange, input) {
       const address = formatJobAddress(input);

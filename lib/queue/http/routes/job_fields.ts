@@ -13,14 +13,9 @@ import type {
 import type { Schedule } from "../../client/jobs/schedule_options.ts";
 import { idempotencyKeyOf } from "../../client/workers/idempotency_key.ts";
 import { asDelivered } from "../../client/workers/sent_origin.ts";
-import {
-  hasEnded,
-  type JobVersions,
-  type ListedResult,
-  type WireJobStatus,
-} from "../../protocol/mod.ts";
+import { hasEnded, type ListedResult, type WireJobStatus } from "../../protocol/mod.ts";
 import type { jobStatus, storedResult } from "../declarations/results.ts";
-import { describeVersions } from "../../client/jobs/version_summary.ts";
+import type { VersionSummary } from "../../client/jobs/version_summary.ts";
 import type { Json, JsonFields } from "../message.ts";
 import type { groupDetails, jobCounts, listedJob } from "../declarations/groups.ts";
 import type { schedule as scheduleSchema } from "../declarations/schedules.ts";
@@ -97,8 +92,7 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
   };
 }
 
-export function versionFields(versions: JobVersions): JsonFields {
-  const { neededVersion, ...counts } = describeVersions(versions);
+export function versionFields({ neededVersion, ...counts }: VersionSummary): JsonFields {
   return { ...counts, needed_version: neededVersion };
 }
 
