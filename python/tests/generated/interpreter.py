@@ -265,6 +265,9 @@ class Interpreter:
             case "send":
                 await self._through(part["detour"], partial(self._send, job, name))
                 return []
+            case "waived":
+                job.waive(name)
+                return []
             case "cursor":
                 return [await self._pages(job, part, name)]
             case "sleep":
@@ -326,6 +329,8 @@ class Interpreter:
                 await (self._hang() if self._form.can_cancel else self._pause(100))
             if part["hasInnerStep"]:
                 await self._store(job, f"{name} inner", partial(self._ended, f"{name} inner", 1))
+            if "cursor" in part:
+                await self._pages(job, part["cursor"], f"{name} cursor")
             await self._through(part["detour"], partial(work, step))
             self._running.discard(name)
             if part["ending"] == "declines":

@@ -45,6 +45,8 @@ class _Loop(asyncio.AbstractEventLoop):
         context = contextvars.copy_context() if context is None else context
         self._ready.append((context, callback, arguments))
 
+    call_soon_threadsafe = call_soon
+
     def call_at(self, when, callback, *arguments):
         timer = _Timer((contextvars.copy_context(), callback, arguments))
         heapq.heappush(self._timers, (when, next(self._numbers), timer))

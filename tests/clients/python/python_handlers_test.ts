@@ -1,9 +1,11 @@
 /** These tests run the handlers of tests/queue/steps/generated with the Python library. */
 
 import { assertEquals } from "@std/assert";
+import { PythonLibrary } from "../../queue/steps/generated/releases/in_python.ts";
+import { FULL_COUNTS, sweepHistories } from "../../queue/steps/generated/releases/sweep.ts";
 import { inPython, judgeCases, sampleOfCases, sweep } from "../../queue/steps/generated/sweep.ts";
 import { CORES } from "../../runner/schedule.ts";
-import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
+import { IS_FULL_SWEEP, sweepSize } from "../../runner/sweeps.ts";
 import { findModernPython, pythonWithTools } from "./tools.ts";
 
 const ignore = findModernPython() === null;
@@ -16,6 +18,14 @@ Deno.test("a sample of generated handlers does the same in Python", { ignore }, 
 Deno.test("a sample of generated workflows does the same in Python", { ignore }, async () => {
   const runner = inPython(await pythonWithTools());
   assertEquals((await judgeCases(runner, sampleOfCases(40, true))).problems, []);
+});
+
+Deno.test("generated releases repeat no effect in Python", { ignore }, async () => {
+  await using library = new PythonLibrary(await pythonWithTools());
+  const count = sweepSize({ sample: 12, full: FULL_COUNTS.python });
+  const { problems, traits } = await sweepHistories(library, 1, count);
+  assertEquals(problems, []);
+  assertEquals(["held", "postponed", "waived"].filter((trait) => traits[trait] === 0), []);
 });
 
 if (IS_FULL_SWEEP) {

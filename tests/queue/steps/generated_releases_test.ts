@@ -3,10 +3,10 @@
 import { assertEquals } from "@std/assert";
 import { sweepSize } from "../../runner/sweeps.ts";
 import { inTypeScript } from "./generated/releases/in_typescript.ts";
-import { sweepHistories } from "./generated/releases/sweep.ts";
+import { FULL_COUNTS, sweepHistories } from "./generated/releases/sweep.ts";
 
 Deno.test("generated releases repeat no effect, and hold the jobs that they do not match", async () => {
-  const count = sweepSize({ sample: 40, full: 2_000 });
+  const count = sweepSize({ sample: 40, full: FULL_COUNTS.typescript });
   const { problems, traits } = await sweepHistories(inTypeScript, 1, count);
   assertEquals(problems, []);
   const { stopped: _isRare, ...usual } = traits;

@@ -68,25 +68,34 @@ export const inTypeScript: Runner = async function* (cases) {
   }
 };
 
-/** Returns a runner that uses the package of this checkout, with a given interpreter. */
+/** Runs a module of python/tests with the package of this checkout. */
+export function startPython(python: string, module: string): Deno.ChildProcess {
+  return new Deno.Command(python, {
+    args: ["-B", "-m", module],
+    cwd: join(PACKAGE, "tests"),
+    env: { PYTHONPATH: join(PACKAGE, "src") },
+    stdin: "piped",
+    stdout: "piped",
+  }).spawn();
+}
+
+export async function* linesOf(child: Deno.ChildProcess): AsyncGenerator<string> {
+  let rest = "";
+  for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
+    const lines = (rest + text).split("\n");
+    rest = lines.pop()!;
+    yield* lines;
+  }
+}
+
+/** Returns a runner that uses a given interpreter. */
 export function inPython(python: string): Runner {
   return async function* (cases) {
-    const child = new Deno.Command(python, {
-      args: ["-B", "-m", "generated"],
-      cwd: join(PACKAGE, "tests"),
-      env: { PYTHONPATH: join(PACKAGE, "src") },
-      stdin: "piped",
-      stdout: "piped",
-    }).spawn();
+    const child = startPython(python, "generated");
     const written = new Blob([JSON.stringify(cases)]).stream().pipeTo(child.stdin);
     // The caller may stop early, and the disposal then ends the process.
     await using _ = child;
-    let rest = "";
-    for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
-      const lines = (rest + text).split("\n");
-      rest = lines.pop()!;
-      yield* lines.map((line) => JSON.parse(line));
-    }
+    for await (const line of linesOf(child)) yield JSON.parse(line);
     await written;
     if (!(await child.status).success) throw new Error("Python's interpreter of programs failed");
   };

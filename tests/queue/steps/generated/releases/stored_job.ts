@@ -133,7 +133,8 @@ export class StoredJob {
     for (const step of openChildSteps(this.record)) {
       const children = step.children!.map((child, at) => {
         const value = JSON.stringify(`${step.name} child ${at}`);
-        return { ...child, ending: { state: "done", value, error: null, isOmitted: false } };
+        const ending = { state: "done", value, error: null, isOmitted: false };
+        return { ...child, partition: 0, offset: at, isSent: true, ending };
       });
       this.record = withStep(this.record, { ...step, children, endedAtMs: this.nowMs });
     }

@@ -5,6 +5,7 @@ import { generateHistory } from "./histories.ts";
 import type { Library } from "./library.ts";
 import { Rollout, type Trait, TRAITS } from "./rollout.ts";
 
+export const FULL_COUNTS = { typescript: 2_000, python: 500 };
 /** Histories that run together share the turns of the event loop. */
 const BATCH = 20;
 
