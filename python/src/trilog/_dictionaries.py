@@ -222,6 +222,8 @@ class JobDict(TypedDict):
     message_base64: NotRequired[str]
     #: The headers of the message.
     headers: dict[str, str]
+    #: The HTTP API adds the job's idempotency key on request. `list` and `get` do not ask for it.
+    idempotency_key: NotRequired[str]
     #: What a running attempt has last reported, or None.
     progress: Any
     #: The first failed attempt and the last nine, oldest first.
