@@ -12,6 +12,9 @@ import { programOf, type Release } from "./histories.ts";
 import type { Event, Prediction } from "./library.ts";
 import type { Report, StoredJob } from "./stored_job.ts";
 
+/** A step that Python has cancelled raises this if a careless release lets it win its race. */
+const CANCELLED = "An earlier run has cancelled step";
+
 /** What one call of the handler has found and done. */
 class Run {
   /** The signals that each call accepts, if it is a wait for some. */
@@ -49,6 +52,13 @@ class Run {
       signal !== null && calls.get(name)?.includes(signal) === false && !waived.has(name)
     );
     return [...uncalled, ...unaccepted.map(({ name }) => name)];
+  }
+
+  /** Those that the handler must not skip. A job of version 0 may skip the steps that Python cancels. */
+  get required(): string[] {
+    const cancelled = this.entries.filter(({ error }) => error?.name.includes("Cancelled"));
+    const optional = this.version === 0 ? cancelled.map(({ name }) => name) : [];
+    return this.unmatched.filter((name) => !optional.includes(name));
   }
 
   get winners(): Record<string, string[]> {
@@ -135,18 +145,26 @@ export class JobJudge {
     }
     if (report === null) return this.forgetUnstored();
     this.takeMessages();
-    if (report.isMismatch) return this.judgeHold(report, prediction);
-    if (prediction && prediction.outcome !== "continues") {
+    const throws = !this.isCareful && (report.error?.includes(CANCELLED) ?? false);
+    if (report.isMismatch) return this.judgeHold(report, prediction, throws ? "throws" : "held");
+    // A replay ends at the first new call, which may come before that error.
+    if (prediction && !["continues", throws && "throws"].includes(prediction.outcome)) {
       this.complain(`it goes on, but the replay says ${prediction.outcome}`);
     }
-    if (report.error && report.error !== "declined") this.complain(`it fails: ${report.error}`);
+    if (report.error && report.error !== "declined" && !throws) {
+      this.complain(`it fails: ${report.error}`);
+    }
     if (job.state === "done" || (job.state === "dead" && this.isStrict)) {
       this.requireMatch(`is ${job.state}`);
     }
     if (job.isFinished) this.requireExpected(report);
   }
 
-  private judgeHold({ outcome, error }: Report, prediction: Prediction | undefined): void {
+  private judgeHold(
+    { outcome, error }: Report,
+    prediction: Prediction | undefined,
+    verdict: string,
+  ): void {
     const { run: { unmatched, uncalled, version } } = this;
     if (this.isCareful) this.complain(`a release that follows the manual holds it: ${error}`);
     if (unmatched.length === 0) this.complain(`it is held although it matches: ${error}`);
@@ -156,14 +174,14 @@ export class JobJudge {
     }
     if (prediction === undefined) return;
     const predicted = [prediction.outcome, prediction.version, ...prediction.uncalled];
-    if (!equal(predicted, ["held", version, ...uncalled])) {
+    if (!equal(predicted, [verdict, version, ...uncalled])) {
       this.complain(`it is held without [${uncalled}], but the replay says [${predicted}]`);
     }
   }
 
   private requireMatch(action: string): void {
-    const { unmatched } = this.run;
-    if (unmatched.length > 0) this.complain(`it ${action} without having called ${unmatched}`);
+    const { required } = this.run;
+    if (required.length > 0) this.complain(`it ${action} without having called ${required}`);
   }
 
   /** Compares a job that has ended, or with null one that has restarted, with its path. */

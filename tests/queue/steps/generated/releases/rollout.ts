@@ -83,13 +83,13 @@ export class Rollout {
     this.problems.push(`seed ${this.history.seed}, ${this.label}, ${problem}`);
   }
 
-  /** Waives what a replay reports of the jobs that it would hold, and their accepted signals. */
+  /** Waives what a replay reports of the jobs that would not continue, and the waits that have had signals. */
   private async repaired(code: Code): Promise<Code> {
     const predictions = await this.replay(code);
     const waived = this.unfinished.flatMap(({ job }, at) => {
       const { outcome, uncalled } = predictions[at];
       const answered = job.record.steps.filter(({ signal }) => signal !== null);
-      return outcome === "held" ? [...uncalled, ...answered.map(({ name }) => name)] : [];
+      return outcome === "continues" ? [] : [...uncalled, ...answered.map(({ name }) => name)];
     });
     return { ...code, waived: [...new Set(waived)] };
   }
