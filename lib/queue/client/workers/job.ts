@@ -500,6 +500,7 @@ export class Job {
     this.onTimeout?.();
   }
 
+  /** @internal */
   private hold(reason: string): Promise<void> {
     const cause = new MismatchError(reason);
     return this.end("release", { delayMs: HOLD_MS, error: cause.message }, cause);
