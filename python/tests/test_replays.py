@@ -81,6 +81,24 @@ def test_a_replay_predicts_the_jobs_that_a_release_holds(releases, caplog):
     assert mismatch_of(jobs[1])["reason"] == str(report.jobs[1].error)
 
 
+def test_a_replay_ignores_the_finally_blocks_that_its_hold_starts(releases):
+    async def first(job):
+        await releases.step(job, "charge")
+        await releases.step(job, "mail")
+        await job.wait_for("go")
+
+    async def second(job):
+        try:
+            await releases.step(job, "bill")
+        finally:
+            job.waive("go")
+            await releases.step(job, "mail")
+
+    reaches(releases.deploy(first, 1).add(None), "suspended")
+    [job] = report_of(releases.declare(second, 2)).jobs
+    assert (job.next_calls, job.uncalled) == (["bill"], ["charge", "mail", "go"])
+
+
 def test_a_replay_gets_what_a_worker_gets(client, releases, work):
     parts, seen = client.workflow(f"{releases.name}-parts"), []
     parts.handler(lambda job: job.data * 2)

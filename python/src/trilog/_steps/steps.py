@@ -77,6 +77,8 @@ class Steps:
         self.cancelled_wait: str | None = None
         #: The names that the handler has waived.
         self.waived: set[str] = set()
+        #: The called and the waived names at a refusal, after which `finally` blocks add others.
+        self.names_at_refusal: tuple[tuple[str, ...], tuple[str, ...]] | None = None
         #: The cursors that it has used outside steps, which a job with a version must not.
         self.cursors_outside_steps: dict[str, None] = {}
         #: Those that it has read before it replayed the step that precedes them in the record.
@@ -381,6 +383,7 @@ class Steps:
         """Ends an idle run that would go on without calling an entry that its job requires."""
         if self.workflow is not None and self.uncalled.has_required():
             if self.may_go_on:
+                self.names_at_refusal = tuple(self.names.called), tuple(self.waived)
                 self.workflow.ending = self.uncalled.refuse()
             raise Suspended
 

@@ -83,9 +83,10 @@ class Replay(LocalRun):
             self.verdict = Verdict("throws", self.failure)
         # The `finally` blocks of the handler may call further steps from now on.
         if self._view is not None and (steps := self._view._own_steps) is not None:
+            called, waived = steps.names_at_refusal or (steps.names.called, steps.waived)
             self.verdict = self.verdict._replace(
-                called=tuple(steps.names.called),
-                waived=tuple(steps.waived),
+                called=tuple(called),
+                waived=tuple(waived),
                 cursors_outside_steps=tuple(steps.cursors_outside_steps),
             )
 
