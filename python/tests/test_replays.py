@@ -243,3 +243,21 @@ def test_a_local_run_applies_the_timeout_of_a_step():
     run = run_job(queue, None)
     assert (run.state, [type(error) for error in run.errors]) == ("done", [TimeoutError])
     assert run.failures["ask"].may_have_succeeded
+
+
+@pytest.mark.parametrize("version", [None, 1])
+@pytest.mark.parametrize("error", [TimeoutError("slow"), trilog.PermanentError("declined")])
+def test_a_given_failure_may_have_succeeded_whenever_a_raised_one_may_have(version, error):
+    workflow = trilog.Client("127.0.0.1:1").workflow("trips", version=version, retries=1)
+
+    def book(_):
+        raise error
+
+    @workflow.handler
+    def plan(job):
+        try:
+            job.step("book", book)
+        except trilog.StepError as failure:
+            return failure.may_have_succeeded
+
+    assert run_job(workflow, 1, failures={"book": error}).result is run_job(workflow, 1).result

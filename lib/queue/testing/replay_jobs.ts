@@ -139,10 +139,12 @@ class Replayer {
     } else if (uncalled.length > 0) {
       const [{ name, kind }] = uncalled;
       const nesting = `. If the step is nested, ${refusal}, make the outer one a plain function`;
+      const renaming = "If you have renamed it, keep the old name for this job, or it runs again";
       const isStep = kind === "step";
       add(
         "uncalled",
-        `has version 0, and would go on without calling ${visible(name)}${isStep ? nesting : ""}`,
+        `has version 0, and would go on without calling ${visible(name)}. ${renaming}` +
+          (isStep ? nesting : ""),
       );
     }
   }

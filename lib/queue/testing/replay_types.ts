@@ -31,7 +31,10 @@ export interface ReplayedJob {
 export interface ReplayReport {
   /** The jobs, ordered by address. */
   readonly jobs: readonly ReplayedJob[];
-  /** What would go wrong only in later jobs, such as nested steps. These lines are also printed. */
+  /**
+   * What jobs of version 0 may do but others may not, such as skipping a stored step. These lines are
+   * also printed.
+   */
   readonly warnings: readonly string[];
 }
 

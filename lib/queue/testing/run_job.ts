@@ -5,7 +5,12 @@ import { visible } from "../../base/text/visible.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { encodeJob } from "../client/jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../client/jobs/job_json.ts";
-import type { BaseQueue, QueueHandler, StepFailure } from "../client/mod.ts";
+import {
+  type BaseQueue,
+  PermanentError,
+  type QueueHandler,
+  type StepFailure,
+} from "../client/mod.ts";
 import { integerOption, requireKnownOptions } from "../client/options.ts";
 import { warnAboutUnknownFields } from "../client/warnings.ts";
 import { clippedStepError, problemOfStepName } from "../protocol/jobs/job_steps.ts";
@@ -78,11 +83,12 @@ export async function runJob<Input, Output, Data, Result>(
     job.lifetime.version = version;
   }
   job.record.preset("step", steps);
+  const hasVersion = (version ?? declared.version ?? 0) > 0;
   for (const [step, given] of Object.entries(failures)) {
     if (Object.hasOwn(steps, step)) {
       throw invalid(`step ${visible(step)} has a value and a failure`);
     }
-    job.record.set(step, "step", null, failureOf(step, given));
+    job.record.set(step, "step", null, failureOf(step, given, hasVersion));
   }
   job.record.preset("cursor", cursors);
   job.givenSteps = new Set(Object.keys({ ...steps, ...failures }));
@@ -100,8 +106,9 @@ function withoutRepetitions(signals: NonNullable<RunJobOptions["signals"]>) {
   );
 }
 
-function failureOf(step: string, given: Partial<StepFailure>): StepFailure {
-  const { name = "Error", message = "", mayHaveSucceeded = false } = given ?? {};
+function failureOf(step: string, given: Partial<StepFailure>, hasVersion: boolean): StepFailure {
+  const isUnclear = hasVersion && !(given instanceof PermanentError);
+  const { name = "Error", message = "", mayHaveSucceeded = isUnclear } = given ?? {};
   const isValid = typeof given === "object" && given !== null && typeof name === "string" &&
     typeof message === "string" && typeof mayHaveSucceeded === "boolean";
   if (isValid) return clippedStepError({ name, message, mayHaveSucceeded });

@@ -14,7 +14,8 @@ export interface RunJobOptions {
   readonly steps?: Readonly<Record<string, unknown>> | undefined;
   /**
    * The failures of steps that count as stored, by name, each as an `Error` or with the fields of a
-   * `StepError`. These steps throw a `StepError`, and their functions do not run.
+   * `StepError`. These steps throw a `StepError`, and their functions do not run. With a version,
+   * `mayHaveSucceeded` is true by default, except for a `PermanentError`.
    */
   readonly failures?: Readonly<Record<string, Partial<StepFailure>>> | undefined;
   /** The values that `job.saved` returns until the handler saves others, by name. */

@@ -267,7 +267,7 @@ class StepFailureDict(TypedDict):
     name: str
     #: The message of the error. At most 2,048 characters are stored.
     message: str
-    #: Whether an earlier attempt was interrupted, so that the step may have had its effect.
+    #: Whether the step may have had its effect, because the outcome of some try is unknown.
     may_have_succeeded: bool
 
 

@@ -50,10 +50,12 @@ class RecordMatch:
     def reason_of(self, name: str, kind: str) -> str:
         return (
             f"it began with version {self.version} and has stored "
-            f"{'step' if kind == 'step' else 'wait'} {name!r}, which this handler has not called. "
-            f"Release code that calls it ahead of any new step when job.version is {self.version}, "
-            f"or that calls job.waive({name!r}). If the handler is unchanged, something that it "
-            "reads outside steps has changed its path"
+            f"{'step' if kind == 'step' else 'wait'} {name!r}, which this handler has not called "
+            "before doing something new. If a release has added, renamed or moved steps, raise "
+            f"the version, and keep the old path when job.version is {self.version}. Call "
+            f"job.waive({name!r}) only if that call was removed, because a renamed step would run "
+            "again. If the handler is unchanged, something that it reads outside steps has "
+            "changed its path"
         )
 
     def hold_instead_of(self, route: str | None, fields: Fields, *, is_last: bool) -> Hold | None:

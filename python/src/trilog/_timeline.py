@@ -35,7 +35,7 @@ class StepFailure:
     name: str
     #: The message of the error.
     message: str
-    #: Whether an earlier attempt was interrupted, so that the step may have had its effect.
+    #: Whether the step may have had its effect, because the outcome of some try is unknown.
     may_have_succeeded: bool
 
 

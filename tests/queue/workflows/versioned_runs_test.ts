@@ -98,3 +98,14 @@ Deno.test("runJob rejects a handler that cannot replay its own record", async ()
   const handler = (job) => job.step(`try ${count++}`, () => {});
   await assertRejects(() => runJob(orders, handler, 1), Error, "would hold this job");
 });
+
+Deno.test("a given failure may have succeeded whenever the same error, if thrown, may have", async () => {
+  for (const workflow of [orders, unversioned]) {
+    for (const error of [new Error("timeout"), new PermanentError("declined")]) {
+      const handler = (job) =>
+        job.step("book", () => Promise.reject(error)).catch((one) => one.mayHaveSucceeded);
+      const given = await runJob(workflow, handler, 1, { failures: { book: error } });
+      assertEquals(given.result, (await runJob(workflow, handler, 1)).result);
+    }
+  }
+});

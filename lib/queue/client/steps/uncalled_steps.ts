@@ -145,8 +145,10 @@ export class UncalledSteps {
         "but this handler does not accept that signal there. Release code that handles it";
     }
     return `it began with version ${version} and has stored ${kind === "step" ? "step" : "wait"} ` +
-      `${visible(name)}, which this handler has not called. Release code that calls it ahead of ` +
-      `any new step when job.version is ${version}, or that calls ${waive}. If the handler is ` +
-      "unchanged, something that it reads outside steps has changed its path";
+      `${visible(name)}, which this handler has not called before doing something new. If a ` +
+      "release has added, renamed or moved steps, raise the version, and keep the old path when " +
+      `job.version is ${version}. Call ${waive} only if that call was removed, because a renamed ` +
+      "step would run again. If the handler is unchanged, something that it reads outside steps " +
+      "has changed its path";
   }
 }

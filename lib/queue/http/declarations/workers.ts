@@ -78,7 +78,7 @@ export const stepErrorFields = {
   message: required(rawText, "The message of the error. At most 2,048 characters are stored."),
   may_have_succeeded: required(
     flag,
-    "Whether an earlier attempt was interrupted, so that the step may have had its effect.",
+    "Whether the step may have had its effect, because the outcome of some try is unknown.",
   ),
 };
 export const storedFailure = optional(

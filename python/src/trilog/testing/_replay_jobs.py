@@ -195,5 +195,8 @@ class _Replayer:
         elif uncalled:
             name, is_step = uncalled[0]["name"], uncalled[0]["kind"] == "step"
             nesting = f". If the step is nested, {refusal}, make the outer one a plain function"
-            line = f"Job {address} has version 0, and would go on without calling {name!r}"
+            line = (
+                f"Job {address} has version 0, and would go on without calling {name!r}. If you "
+                "have renamed it, keep the old name for this job, or it runs again"
+            )
             self.warnings.setdefault("uncalled", line + nesting if is_step else line)

@@ -35,7 +35,8 @@ class ReplayReport:
 
     #: The jobs, ordered by address.
     jobs: list[ReplayedJob]
-    #: What would go wrong only in later jobs, such as nested steps. These lines are also logged.
+    #: What jobs of version 0 may do but others may not, such as skipping a stored step. These lines
+    #: are also logged.
     warnings: list[str]
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from typing_extensions import Unpack
 
-from .._errors import StepError, invalid
+from .._errors import PermanentError, StepError, invalid
 from .._json import MAX_STEP_VALUE_BYTES, as_json
 from .._options import Fields, fields_of
 from .._queue import BaseQueue
@@ -93,7 +93,10 @@ def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> Lo
                 as_json(value, f"store the value of {kind} {name!r}", MAX_STEP_VALUE_BYTES),
             )
     for name, error in failures.items():
-        is_unclear = isinstance(error, StepError) and error.may_have_succeeded
+        if isinstance(error, StepError):
+            is_unclear = error.may_have_succeeded
+        else:
+            is_unclear = version > 0 and not isinstance(error, PermanentError)
         job.store_failure(name, failure_of(error, may_have_succeeded=is_unclear))
     job.given_steps = frozenset([*stored["step"], *failures])
     return job

@@ -22,7 +22,8 @@ class RunOptions(TypedDict, total=False):
     #: The values of steps that count as stored, by name. Their functions do not run.
     steps: Mapping[str, object]
     #: The failures of steps that count as stored, by name. These steps raise a `StepError` with
-    #: the exception's name and message, and their functions do not run.
+    #: the exception's name and message, and their functions do not run. With a version, its
+    #: `may_have_succeeded` is true, except for a `PermanentError`.
     failures: Mapping[str, Exception]
     #: The values that `job.saved` returns until the handler saves others, by name.
     cursors: Mapping[str, object]
