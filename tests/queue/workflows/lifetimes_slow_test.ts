@@ -138,3 +138,13 @@ Deno.test("a step's timeout fails one try, and discards what its function does a
     await wait(3_000);
     assertEquals([reasons, effects], [Array(3).fill("TimeoutError"), []]);
   }));
+
+Deno.test("a job that has restarted no longer expires", () =>
+  releaseScenario(async ({ orders, deploy }) => {
+    await deploy(1, async (job) => {
+      await job.sleep("month", 10_000);
+      return job.data < 3 ? await job.restart(job.data + 1) : job.data;
+    });
+    const job = await orders.add(1, { expiresInMs: 5_000 });
+    assertEquals(await job.result({ timeoutMs: 60_000 }), 3);
+  }));

@@ -12,7 +12,7 @@ import type { SharePartition } from "../../machine.ts";
 import { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
 import type { GroupKeys } from "../keys/group_keys.ts";
 import { PartitionLines } from "../keys/partition_lines.ts";
-import type { JobRecord } from "../steps/job_record.ts";
+import { hasBegun, type JobRecord } from "../steps/job_record.ts";
 import type { RecordTable } from "../steps/record_table.ts";
 import type { Change } from "../table/changes.ts";
 import { ChildKeys } from "./child_keys.ts";
@@ -205,7 +205,9 @@ export class PartitionJobs {
       }
       queue.uncachedSinceMs = null;
       const expiry = typeof found === "string" ? null : expiryOf(found, round);
-      if (typeof found !== "string" && (expiry === "future" || this.hasBegun(offset))) return found;
+      if (typeof found !== "string" && (expiry === "future" || hasBegun(this.recordOf(offset)))) {
+        return found;
+      }
       const kind = typeof found === "string" ? found : "expire";
       round.marks?.reach("job_ended_before_delivery");
       if (expiry === "skipped") postpone(this.sharePartition, offset, round);
@@ -220,11 +222,6 @@ export class PartitionJobs {
 
   recordOf(offset: number): JobRecord | undefined {
     return this.options.recordTable().get(this.sharePartition.number, offset);
-  }
-
-  /** A job that has stored a step or begun a wait no longer expires. */
-  private hasBegun(offset: number): boolean {
-    return (this.recordOf(offset)?.steps.length ?? 0) > 0;
   }
 
   cachedMessage(offset: number): BatchRecord | null {

@@ -156,6 +156,11 @@ export function withLifetime(record: JobRecord, fields: Partial<Lifetime>): JobR
   return { ...record, lifetime, bytes: record.bytes + addedBytes };
 }
 
+/** Returns whether a job has stored a step or begun a wait, even if a restart has removed them. */
+export function hasBegun(record: JobRecord | undefined): boolean {
+  return record !== undefined && (record.steps.length > 0 || lifetimeOf(record).restarts > 0);
+}
+
 /** Returns null for a job that has not begun, which takes the version of its next worker. */
 export function startingVersionOf(record: JobRecord | undefined): number | null {
   return lifetimeOf(record).version ?? (record?.steps.length ? 0 : null);
