@@ -1,5 +1,6 @@
 """Decides when a job with a version is held, because its handler does not match its record."""
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 from ._options import Fields
@@ -45,6 +46,8 @@ class RecordMatch:
             self.uncalled = {one["name"]: one["kind"] for one in stored} | self.open_waits
         #: Why the run was ended when its handler went on without calling an entry.
         self.refusal: str | None = None
+        #: Gives that verdict early, if the job's timeout strikes while a call is held back.
+        self.on_timeout: Callable[[], object] = bool
         self.has_valid_input = False
 
     def reason_of(self, name: str, kind: str) -> str:

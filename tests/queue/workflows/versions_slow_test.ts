@@ -72,6 +72,36 @@ Deno.test("no older worker receives a job in which a newer one has begun a step"
     await job.result();
   }));
 
+Deno.test("no worker is warned of a postponed job that has been cancelled", () =>
+  releaseScenario(async ({ orders, deploy, wait, printed }) => {
+    const warnings = () => printed.filter((line) => line.includes("version 2 or higher")).length;
+    await deploy(2, (job) => job.waitFor("go"));
+    const job = await orders.add(1);
+    await wait(1_000);
+    const worker = await deploy(1, () => {});
+    await job.signal("go");
+    await wait(15_000);
+    await worker.stop();
+    await orders.cancel(job.address);
+    assert(warnings() > 0);
+    printed.length = 0;
+    await deploy(1, () => {});
+    await (await orders.add(2)).result();
+    assertEquals(warnings(), 0);
+  }));
+
+Deno.test("a job whose timeout is shorter than five seconds is held without losing attempts", () =>
+  releaseScenario(async ({ orders, deploy, steps, reaches, wait }) => {
+    await deploy(1, around(steps, ["a"], []));
+    const job = await orders.add(1);
+    await reaches(job, "suspended");
+    await deploy(2, around(steps, ["b"], []), {}, { timeoutMs: 2_000 });
+    await job.signal("go");
+    await wait(30_000);
+    assertEquals((await orders.get(job.address)).attempts, 0);
+    assertMatch((await job.timeline()).lifetime.mismatch.reason, /job\.waive\("a"\)/);
+  }));
+
 Deno.test("a return, a fatal error and an unaccepted signal hold a job, and a waiver frees it", () =>
   releaseScenario(async ({ orders, deploy, steps, effects, reaches, wait }) => {
     await deploy(1, async (job) => {

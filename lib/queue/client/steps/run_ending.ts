@@ -25,7 +25,9 @@ export class RunEnding {
   reasonToHold(error: unknown, isFatal: boolean): string | null {
     const { uncalled, advice, host: { job, versioned } } = this.state;
     const refusesState = versioned!.restarts > 0 && job.view === null && awaitsRepair(error);
-    const isMismatch = error instanceof MismatchError;
+    // The job's timeout may be shorter than the time for which calls are held back.
+    const isMismatch = error instanceof MismatchError ||
+      (uncalled.hasHeldCalls && job.signal.aborted && error === job.signal.reason);
     if (!refusesState && !(uncalled.hasRequired && (isFatal || isMismatch))) return null;
     const cause = isMismatch ? this.fatalError : error;
     const reason = cause == null ? uncalled.reason : "its handler fails before it has replayed " +

@@ -56,6 +56,10 @@ export class UncalledSteps {
     return this.hasRequired || this.regainSlot !== null;
   }
 
+  get hasHeldCalls(): boolean {
+    return this.heldCalls.length > 0;
+  }
+
   /** Whether a call has been held back for as long as a branch may take. */
   get isOverdue(): boolean {
     return this.hasWaited && this.hasRequired;

@@ -395,6 +395,8 @@ class Steps:
 
     def vacate_slot(self) -> None:
         """No step can be running, because every new one is held back."""
+        if self.version.is_strict:
+            self._attempt.match.on_timeout = self.uncalled.refuse
         if (owner := self._attempt.slot_owner) is not None:
             owner.vacate_slot(self._attempt)
 

@@ -89,6 +89,7 @@ def time_out(attempt: Attempt, message: str, now: float) -> None:
     fields: Fields = {"error": message}
     if attempt.stack_heading:
         fields["error"] = {"message": message, "stack": attempt.stack_heading + message}
+    attempt.match.on_timeout()
     route = "retry"
     if attempt.treats_timeout_as_error:
         if (rule := attempt.retry_rule_for(TimeoutError)) is None:

@@ -77,7 +77,7 @@ export class PostponedJobs {
   /** Returns the line that a worker should log because it cannot run some jobs, or null. */
   warningFor({ group, version, knowsFailures }: WorkRequest): string | null {
     for (const owner of this.machine.sharePartitionsOf(group)) {
-      if (!this.postponed.get(owner)?.size) continue;
+      if (!this.postponed.get(owner)?.size || this.unfinishedOf(owner).next().done) continue;
       const needed = this.lastNeeded.get(owner)!;
       if (needed > version) {
         return `Some jobs of ${group} wait for a worker with version ${needed} or higher, because ` +
@@ -92,12 +92,15 @@ export class PostponedJobs {
   }
 
   private neededVersions(group: string): number[] {
-    return this.machine.sharePartitionsOf(group).flatMap((owner) => {
-      const jobs = this.postponed.get(owner) ?? new Map<number, number>();
-      for (const offset of jobs.keys()) {
-        if (this.machine.records.get(owner.number, offset) === undefined) jobs.delete(offset);
-      }
-      return [...jobs.values()];
-    });
+    return this.machine.sharePartitionsOf(group).flatMap((owner) => [...this.unfinishedOf(owner)]);
+  }
+
+  /** Yields what each postponed job needs, and forgets those that have ended without a delivery. */
+  private *unfinishedOf(owner: SharePartition): Generator<number, void, void> {
+    const jobs = this.postponed.get(owner);
+    for (const [offset, needed] of jobs ?? []) {
+      if (this.machine.records.get(owner.number, offset) === undefined) jobs!.delete(offset);
+      else yield needed;
+    }
   }
 }
