@@ -10,6 +10,7 @@ from releases import Releases, mismatch_of, passing, reaches
 
 import trilog
 from trilog._steps import uncalled_steps
+from trilog.testing import ReplayError, replay_jobs
 
 DECLINED = trilog.PermanentError("declined")
 
@@ -254,6 +255,67 @@ def test_the_winner_of_a_race_does_not_cancel_a_task_before_its_stored_steps(cli
 
     work(queue)
     assert queue.add(None).result(PATIENCE) == "booked"
+
+
+@pytest.mark.parametrize("is_stored", [True, False])
+def test_a_replay_lets_a_new_task_begin_before_its_handler_cancels_it(
+    client, name, work, is_stored
+):
+    queue = client.workflow(name, version=1)
+
+    @queue.handler
+    async def handle(job):
+        async def notify(_):
+            began.set()
+            if not is_stored:
+                await asyncio.Event().wait()
+
+        began = asyncio.Event()
+        task = asyncio.create_task(job.step("notify", notify))
+        await job.step("answer", lambda _: task if is_stored else began.wait())
+        task.cancel()
+        await asyncio.wait([task])
+        await job.wait_for("go")
+
+    work(queue)
+    job = reaches(queue.add(None), "suspended")
+    assert [one.uncalled for one in replay_jobs(queue).jobs] == [[]]
+    job.signal("go")
+    job.result(PATIENCE)
+
+
+def test_a_handler_with_parallel_tasks_must_call_its_cancelled_steps(client, name, work):
+    async def first(job):
+        began = asyncio.Event()
+        await asyncio.gather(job.step("reserve", lambda _: None))
+        check = asyncio.create_task(job.step("check", lambda _: began.set() or asyncio.sleep(600)))
+        await began.wait()
+        check.cancel()
+        await asyncio.wait([check])
+        await job.step("refund", refund)
+
+    def refund(_):
+        raise trilog.Release(delay=600)
+
+    async def second(job):
+        await asyncio.gather(job.step("reserve", lambda _: None))
+        await job.step("ship", lambda _: None)
+
+    queue = client.workflow(name, version=1)
+    queue.handler(first)
+    work(queue)
+    reaches(queue.add(None), "delayed")
+    with pytest.raises(ReplayError, match=r"held.*step 'check'"):
+        replay_jobs(queue, second)
+
+
+def test_a_timeout_holds_a_job_whose_calls_are_held_back(releases, monkeypatch):
+    monkeypatch.setattr(uncalled_steps, "PATIENCE", 600)
+    queue = releases.deploy(order(releases, "charge", "go"), 1)
+    job = reaches(queue.add(None), "suspended")
+    releases.deploy(order(releases, "screen"), 2, timeout=1)
+    job.signal("go")
+    assert "job.waive('charge')" in mismatch_of(job)["reason"]
 
 
 def test_what_would_let_a_replay_skip_steps_is_refused(releases):

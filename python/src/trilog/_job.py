@@ -661,7 +661,9 @@ class AsyncJob(BaseJob[Input]):
         self._attempt.log.record_stored_call()
         try:
             await self._await_earlier_calls(name, ended)
-            await self._order.turn(ended.position)
+            # A task that is cancelled before it has begun would never call its stored step.
+            has_uncalled = bool(self._attempt.match.uncalled)
+            await self._order.turn(ended.position, after_new_tasks=has_uncalled)
         except asyncio.CancelledError:
             self._steps.names.release(name)
             raise

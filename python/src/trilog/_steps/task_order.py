@@ -42,9 +42,12 @@ class TaskOrder:
         self._ended = asyncio.Event()
         self._held = asyncio.Lock()
 
-    async def turn(self, position: int) -> None:
-        """Returns in a turn of its own, once no result with a lower position is waiting."""
-        if self._note_caller():
+    async def turn(self, position: int, *, after_new_tasks: bool = False) -> None:
+        """Returns in a turn of its own, once no result with a lower position is waiting.
+
+        With `after_new_tasks`, the tasks that the handler has just created make their calls first.
+        """
+        if self._note_caller() or (after_new_tasks and self._has_ready_work):
             await self._await_turn(position)
 
     @contextlib.asynccontextmanager
@@ -176,6 +179,11 @@ class TaskOrder:
         self._begin_turn()
         await future
 
+    @property
+    def _has_ready_work(self) -> bool:
+        """Only asyncio's own loop shows that it has nothing else to run."""
+        return bool(getattr(self._loop, "_ready", True))
+
     def _begin_turn(self) -> None:
         if self._iterations_left == 0:
             self._loop.call_soon(self._iterate)
@@ -183,8 +191,7 @@ class TaskOrder:
 
     def _iterate(self) -> None:
         self._iterations_left -= 1
-        # The turn ends early if the loop has nothing else to run, which only asyncio's own shows.
-        if self._iterations_left > 0 and getattr(self._loop, "_ready", True):
+        if self._iterations_left > 0 and self._has_ready_work:
             self._loop.call_soon(self._iterate)
             return
         self._iterations_left = 0

@@ -25,8 +25,10 @@ class UncalledSteps:
         failures = {step["name"]: step["error"] for step in delivered if step.get("error")}
         #: The kinds of the entries that this run must still call or waive. Threads share it.
         self._required = match.uncalled if match.version else dict.fromkeys(failures, "step")
-        self._cancelled = [name for name, failure in failures.items() if is_cancellation(failure)]
-        self._has_cancellations = bool(self._cancelled)
+        cancelled = [name for name, failure in failures.items() if is_cancellation(failure)]
+        self._has_cancellations = bool(cancelled)
+        #: The steps that a job without a version need not call once it has parallel tasks.
+        self._cancelled = [] if match.version else cancelled
         #: Whether a result may still wait for the calls of the entries that precede it.
         self.keeps_order = match.version > 0
         #: A wait that the handler has called, and the signal that has ended it but is not accepted.
