@@ -2,6 +2,7 @@
 
 import ast
 import asyncio
+import dataclasses
 import datetime
 import re
 import runpy
@@ -16,7 +17,7 @@ from processes import PATIENCE
 
 import trilog
 import trilog.testing
-from trilog import _clock, _timers
+from trilog import _clock, _json, _timers
 from trilog._worker.threads import in_thread
 
 SOURCE = Path(trilog.__file__).parent
@@ -127,6 +128,20 @@ def test_an_import_in_frozen_time_finds_the_real_clocks(frozen):
     clock = runpy.run_path(_clock.__file__)
     assert clock["wall"]() != time.time() == clock["application_time"]()
     assert clock["monotonic"]() != time.monotonic()
+
+
+def test_a_type_that_is_declared_in_frozen_time_is_read_then_and_later():
+    @dataclasses.dataclass
+    class Visit:
+        at: "datetime.datetime"
+        day: "datetime.date | None"
+
+    value = {"at": "2020-03-01T10:00:00", "day": "2020-03-02"}
+    expected = Visit(datetime.datetime(2020, 3, 1, 10), datetime.date(2020, 3, 2))
+    with freezegun.freeze_time("2020-03-01"):
+        assert _json.convert(datetime.datetime, value["at"], "read") == expected.at
+        assert _json.convert(Visit, value, "read") == expected
+    assert _json.convert(Visit, value, "read") == expected
 
 
 def test_the_clocks_use_the_escape_hatch_of_time_machine(monkeypatch):

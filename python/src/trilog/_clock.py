@@ -48,6 +48,12 @@ def application_time() -> float:
     return time.time()
 
 
+def real_type(kind: Any) -> Any:
+    """freezegun replaces `datetime` and `date` with subclasses, also where they declare a type."""
+    is_fake = isinstance(kind, type) and kind.__module__ == "freezegun.api"
+    return kind.__bases__[0] if is_fake else kind
+
+
 def sleep(seconds: float) -> None:
     """gevent may replace `time.sleep` after this module has been imported."""
     time.sleep(seconds)

@@ -19,6 +19,7 @@ from uuid import UUID
 from typing_extensions import NotRequired, Required, get_type_hints, is_typeddict
 
 from ._aliases import with_validation_names, written_names
+from ._clock import real_type
 from ._errors import TrilogError, invalid
 from ._interruptions import is_interruption
 
@@ -32,7 +33,7 @@ _LONG_INTEGER = re.compile(r"(?<!\d)\d{309}")
 
 _COLLECTIONS: dict[Any, Any] = {list: list, abc.Sequence: list, set: set, frozenset: frozenset}
 _JSON_KEYS = (str, int, float, type(None))
-_FROM_TEXT = (datetime, date, time, UUID, Decimal)
+_FROM_TEXT = (real_type(datetime), real_type(date), time, UUID, Decimal)
 
 
 class UnresolvedTypeError(TrilogError):
@@ -364,6 +365,7 @@ def _scalar(kind: Any, value: Any, path: str) -> Any:
         return int(value)
     if kind in (str, int, float, bool, type(None)):
         return _typed(kind, value, path)
+    kind = real_type(kind)
     is_enum = isinstance(kind, type) and issubclass(kind, Enum)
     if not is_enum and kind not in _FROM_TEXT:
         return _convert_by_pydantic(kind, value, path)
