@@ -58,6 +58,7 @@ Deno.test("a default directory of another cluster is refused, and the same one i
     [MEMBER, [running(ATMS[1], { cluster: "theirs" })], "not that of the running a2"],
     [MEMBER, empty, "a2 and a3 have started with empty directories"],
     [null, [running(ATMS[1], { cluster: "ours", memberNames: ["a1"] })], "add --data trilog-a1"],
+    [null, [running(ATMS[1], { cluster: "ours", memberNames: ["a1"] })], "has its old directory"],
   ];
   for (const [stored, peers, text] of cases) {
     assertThrows(() => checkDefaults(planNode("atm", { id: "a1" }), stored, peers), Error, text);
@@ -118,6 +119,7 @@ Deno.test("the notice names only the nodes that are still needed, with the flags
   assertEquals(notice("atm", "a1", true, [running(ATMS[1], { cluster: "ours" })]).length, 1);
   const onlyManager = running(localNodes("manager")[0], { cluster: "ours", memberNames: ["m1"] });
   assertEquals(notice("broker", "b1", false, [onlyManager]).length, 1);
+  assertStringIncludes(notice("broker", "b1", true, []).at(-1), "--managers and --listen");
   assertEquals(notice("broker", "b1", false, [])[2], "  trilog manager --id m1");
   assertEquals(
     notice("kv", "k1", false, []).at(-1),

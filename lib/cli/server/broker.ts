@@ -9,6 +9,7 @@ import type { Context } from "../../terminal/command.ts";
 import { nodeFlags } from "../../terminal/common_flags.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { exitStatus } from "../../terminal/program.ts";
+import { withDirectoryAdvice } from "./default_checks.ts";
 import { prepareStart } from "./deno_default_start.ts";
 import { planNode } from "./node_defaults.ts";
 import { descriptorBudget, processOptions, restrictBroker } from "./deno_server_setup.ts";
@@ -74,7 +75,8 @@ export async function runBroker(context: Context<typeof brokerCommandFlags>): Pr
   restrictBroker({ startsBrokers: false });
   const { rack = "" } = flags;
   const managers = plan.peers.map(({ address }) => address);
-  return await serve(terminal, signal, async (onFatal) => {
+  return await serve(terminal, signal, async (fail) => {
+    const onFatal = (error: unknown) => fail(withDirectoryAdvice(plan, error));
     const settings = { ...brokerSettings(flags, data), ...memory };
     const server = flags.server ?? "";
     const startOptions = { ...options, ...settings, ...addresses, onFatal, managers, rack, server };

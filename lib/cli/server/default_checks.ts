@@ -45,10 +45,23 @@ export function checkDefaults(
   }
   const difference = stored.cluster === null ? null : clusterDifference(plan, stored, running);
   if (difference === null) return;
-  const advice = "Start each node in the folder where it ran before. For a new cluster, give " +
-    `another --data, or delete ${plan.data} if you no longer need its data`;
   const reason = `its default directory ${plan.data} holds another cluster, ${difference}`;
-  throw refusal(plan, "wrong_cluster", `${reason}. ${advice}`);
+  throw refusal(plan, "wrong_cluster", `${reason}. ${otherClusterAdvice(plan)}`);
+}
+
+/** A broker that starts before its managers learns only from their refusal that they are new. */
+export function withDirectoryAdvice(plan: NodePlan, cause: unknown): unknown {
+  if (!plan.isDefault.data || !(cause instanceof TrilogError) || cause.code !== "wrong_cluster") {
+    return cause;
+  }
+  const reason = `The default directory ${plan.data} does not fit these managers`;
+  const message = `${cause.message}. ${reason}. ${otherClusterAdvice(plan)}`;
+  return new TrilogError(cause.code, message, { cause });
+}
+
+function otherClusterAdvice({ data }: NodePlan): string {
+  return "Start each node in the folder where it ran before. For a new cluster, give another " +
+    `--data, or delete ${data} if you no longer need its data`;
 }
 
 function refuseStrangers(plan: NodePlan, running: readonly RunningPeer[]): void {
@@ -74,7 +87,8 @@ export function takeoverError(plan: NodePlan): TrilogError {
       `${data}. Start it in the folder where it ran before, or give its directory with --data. ` +
       `If its data is lost, add ${
         flagWord("data", data, LOCAL_SHELL)
-      } to rebuild it from the others. For a new cluster, start every node in an empty folder`,
+      } to rebuild it from the others. If you meant to start a new cluster, another node ` +
+      "still has its old directory: stop all nodes, and delete their directories on every machine",
   );
 }
 

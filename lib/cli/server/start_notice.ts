@@ -96,6 +96,10 @@ function waitingLines(plan: NodePlan, { isMember, running }: StartState, rawFlag
   return [
     `${id} waits for ${awaited}. Start ${missing.length > 1 ? "each" : "it"} ${place}:`,
     ...missing.map((name) => `  ${[start, flagWord("id", name), ...shared].join(" ")}`),
+    // Unlike the members of a Raft group, a broker does not store its addresses.
+    ...isBroker && isMember && running.length === 0
+      ? [`If its managers run elsewhere, restart ${id} with --managers and --listen.`]
+      : [],
   ];
 }
 

@@ -96,6 +96,18 @@ transcriptTest(
 );
 
 transcriptTest(
+  "a broker names its old directory when new managers start after it",
+  `$ P=m1=127.0.0.1:9001
+   $ trilog manager --id m1 --peers $P
+   $ trilog broker --id b1 --managers $P
+   $ eventually 'printed "id b1" | grep -q registered'; stop 'id b1'; stop 'id m1'; rm -r trilog-m1
+   $ (exec trilog broker --id b1 --managers $P) > b1.log 2>&1 &
+   $ eventually grep -q 'listening on' b1.log
+   $ trilog manager --id m1 --peers $P
+   $ eventually grep -q 'or delete trilog-b1 if you no longer need its data' b1.log`,
+);
+
+transcriptTest(
   "the errors that beginners meet name their remedies",
   `$ trilog atm --id a1 --peers a1=0.0.0.0:7001
    trilog: Cannot listen on 0.0.0.0:7001: ...trilog token create...
