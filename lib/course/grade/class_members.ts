@@ -19,8 +19,10 @@ const NO_SUBMISSION =
 const TEACHER_FILE =
   /\.(csv|tsv|xlsx?|ods|jsonl?|ya?ml|toml|log|sh|bat|cmd|ps1)$|^(make|docker)file$/i;
 const DOCUMENT = /\.(pdf|docx?|odt|rtf|pptx?|md|txt|tex|html?)$/i;
+/** No student hands in such a document, whatever course or term its other words name. */
+const TEACHER_TITLE = /^(rubrics?|syllabus)$/i;
 const TEACHER_WORD =
-  /^(rubrics?|syllabus|handout|instructions|roster|grading|grades|marking|criteria|slides|spec|assignment)$/i;
+  /^(handout|instructions|roster|grading|grades|marking|criteria|slides|spec|assignment)$/i;
 const NEUTRAL_WORD = /^(|raft|lab|hw|homework|project|course|final|notes|guide|scheme|v)$/i;
 
 /** Any other word may be a name, and a student who hands in only a document must have a row. */
@@ -29,6 +31,7 @@ function isTeacherFile(name: string): boolean {
   // A long number may be a student's.
   const words = name.replace(DOCUMENT, "").split(/[-_. ()]|(?<!\d)\d{1,4}(?!\d)/)
     .filter((word) => !NEUTRAL_WORD.test(word));
+  if (words.some((word) => TEACHER_TITLE.test(word))) return true;
   return words.length > 0 && words.every((word) => TEACHER_WORD.test(word));
 }
 

@@ -14,6 +14,7 @@ import { ARCHIVE, SOURCE_FILE } from "./submission_files.ts";
 /** Matches the names that the folders of a project have, and that students do not have. */
 const PROJECT_PART =
   /^(src|lib|docs?|tests?|dist|build|old|new|final|backup|(kv)?raft|kv|lab|hw|part|assignment|project|v)[-_ ]?(\d[a-d]?)?$/i;
+const PROJECT_VARIANT = /^(starter|skeleton|template|solution|go|golang|py|python|ts|typescript)$/i;
 
 interface WrappedClass {
   /** The folder that holds the students' submissions. */
@@ -54,7 +55,9 @@ function classIn(wrapper: Submission, search: Search): WrappedClass | null {
 
 /** A teacher may keep a class in a repository too, so `.git` alone does not decide. */
 export function isOneProject(folder: string, members: readonly Submission[]): boolean {
-  const parts = members.filter(({ name, isFolder }) => isFolder && PROJECT_PART.test(name));
+  const parts = members.filter(({ name, isFolder }) =>
+    isFolder && (PROJECT_PART.test(name) || PROJECT_VARIANT.test(name))
+  );
   return parts.length === members.length ||
     (2 * parts.length >= members.length && existsSync(join(folder, ".git")));
 }

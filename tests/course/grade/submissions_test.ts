@@ -349,6 +349,9 @@ Deno.test("neither a teacher's documents nor the folders of a project are studen
   const documents = { "rubric.pdf": "", "Lab 2 handout.docx": "", "bob_assignment.pdf": "" };
   assertEquals(classOf({ "ann.ts": RAFT, ...documents })[0], ["ann", "bob_assignment"]);
   assertEquals(classOf({ "ann/lab2/raft.ts": RAFT, "ann/lab3/raft.ts": RAFT }), [["ann"], ""]);
+  assertEquals(classOf({ "ann.ts": RAFT, "CS418_Rubric_Fall2026.pdf": "" })[0], ["ann"]);
+  const variants = { "ann/starter/raft.ts": RAFT, "ann/solution/raft.ts": RAFT };
+  assertEquals(classOf(variants), [["ann"], ""]);
   assertMatch(classOf({ "src/raft.ts": RAFT, "docs/a.md": "" })[1], /name the subfolder/);
 });
 
