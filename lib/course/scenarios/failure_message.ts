@@ -9,7 +9,11 @@ import { NoProgressError } from "./no_progress.ts";
 import { usedRealTimer } from "./real_timers.ts";
 import type { Scenario } from "./world.ts";
 
-const TIMER_HINT = "start the election timer with options.clock.after, not with setTimeout";
+/** The usual reasons why no server asks for votes. */
+const TIMER_HINTS: Partial<Record<Language, string>> = {
+  typescript: "start the election timer with options.clock.after, not with setTimeout",
+  python: "check that a task runs the election timer, and that its timeout is in seconds",
+};
 
 /**
  * `reason` is the message of `cause`, which ended the run. `failure` is what the recording of the
@@ -32,9 +36,10 @@ export function failureMessage(
   const revealed = names.find((name) => RULES[name] === failure?.rule);
   const checked = cause instanceof BrokenRule ? cause.rule : undefined;
   const isRestatement = revealed === checked && !(cause instanceof NoProgressError);
+  const usualCause = TIMER_HINTS[language];
   const explanation = failure === null || revealed === undefined || isRestatement ? [] : [
     failure.sentence.slice(0, -`, ${RULES[revealed].source}`.length),
-    ...failure.hasNoCandidate && language === "typescript" && timer === null ? [TIMER_HINT] : [],
+    ...failure.hasNoCandidate && timer === null && usualCause !== undefined ? [usualCause] : [],
   ];
   const observed = [readable(reason), ...explanation, ...timerHints].join("; ");
   const broken = [...new Set<CourseRule | undefined>([revealed, checked])]

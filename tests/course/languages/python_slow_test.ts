@@ -128,9 +128,16 @@ Deno.test("Python's wrong units and applied entries are named", { ignore }, asyn
   const { byName } = await gradeFiles({
     "entry.py": solution("python", ["*self.log[self.applied - self.base]", "1, self.log[-1]"]),
     "long.py": solution("python", ["sleep(deadline - time.monotonic())", "sleep(300)"]),
+    "polled.py": solution(
+      "python",
+      ["sleep(deadline - time.monotonic())", "sleep(0.05)"],
+      ["self.deadline != deadline", "time.monotonic() < self.deadline"],
+      ["TIMEOUT = 0.4", "TIMEOUT = 400"],
+    ),
   }, { only: ["basic agreement"] });
   assertMatch(failuresOf(byName.entry)[0], /the applied command must be the str/);
   assertMatch(failuresOf(byName.long)[0], /first wakes after 300 s: .* in seconds/);
+  assertMatch(failuresOf(byName.polled)[0], /its timeout is in seconds/);
 });
 
 Deno.test("Python does not run without --unsandboxed", async () => {
