@@ -13,7 +13,7 @@ import { isOneSubmission, membersOf } from "./class_members.ts";
 import { DEFINED_NAMES, definesRaft, ENTRY_NAMES, type Part, RAFT_FILE } from "./entry_modules.ts";
 import { inspect, type Submission, unclearReason } from "./inspection.ts";
 import { copySources, type SubmittedFile, unusableReason } from "./submission_files.ts";
-import { isOneProject, wrappedClass } from "./wrapped_class.ts";
+import { isOneProject, isProjectPart, wrappedClass } from "./wrapped_class.ts";
 
 /**
  * Returns the submissions in a folder, sorted by file name. `out` is the folder for the results,
@@ -40,6 +40,8 @@ export function submissionsIn(
     return wrapped.rows;
   }
   if (found.length > 1 && isOneProject(folder, found)) {
+    const own = found.filter((one) => one.problem === null || !isProjectPart(one));
+    if (own.length === 1 && own[0].problem === null) return own;
     warn(
       `${folder} is graded as a class; if it is one student's, name the subfolder with the solution`,
     );

@@ -53,11 +53,13 @@ function classIn(wrapper: Submission, search: Search): WrappedClass | null {
   return solutions.length > 1 ? { folder: wrapper.path, rows } : wrappedClass(rows, search);
 }
 
+export function isProjectPart({ name, isFolder }: Submission): boolean {
+  return isFolder === true && (PROJECT_PART.test(name) || PROJECT_VARIANT.test(name));
+}
+
 /** A teacher may keep a class in a repository too, so `.git` alone does not decide. */
 export function isOneProject(folder: string, members: readonly Submission[]): boolean {
-  const parts = members.filter(({ name, isFolder }) =>
-    isFolder && (PROJECT_PART.test(name) || PROJECT_VARIANT.test(name))
-  );
+  const parts = members.filter(isProjectPart);
   return parts.length === members.length ||
     (2 * parts.length >= members.length && existsSync(join(folder, ".git")));
 }

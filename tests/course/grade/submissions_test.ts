@@ -352,7 +352,8 @@ Deno.test("neither a teacher's documents nor the folders of a project are studen
   assertEquals(classOf({ "ann.ts": RAFT, "CS418_Rubric_Fall2026.pdf": "" })[0], ["ann"]);
   const variants = { "ann/starter/raft.ts": RAFT, "ann/solution/raft.ts": RAFT };
   assertEquals(classOf(variants), [["ann"], ""]);
-  assertMatch(classOf({ "src/raft.ts": RAFT, "docs/a.md": "" })[1], /name the subfolder/);
+  assertEquals(classOf({ "src/raft.ts": RAFT, "docs/a.md": "" }), [["src"], ""]);
+  assertMatch(classOf({ "lab2/raft.ts": RAFT, "lab3/raft.ts": RAFT })[1], /name the subfolder/);
 });
 
 Deno.test("a zip file is not inflated beyond the size that it declares", () => {
