@@ -109,3 +109,22 @@ Deno.test("a given failure may have succeeded whenever the same error, if thrown
     }
   }
 });
+
+Deno.test("a restart warns if its validator would convert a value twice", async () => {
+  const warningsOf = async (convert) => {
+    const input = { "~standard": { version: 1, validate: (one) => ({ value: convert(one) }) } };
+    const lines = [];
+    const { error } = console;
+    console.error = (line) => lines.push(line);
+    try {
+      const plans = client.workflow("plans", { version: 1, input });
+      const first = { price: 5, day: "2030-01-31" };
+      await runJob(plans, (job) => job.restart(job.data), first, { maxRestarts: 1 });
+    } finally {
+      console.error = error;
+    }
+    return lines.join();
+  };
+  assertMatch(await warningsOf((one) => ({ price: one.price * 100 })), /changes .?state\.price/);
+  assertEquals(await warningsOf((one) => ({ ...one, day: new Date(one.day), rest: 0 })), "");
+});

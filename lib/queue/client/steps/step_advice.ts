@@ -32,6 +32,17 @@ const LIMITER_FUNCTION = /^ +at [^(\n]*(limit|semaphore|mutex|throttl)[^(\n]* \(
 const LIMITER_REMEDY = "A failed step never settles, so it keeps its place in a limiter that " +
   "jobs share. Call the limiter inside the step, as in job.step(name, () => limit(work))";
 
+/** Returns the path of a number or a text that has become another one. A change of type is harmless. */
+function changedPath(given: unknown, accepted: unknown, path: string): string | null {
+  if (typeof given !== typeof accepted || given === null || accepted === null) return null;
+  if (typeof given !== "object") return given === accepted ? null : path;
+  for (const [key, value] of Object.entries(given)) {
+    const changed = changedPath(value, Reflect.get(accepted as object, key), `${path}.${key}`);
+    if (changed !== null) return changed;
+  }
+  return null;
+}
+
 export class StepAdvice {
   private stallTimer: Timer | null = null;
   private slowStepTimer: Timer | null = null;
@@ -83,6 +94,17 @@ export class StepAdvice {
     if (clock.monotonicMs() - this.queue.heldAtMs < HOLD_MS) return;
     this.queue.heldAtMs = clock.monotonicMs();
     warn(`Job ${job.address} is held, and will be tried every minute: ${printable(reason)}`);
+  }
+
+  /** A handler usually builds its next state from `job.data`, which the validator has converted. */
+  validatedState(given: unknown, accepted: unknown): void {
+    const path = changedPath(given, accepted, "state");
+    if (path === null) return;
+    this.once(
+      "converted state",
+      `restarts with a state whose validator changes ${visible(path)}. If that value comes from ` +
+        "job.data, it is converted twice. Pass it in the form that add takes",
+    );
   }
 
   ignoredTimeout(step: string): void {

@@ -69,8 +69,10 @@ export class WaitCalls {
       state.checked(() => this.requireRestartable(isInStep));
       const value = storable(host, next, "the state of the restart") ?? "null";
       await this.begin({ kind: "restart", name: "restart", value }, async () => {
+        if (input === undefined) return [];
         const action = "restart the job with this state";
-        if (input) await validated(input, parsedJson(value, host.values), action);
+        const accepted = await validated(input, parsedJson(value, host.values), action);
+        state.advice.validatedState(parsedJson(value, host.values), accepted);
         return [];
       });
     } catch (thrown) {
