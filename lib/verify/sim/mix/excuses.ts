@@ -71,7 +71,7 @@ export const EXCUSES = {
   },
   running_in_order: {
     page: "jobs/managing.md",
-    sentence: "a filter without `--state` skips such jobs",
+    sentence: "a filter without `--state` skips it",
   },
   ended_delay: {
     page: "jobs/debounce.md",
