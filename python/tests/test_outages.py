@@ -209,15 +209,19 @@ HANDLERS = {
     "sleep_until": lambda job, new: job.sleep_until("a", datetime.now(timezone.utc)),
     "wait_for": lambda job, new: job.wait_for("a"),
     "children": lambda job, new: job.children("a", [new.child(1)]),
+    "restart": lambda job, new: job.restart(1),
 }
 
 
 @pytest.mark.parametrize("kind", [trilog.Job, trilog.AsyncJob])
 @pytest.mark.parametrize("call", HANDLERS)
 def test_the_calls_of_a_handler_wait_until_its_attempt_ends(outage, kind, call, monkeypatch):
-    assert methods_of(kind) - HANDLERS.keys() == {"is_final_failure", "log", "progress", "saved"}
+    local_methods = {"is_final_failure", "log", "progress", "saved", "waive"}
+    assert methods_of(kind) - HANDLERS.keys() == local_methods
     client = (trilog.Client if kind is trilog.Job else trilog.AsyncClient)("127.0.0.1:1", timeout=2)
     queue, new = client.queue("mail", steps=True), client.queue("new", steps=True)
+    if call == "restart":
+        queue = client.workflow("plans", version=1)
     names = {"job": JOB, "address": JOB, "id": None, "key": None, "idempotency_key": "key"}
     fields = {**names, "attempt": 1, "last_attempt": False, "steps": []}
     attempt = Attempt(mock.Mock(), queue._definition, fields, {})
