@@ -36,21 +36,28 @@ async function assertTestsPass(harness: Harness, ruleFiles: string[], tests: obj
 /**
  * Returns the input of a test, with all the labels that servers give each series. Prometheus scrapes
  * two managers, so a series arrives twice unless it names its `instance`. Each target also has a
- * label `pod`, as in Kubernetes.
+ * label `pod`, as in Kubernetes. A label without another value gets the one that the alert should have.
  */
-function inputOf(situation: Situation): object[] {
+function inputOf(situation: Situation, ofAlert = ""): object[] {
+  const expected = labelsIn(ofAlert);
   return Object.entries(situation).flatMap(([series, values]) => {
     const [name] = series.split("{");
-    const given = new Map([...series.matchAll(/(\w+)="(.*?)"/g)].map(([, key, to]) => [key, to]));
+    const given = labelsIn(series);
     const labels = labelsOf(name);
     assert(labels !== null && given.keys().every((key) => labels.includes(key)), series);
     return (given.has("instance") ? [given.get("instance")] : ["a", "b"]).map((instance) => {
       const valueOf = (label: string) =>
-        label === "instance" ? instance : given.get(label) ?? DEFAULT_LABELS[label] ?? "0";
+        label === "instance"
+          ? instance
+          : given.get(label) ?? DEFAULT_LABELS[label] ?? expected.get(label) ?? "0";
       const pairs = labels.map((label) => `${label}="${valueOf(label)}"`);
       return { series: `${name}{${pairs.join(",")},pod="${instance}"}`, values };
     });
   });
+}
+
+function labelsIn(text: string): Map<string, string> {
+  return new Map([...text.matchAll(/(\w+)="(.*?)"/g)].map(([, key, value]) => [key, value]));
 }
 
 function check(expr: string, samples: readonly { labels: string; value: number }[]): object {
@@ -85,7 +92,7 @@ test("each alert fires once for its problem, and otherwise stays silent", async 
     const tests = [fires, ...alsoFires, ...silent].map((situation, at) => ({
       name: `${name} ${silent.includes(situation) ? "is silent" : "fires"} in case ${at}`,
       interval: "1m",
-      input_series: inputOf(situation),
+      input_series: inputOf(situation, labels),
       promql_expr_test: [
         check(`ALERTS{${firing}}`, silent.includes(situation) ? [] : [{ labels: alert, value: 1 }]),
       ],
