@@ -1,4 +1,4 @@
-"""The handlers of releases_application.ts in Python. As a script, it replays the unfinished jobs."""
+"""The handlers of releases_application.ts in Python. As a script, it replays unfinished jobs."""
 
 import itertools
 import json
