@@ -129,13 +129,14 @@ export function failingCalls({ client, options, queue, event, subscription }) {
 /** Returns the calls of objects that were at work when the outage began. They may also resolve. */
 export async function interruptedCalls({ client, queue }) {
   const steps = client.queue("steps", { steps: true });
-  const running = async () => {
+  const running = async (source = steps) => {
     const { promise, resolve } = Promise.withResolvers();
-    await steps.add(1);
+    await source.add(1);
     const handler = (job) => new Promise(() => resolve(job));
-    const processor = steps.process(handler, { onError() {} });
+    const processor = source.process(handler, { onError() {} });
     return { processor, job: await promise };
   };
+  const versioned = () => running(client.workflow("plans", { version: 1, history: false }));
   const taken = async () => {
     const worker = client.work("mail", { group: client.newRequestId(), from: "earliest" });
     return { worker, job: await worker.next() };
@@ -169,6 +170,7 @@ export async function interruptedCalls({ client, queue }) {
     ["QueueJob.sleepUntil", WAITS, running, ({ job }) => job.sleepUntil("a", new Date(4e12))],
     ["QueueJob.waitFor", WAITS, running, ({ job }) => job.waitFor("a")],
     ["QueueJob.children", WAITS, running, ({ job }) => job.children("a", [steps.child(1)])],
+    ["QueueJob.restart", WAITS, versioned, ({ job }) => job.restart(2)],
     ["QueueJob.retry", WAITS, running, ({ job }) => job.retry()],
     ["QueueJob.release", WAITS, running, ({ job }) => job.release()],
     ["JobProcessor.stop", 16, running, ({ processor }) => processor.stop({ graceMs: 0 })],
