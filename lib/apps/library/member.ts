@@ -49,6 +49,7 @@ export class Member<M extends Machine> {
   private caughtUpPosition: number | null = null;
   private confirmation: Confirmation | null = null;
   private readonly ended = deferred<void>();
+  private closing: Promise<void> | null = null;
   /** The error for calls, once the node has begun to stop. */
   private refusal: TrilogError | null = null;
   private failure: TrilogError | null = null;
@@ -105,8 +106,11 @@ export class Member<M extends Machine> {
     return member;
   }
 
+  /** It is created on demand, because nothing could handle its rejection during the start. */
   get closed(): Promise<void> {
-    return this.ended.promise;
+    return this.closing ??= this.ended.promise.then(() => {
+      if (this.failure !== null) throw this.failure;
+    });
   }
 
   /** Whether the node has stopped because it is no longer a member. */
@@ -230,8 +234,7 @@ export class Member<M extends Machine> {
         this.failure ??= toTrilogError(thrown);
       }
     }
-    if (this.failure === null) this.ended.resolve();
-    else this.ended.reject(this.failure);
+    this.ended.resolve();
   }
 
   /** With it, the next release of the machine replays next to nothing. */

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { copySync, existsSync } from "@std/fs";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { until } from "../../consensus/net/helpers.ts";
 import { balance, Cluster, failure, newAddress, pay } from "./cluster.ts";
 import { Bank, bankWith, BankWithFee, BankWithRetroactiveFee } from "./machines.ts";
@@ -85,6 +86,24 @@ Deno.test("changed rules rewrite nothing after a stop, and are refused after a c
     "replay_differs",
   );
   assertEquals(await (await cluster.start("a", undefined, crashed)).read(balance), 100);
+});
+
+Deno.test("a start that fails during its replay leaves no rejection unhandled", async () => {
+  await using cluster = new Cluster("a", 2 ** 20);
+  await (await cluster.start("a")).propose(pay(100));
+  await until(() => existsSync(`${cluster.root}/a/replay-mark`));
+  const crashed = { directory: `${cluster.root}/crashed` };
+  copySync(`${cluster.root}/a`, crashed.directory);
+  await cluster.nodes.a.stop();
+  // The node has then released everything before the start looks at it again.
+  const { after } = systemClock;
+  systemClock.after = (ms, run) => after.call(systemClock, ms === 10 ? 500 : ms, run);
+  try {
+    const changed = () => new BankWithRetroactiveFee();
+    await failure(cluster.start("a", changed, crashed), "replay_differs");
+  } finally {
+    systemClock.after = after;
+  }
 });
 
 Deno.test("a release that restores another state than was stored is refused", async () => {
