@@ -29,7 +29,8 @@ export async function upgradeCluster(
   const members = await Promise.all(
     Object.entries(replica.raft.membership.nodes).map(async ([id, { name }]) => {
       if (id === node.process.directory.replicaId) return { name, known: version };
-      const options = { deadlineMs: remainingMs() };
+      // A member that has just been deployed must not be judged by the dial that failed before.
+      const options = { deadlineMs: remainingMs(), skipsBackoff: true };
       try {
         const response = await node.process.caller.call(
           replica.addressOf(id)!,

@@ -56,7 +56,10 @@ Deno.test("new rules begin at the upgrade, which needs every member, and old cod
   await failure(a.upgrade(), "unsupported_version", "c knows only version 1");
   await failure(cluster.nodes.c.upgrade(), "unsupported_version", "c knows only version 1");
   await cluster.nodes.c.stop();
-  await failure(a.upgrade(), "unavailable", "c does not answer");
+  // Each failed dial lengthens the backoff.
+  for (let call = 0; call < 7; call += 1) {
+    await failure(a.upgrade(), "unavailable", "c does not answer");
+  }
   assertEquals((await a.propose(pay(10))).balance, 20);
   const c = await cluster.start("c", withFee);
   assertEquals(await a.upgrade(), 2);
