@@ -8,10 +8,9 @@
  * continues during the next event, at the same point in every run of the seed.
  */
 
-import { assert } from "@std/assert/assert";
-import { BinaryHeap } from "@std/data-structures/binary-heap";
-import { enableStrictChecks } from "../../base/assert.ts";
+import { assert, enableStrictChecks } from "../../base/assert.ts";
 import type { Timer } from "../../base/time/clock.ts";
+import { EventQueue } from "./event_queue.ts";
 import { TraceHash } from "./trace.ts";
 
 /** The default length of the longest chain of awaits that completes within one event. */
@@ -31,7 +30,7 @@ interface SimEvent extends Timer {
 
 export class Scheduler {
   readonly trace = new TraceHash();
-  private readonly heap = new BinaryHeap(compare);
+  private readonly events = new EventQueue<SimEvent>();
   private readonly hooks: (() => void)[] = [];
   /**
    * Called before every event and for every additional line of the human-readable trace, to write
@@ -94,7 +93,7 @@ export class Scheduler {
         event.run = null;
       },
     };
-    this.heap.push(event);
+    this.events.push(event);
     return event;
   }
 
@@ -118,9 +117,9 @@ export class Scheduler {
   async runUntil(untilMs: number, done: () => boolean = () => false): Promise<boolean> {
     if (done()) return true;
     for (;;) {
-      const event = this.heap.peek();
+      const event = this.events.first;
       if (event === undefined || event.atMs > untilMs) break;
-      this.heap.pop();
+      this.events.removeFirst();
       if (event.run === null) continue;
       if (event.atMs > this.currentMs) {
         this.currentMs = event.atMs;
@@ -147,8 +146,4 @@ export class Scheduler {
 
 function textOf({ label, details }: SimEvent): string {
   return details === undefined ? label : `${label} ${details()}`;
-}
-
-function compare(left: SimEvent, right: SimEvent): number {
-  return left.atMs - right.atMs || left.order - right.order;
 }

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertNotEquals, assertRejects, assertThrows } from "@std/assert";
 import { sleep } from "../../../../lib/base/time/clock.ts";
-import { AssertionError } from "@std/assert/assertion-error";
+import { AssertionError } from "../../../../lib/base/assert.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { exactClock, SimClock } from "../../../../lib/verify/sim/clock.ts";
 import { SimProcess } from "../../../../lib/verify/sim/process.ts";
