@@ -232,7 +232,7 @@ export const MERGED_REQUESTS_LEVEL = SEVENTH_LEVEL;
 /** The entry that switches debouncing on adds the jobs that were admitted before it to the backlog. */
 export const ADMITTED_BACKLOG_LEVEL = SEVENTH_LEVEL;
 
-/** The eighth level is not released. */
+/** The eighth level is released. */
 export const EIGHTH_LEVEL = 8;
 
 /** Requests may carry an id and a send time, and the outcomes of administrative changes are stored. */
