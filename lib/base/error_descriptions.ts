@@ -58,8 +58,9 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "[limit](limits.md), remove what you no longer need.",
     ],
     shutting_down: [
-      "The server is stopping, or your program has already stopped the producer that it uses.",
-      "Retry at another server, or create a new producer.",
+      "The server is stopping, or your program uses a producer or a node of `trilog/raft` that " +
+      "has stopped. The error of such a node is not retryable, because it never runs again.",
+      "Retry at another server, create a new producer, or start a new node.",
     ],
     unknown_group: [
       "The broker does not hold a replica of the partition, usually because the partition is " +
@@ -413,7 +414,8 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     bad_handshake: [
       "The two sides of a connection could not agree on it. The address may belong to another " +
       "program or another kind of server, or only one side may use TLS.",
-      "Check the address, and use `--tls-ca` on either both sides or neither.",
+      "Check the address, and use `--tls-ca` on either both sides or neither. In " +
+      "`trilog/raft`, give the option `tls` to all members or to none.",
     ],
     wrong_cluster: [
       "A server or a data directory belongs to a different cluster than expected. Running " +
@@ -431,8 +433,8 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     superseded: [
       "This server was removed from the cluster or replaced by another one with its name, so " +
       "it must not use its data any more.",
-      "Leave it stopped, or start it with an empty data directory so that it joins as a new " +
-      "server.",
+      "Leave it stopped. To bring it back, start it with an empty data directory. A removed " +
+      "member may also have to be added again, which `addMember` does in `trilog/raft`.",
     ],
     rolled_back: [
       "The data directory is older than what the other servers have already seen from this " +
@@ -442,9 +444,12 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     ],
     diverged: [
       "The state of a replica differs from that of the others, although all have applied the " +
-      "same log. The cause is faulty hardware or a bug.",
-      "Run `trilog explain` and keep the replica's files. Compare them with `trilog inspect " +
-      "--diff`, test the machine's memory, and report the bug.",
+      "same log. The cause is faulty hardware or a bug. In `trilog/raft`, it is usually an " +
+      "`apply` that is not deterministic, or a release that has changed its rules without a " +
+      "new `version`.",
+      "In `trilog/raft`, [correct the machine](../raft/rules.md#releases) and start the node " +
+      "again. Otherwise run `trilog explain` and keep the replica's files. Compare them with " +
+      "`trilog inspect --diff`, test the machine's memory, and report the bug.",
     ],
   },
 }, {

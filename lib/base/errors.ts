@@ -232,6 +232,14 @@ export function toTrilogError(thrown: unknown): TrilogError {
   return new TrilogError("internal", `Cannot carry on: ${text}`, { cause: thrown });
 }
 
+/** Changes an error in place, so that it keeps its class and its other fields. */
+export function changeMessage<Failure extends Error>(error: Failure, message: string): Failure {
+  if (message === error.message) return error;
+  if (error.stack !== undefined) error.stack = error.stack.replace(error.message, () => message);
+  error.message = message;
+  return error;
+}
+
 /**
  * A client in this process was closed. This error ends retry loops, so that the process can exit.
  */

@@ -23,6 +23,12 @@ export function rejectionOf(thrown: unknown): Rejection | null {
   return REJECTIONS.find(([text]) => text.test(message))?.[1] ?? { kind: "other", reason: message };
 }
 
+/**
+ * The fatal alert `decode_error`. `node:tls` sends nothing to a client without TLS, which would take
+ * that for a crash and redial.
+ */
+export const NOT_TLS_ALERT: Uint8Array = Uint8Array.of(0x15, 3, 3, 0, 2, 2, 50);
+
 /** Whether a dial failed because the server's response was not TLS. */
 export function isNotTls(thrown: unknown): boolean {
   return /corrupt message|wrong version number/.test(String(thrown));

@@ -10,8 +10,10 @@ import { LocalBackend } from "../../consensus/node/backends.ts";
 import { changeMember } from "../../consensus/node/member_commands.ts";
 import type { MemberState } from "../../consensus/node/protocol.ts";
 import type { Response } from "./adapter.ts";
+import { withProgramAdvice } from "./advice.ts";
 import { encodeCommand } from "./commands.ts";
 import { withFullDisks } from "./full_disks.ts";
+import { withFailedHandshake } from "./handshakes.ts";
 import type { Machine, ResultOf } from "./machine.ts";
 import type { Member } from "./member.ts";
 import { idOf, requireAddress, requireName, timeoutOf } from "./options.ts";
@@ -31,7 +33,8 @@ export function callsOf<M extends Machine>(member: Member<M>): RaftNode<M> {
     read: (look, options) => read(member, look, options),
     async upgrade(options) {
       member.requireRunning();
-      return await upgradeCluster(node, member.adapter.knownVersion, timeoutOf(options));
+      return await upgradeCluster(node, member.adapter.knownVersion, timeoutOf(options))
+        .catch((thrown) => Promise.reject(explained(thrown, member)));
     },
     async addMember(name, address, options) {
       requireAddress(name, address);
@@ -44,6 +47,10 @@ export function callsOf<M extends Machine>(member: Member<M>): RaftNode<M> {
         .join(""),
     stop: () => member.stop(),
   };
+}
+
+function explained(thrown: unknown, { node }: Member<Machine>): unknown {
+  return withProgramAdvice(withFailedHandshake(thrown, node));
 }
 
 async function propose(
@@ -59,7 +66,7 @@ async function propose(
   try {
     response = await service.command(bytes, timeoutMs) as Response;
   } catch (thrown) {
-    throw withFullDisks(thrown, member.node);
+    throw explained(withFullDisks(thrown, member.node), member);
   }
   if (typeof response === "string") return fromText(response);
   if (response[0] === "id_reused") {
@@ -103,7 +110,8 @@ async function read<M extends Machine, Value>(
   if (typeof look !== "function") {
     throw unreadable("the first argument must be a function of the machine");
   }
-  await member.node.service.query(EMPTY_BYTES, options?.stale === true, timeoutMs);
+  await member.node.service.query(EMPTY_BYTES, options?.stale === true, timeoutMs)
+    .catch((thrown) => Promise.reject(explained(thrown, member)));
   member.requireRunning();
   try {
     return copyOf(look(member.adapter.machine));
@@ -157,10 +165,12 @@ async function change(
   if (state !== null) return state;
   // A node that removes itself may stop before the answer arrives.
   if (address === null && member.isSuperseded && name === node.status().name) return "removed";
-  if (attempts.certainlyHadNoEffect && attempts.error !== null) throw attempts.error;
+  if (attempts.certainlyHadNoEffect && attempts.error !== null) {
+    throw explained(attempts.error, member);
+  }
   const message =
     `Cannot ${action} member ${name}: the outcome is unknown, so repeat the call. ${attempts.reason}`;
-  throw new TrilogError("outcome_unknown", message, { cause: attempts.error });
+  throw explained(new TrilogError("outcome_unknown", message, { cause: attempts.error }), member);
 }
 
 function statusOf({ node, adapter: { sequence, version } }: Member<Machine>): NodeStatus {

@@ -11,6 +11,7 @@ import { Node, type NodeOptions } from "../../consensus/node/node.ts";
 import { serveRaftView } from "../../consensus/node/raft_view.ts";
 import { readReplayMark, writeReplayMark } from "../../consensus/storage/directory/replay_mark.ts";
 import { MachineAdapter } from "./adapter.ts";
+import { withFatalAdvice } from "./advice.ts";
 import { APP_GROUP, describeEntry } from "./commands.ts";
 import { Confirmation } from "./confirmation.ts";
 import { diskReportOf } from "./full_disks.ts";
@@ -197,7 +198,7 @@ export class Member<M extends Machine> {
   }
 
   private fail(thrown: unknown): void {
-    const failure = this.failure ??= toTrilogError(thrown);
+    const failure = this.failure ??= withFatalAdvice(toTrilogError(thrown));
     this.refusal = new TrilogError(
       "shutting_down",
       `Cannot use the node: it has failed. ${failure.message}`,

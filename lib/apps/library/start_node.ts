@@ -5,6 +5,7 @@ import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { systemClock as clock } from "../../base/time/system_clock.ts";
 import { bindSockets } from "../../consensus/net/tcp_bound.ts";
 import { openSystemDisk } from "../../consensus/storage/disks/system_disk.ts";
+import { inProgramTerms, withProgramAdvice } from "./advice.ts";
 import { callsOf } from "./calls.ts";
 import type { Machine } from "./machine.ts";
 import { Member } from "./member.ts";
@@ -27,7 +28,7 @@ export async function startOnSystem<M extends Machine>(
   const pems = tls &&
     { ca: pemText("ca", tls.ca), cert: pemText("cert", tls.cert), key: pemText("key", tls.key) };
   // An error of the user's function must not interrupt the code that logs.
-  const write = (line: string) => queueMicrotask(() => log!(line.trimEnd()));
+  const write = (line: string) => queueMicrotask(() => log!(inProgramTerms(line.trimEnd())));
   const logger = log
     ? createLogger({ level: "info", format: "text", clock, write }).with({ node: name })
     : silentLogger;
@@ -63,6 +64,8 @@ export async function startOnSystem<M extends Machine>(
       // Deno frees a port only when its pending accept has ended, in a later turn.
       await sleep(clock, 1);
     },
+  }).catch((thrown) => {
+    throw withProgramAdvice(thrown);
   });
   return callsOf(member);
 }

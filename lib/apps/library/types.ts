@@ -91,7 +91,10 @@ export interface NodeStatus extends LeaderChange {
   readonly members: readonly MemberStatus[];
 }
 
-/** A running member. Its calls reject with a `TrilogError`. */
+/**
+ * A running member. Its calls reject with a `TrilogError`, except that `read` passes on what its function
+ * throws. Once the node has stopped, they reject with a `shutting_down` that is not `retryable`.
+ */
 export interface RaftNode<M extends Machine> {
   /**
    * Resolves after `stop`, and rejects when a fatal error has stopped the node. Like any rejection, that
@@ -105,7 +108,8 @@ export interface RaftNode<M extends Machine> {
   propose(command: CommandOf<M>, options?: ProposeOptions): Promise<ResultOf<M>>;
   /**
    * Calls `look` when the machine has every command that was acknowledged before this call, and resolves
-   * with a copy of its value. `look` must be synchronous, and must change nothing.
+   * with a copy of its value. `look` must be synchronous, and must change nothing. If it throws, the
+   * call rejects with that exception.
    */
   read<Value>(look: (machine: M) => Value, options?: ReadOptions): Promise<Value>;
   /**

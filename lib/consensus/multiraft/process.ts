@@ -462,11 +462,11 @@ export class ServerProcess {
   }
 }
 
-const MOVE_DIRECTORY_ADVICE =
-  "Move its data directory away and start it again; it will rejoin with a new identity";
 const ADVICE: { readonly [Code in ErrorCode]?: string } = {
-  superseded: MOVE_DIRECTORY_ADVICE,
-  rolled_back: MOVE_DIRECTORY_ADVICE,
+  superseded: "Leave it stopped. To bring it back, move its data directory away and start it " +
+    "again. If it was removed, it may also have to be added again",
+  rolled_back:
+    "Move its data directory away and start it again; it will rejoin with a new identity",
   // The log is intact. Unless a majority has a different state, these files may be the correct
   // ones.
   diverged: "Start it again to rebuild its state from its log. Move its data directory away only " +

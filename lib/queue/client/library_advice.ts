@@ -4,7 +4,7 @@
  * of program reads their errors.
  */
 
-import type { TrilogError } from "../../base/errors.ts";
+import { changeMessage, type TrilogError } from "../../base/errors.ts";
 
 /** Each pair holds advice as a command prints it, and its form for an application. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
@@ -30,9 +30,5 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 export function withLibraryAdvice(error: TrilogError): TrilogError {
   const original = error.message;
   const advice = ADVICE.find(([pattern]) => pattern.test(original));
-  if (advice === undefined) return error;
-  const message = original.replace(...advice);
-  if (error.stack !== undefined) error.stack = error.stack.replace(original, () => message);
-  error.message = message;
-  return error;
+  return advice === undefined ? error : changeMessage(error, original.replace(...advice));
 }

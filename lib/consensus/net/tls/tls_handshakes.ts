@@ -7,6 +7,7 @@
 import type { Server, Socket as NodeSocket } from "node:net";
 import { createServer, type TlsOptions } from "node:tls";
 import { limits } from "../../../base/limits.ts";
+import { isNotTls, NOT_TLS_ALERT } from "../../../base/tls_rejection.ts";
 import type { Address } from "../addresses/address.ts";
 import { NodeListener, SERVER_OPTIONS } from "../tcp_node_listener.ts";
 
@@ -36,7 +37,12 @@ export function limitHandshakes(server: Server, maxHandshakes: number): () => vo
     socket.on("close", () => open.delete(key));
   });
   server.on("secureConnection", (socket: NodeSocket) => open.delete(keyOf(socket)));
-  server.on("tlsClientError", (_, socket: NodeSocket) => socket.destroy());
+  server.on("tlsClientError", (error, socket: NodeSocket) => {
+    // Deno has already sent the alert and closed the connection.
+    const plain = open.get(keyOf(socket));
+    if (isNotTls(error) && plain?.writable) plain.on("error", () => {}).write(NOT_TLS_ALERT);
+    socket.destroy();
+  });
   return () => open.forEach((socket) => socket.destroy());
 }
 

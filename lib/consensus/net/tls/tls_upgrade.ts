@@ -5,13 +5,10 @@
 
 import { createSecureContext, TLSSocket } from "node:tls";
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
-import { isNotTls } from "../../../base/tls_rejection.ts";
+import { isNotTls, NOT_TLS_ALERT } from "../../../base/tls_rejection.ts";
 import { type Socket, wrappedSocket } from "../socket.ts";
 import { SocketStream } from "../socket_stream.ts";
 import { NodeStream } from "../tcp_node.ts";
-
-/** The fatal alert `decode_error`. */
-const ALERT = Uint8Array.of(0x15, 3, 3, 0, 2, 2, 50);
 
 /**
  * Returns the encrypted form of a socket, which owns that socket. `firstBytes` holds the bytes that
@@ -45,8 +42,9 @@ export function upgradeWith(
   };
 }
 
-/** `node:tls` sends nothing to a client without TLS, which would take that for a crash and redial. */
 async function failHandshake(plain: Socket, thrown: unknown): Promise<never> {
-  if (isNotTls(thrown)) await plain.write(ALERT).catch(ignoreBecause("the client has gone"));
+  if (isNotTls(thrown)) {
+    await plain.write(NOT_TLS_ALERT).catch(ignoreBecause("the client has gone"));
+  }
   throw thrown;
 }
