@@ -293,7 +293,7 @@ export const SUITES: Scripts = {
   },
   "previous-release": {
     script: "tests/releases/previous/run.ts",
-    description: "run the manual and the Python tests of release 0.7.0 against this build, with " +
+    description: "run the manual and the Python tests of release 0.8.0 against this build, with " +
       "the libraries of both ([manual] [python] [old] [new] [PAGE...] [test_NAME.py...])",
   },
   "peers": {

@@ -39,6 +39,7 @@ const NAMESPACES = ["-rn", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const PAGE_TIMEOUT_MS = 300_000;
 const TSX = "node --import tsx";
 const BROWSER = "in_browser ";
+const TYPESCRIPT_PACKAGE = /["']trilog(\/\w+)*["']|REPOSITORY/;
 const PYTHON_PACKAGE = /python3 -m (trilog|pytest)|\btrilog\.(Async)?Client\(/;
 const PYTHON_FRAMEWORKS = /python3 manage\.py/;
 
@@ -82,6 +83,10 @@ export const CURRENT_LIBRARIES: Libraries = {
   pythonPackage: installedWheel,
   python: (needsFrameworks) => needsFrameworks ? pythonWithFrameworks() : pythonWithTools(),
 };
+
+export function usesLibraries(script: string): boolean {
+  return TYPESCRIPT_PACKAGE.test(script) || PYTHON_PACKAGE.test(script);
+}
 
 /** Returns whether this machine can run a script. The missing programs are printed. */
 export function canRun(script: string): boolean {
@@ -155,7 +160,7 @@ async function prepare(
   const [home, bin, logs, temporary] = directories;
   linkCommand(await binary(), join(bin, "trilog"));
   Deno.symlinkSync(Deno.execPath(), join(bin, "deno"));
-  if (/["']trilog(\/\w+)*["']|REPOSITORY/.test(script)) await installLibrary(folder, libraries);
+  if (TYPESCRIPT_PACKAGE.test(script)) await installLibrary(folder, libraries);
   if (script.includes(TSX)) await linkPackages(folder);
   // The page has no network from which to fetch the packages that drive a browser.
   if (script.includes(BROWSER)) await import("../browser.ts");

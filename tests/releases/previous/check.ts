@@ -1,7 +1,9 @@
 /** This module defines what the two parts of the suite give to `run.ts`. */
 
+export const STATES = ["passed", "failed", "skipped"] as const;
+
 export interface Outcome {
-  readonly state: "passed" | "failed" | "skipped";
+  readonly state: typeof STATES[number];
   /** The lines to print below the name of the check: its differences, counts and failures. */
   readonly details: readonly string[];
 }

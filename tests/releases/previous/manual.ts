@@ -2,7 +2,7 @@
 
 import { patternOfOutput } from "../../clients/docs/expected_output.ts";
 import { partsOf } from "../../clients/docs/page.ts";
-import { canRun, runScript } from "../../clients/docs/run.ts";
+import { canRun, runScript, usesLibraries } from "../../clients/docs/run.ts";
 import { commandsOf, scriptOf } from "../../clients/docs/script.ts";
 import { sourcesOf } from "../builds.ts";
 import type { Check, Outcome } from "./check.ts";
@@ -53,9 +53,13 @@ async function runPage(page: string, age: Age): Promise<Outcome> {
 }
 
 export const manual = {
-  async files(): Promise<string[]> {
+  /** A page that uses no library runs only once, with the old ones. */
+  async files(age: Age): Promise<string[]> {
     const { allPages, readPage } = await importReleased("tests/clients/docs/page.ts");
-    return allPages().filter((page: string) => scriptOf(readPage(page)) !== "");
+    return allPages().filter((page: string) => {
+      const script = scriptOf(readPage(page));
+      return age === "old" ? script !== "" : usesLibraries(script);
+    });
   },
 
   checks(pages: readonly string[], age: Age): Check[] {

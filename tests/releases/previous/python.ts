@@ -16,7 +16,7 @@ import { type Age, COMMIT, librariesOf } from "./release.ts";
 
 /** These files mostly wait for leases and timeouts, so they run beside the others. */
 const WAITING_FILES = ["test_applications.py", "test_command.py", "test_pool.py"];
-const TIMEOUT_MS = 1_800_000;
+const TIMEOUT_MS = 3_600_000;
 const TEST_CASE =
   /<testcase classname="(?:[^"]*\.)?([^"]*)" name="([^"]*)"[^>]*?(?:\/>|>([^]*?)<\/testcase>)/g;
 

@@ -1,16 +1,15 @@
-/** This module exports release 0.7.0 from the history, and builds its client libraries. */
+/** This module exports release 0.8.0 from the history, and builds its client libraries. */
 
 import { join, toFileUrl } from "@std/path";
 import { CURRENT_LIBRARIES, ESM, type Libraries } from "../../clients/docs/run.ts";
 import { environmentWith } from "../../clients/python/tools.ts";
 import { sharedFolder } from "../../runner/shared_folders.ts";
 import { outputOf } from "../../support/programs.ts";
-import { sourcesOf } from "../builds.ts";
+import { LEVEL_7_RELEASE, sourcesOf } from "../builds.ts";
 
-export const VERSION = "0.7.0";
+export const VERSION = "0.8.0";
 
-/** The last commit of the release, which follows the one that `LEVEL_6_RELEASE` records. */
-export const COMMIT = "c408cf92";
+export const COMMIT = LEVEL_7_RELEASE;
 
 /** The old libraries are those of the release, and the new ones those of this working tree. */
 export const AGES = ["old", "new"] as const;

@@ -12,27 +12,32 @@ import { binary } from "../../e2e/harness.ts";
 import { refuse } from "../../runner/arguments.ts";
 import { enterWorkspace } from "../../runner/workspace.ts";
 import { hasSources } from "../builds.ts";
-import type { Check, Outcome } from "./check.ts";
+import { type Check, type Outcome, STATES } from "./check.ts";
 import { manual } from "./manual.ts";
 import { python } from "./python.ts";
 import { AGES, COMMIT, VERSION } from "./release.ts";
 
 const PARTS = { manual, python };
 
-/** Returns the checks that the arguments select. The name of a part stands for all of its files. */
-async function checksOf(words: readonly string[]): Promise<Check[]> {
+/** The old libraries come first, because their users upgrade nothing but the servers. */
+const ORDER = [["manual", "old"], ["python", "old"], ["python", "new"], ["manual", "new"]] as const;
+
+/**
+ * Returns the checks that the arguments select, by part and age. The name of a part stands for all
+ * of its files.
+ */
+async function checksOf(words: readonly string[]): Promise<Map<string, Check[]>> {
   const ages = AGES.filter((age) => words.includes(age));
   const names = words.filter((word) => !ages.some((age) => age === word));
   const unknown = new Set(names);
-  const checks: Check[] = [];
-  for (const [name, part] of Object.entries(PARTS)) {
-    const all = await part.files();
-    const named = all.filter((file) => names.includes(file));
+  const checks = new Map<string, Check[]>();
+  for (const [name, age] of ORDER) {
+    const part = PARTS[name];
+    const named = (await part.files("old")).filter((file) => names.includes(file));
     const isWhole = names.length === 0 || (names.includes(name) && named.length === 0);
     for (const known of [name, ...named]) unknown.delete(known);
-    for (const age of ages.length > 0 ? ages : AGES) {
-      checks.push(...part.checks(isWhole ? all : named, age));
-    }
+    if (ages.length > 0 && !ages.includes(age)) continue;
+    checks.set(`${name} ${age}`, part.checks(isWhole ? await part.files(age) : named, age));
   }
   for (const name of unknown) refuse(`${name} is no part, page or test file of ${VERSION}`);
   return checks;
@@ -48,15 +53,22 @@ async function outcomeOf(check: Check): Promise<Outcome> {
 
 if (!hasSources(COMMIT)) throw new Error(`Cannot export ${VERSION}: this clone lacks ${COMMIT}`);
 enterWorkspace();
-const waiting = await checksOf(Deno.args);
+const selected = await checksOf(Deno.args);
+const waiting = [...selected.values()].flat();
 await binary();
-const counts = { passed: 0, failed: 0, skipped: 0 };
+const states = new Map<Check, Outcome["state"]>();
 await Promise.all([1, 2].map(async () => {
   for (let check = waiting.shift(); check !== undefined; check = waiting.shift()) {
     const { state, details } = await outcomeOf(check);
-    counts[state] += 1;
+    states.set(check, state);
     console.log([`${check.name}: ${state}`, ...details].join("\n").replaceAll("\n", "\n    "));
   }
 }));
-console.log(Object.entries(counts).map(([state, count]) => `${count} ${state}`).join(", "));
-if (counts.failed > 0 || counts.passed === 0) Deno.exitCode = 1;
+for (const [name, checks] of selected) {
+  const counts = STATES.map((state) =>
+    `${checks.filter((check) => states.get(check) === state).length} ${state}`
+  );
+  if (checks.length > 0) console.log(`${name}: ${counts.join(", ")}`);
+}
+const found = new Set(states.values());
+if (found.has("failed") || !found.has("passed")) Deno.exitCode = 1;
