@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, TypeVar, cast
 
 from typing_extensions import assert_type
 
@@ -50,7 +50,7 @@ def timed(job: trilog.Job[Order]) -> Iterator[None]:
 @orders.on_dead
 def open_ticket(error: BaseException, job: trilog.Job[Order | None]) -> None:
     assert_type(orders.results(state="dead"), list[trilog.JobResult])
-    assert_type(orders.get(job.address), trilog.JobDict | None)
+    assert_type(orders.get(job.address), dict[str, Any] | None)
 
 
 union = trilog.Client().queue("union", input=int | str, output=str | None)
@@ -97,14 +97,15 @@ def forward(job: trilog.Job[Order]) -> None:
 
 
 async def inspect(queue: trilog.AsyncQueue[Order, int]) -> None:
-    assert_type(receipt.describe()["settings"]["retries"], int)
-    assert_type(receipt.list(), list[trilog.JobDict])
-    assert_type(receipt.get(id="a"), trilog.JobDict | None)
-    assert_type(receipt.job(id="a").timeline(), trilog.TimelineDict)
-    assert_type(await queue.describe(), trilog.QueueDict)
-    assert_type(await queue.list(), list[trilog.JobDict])
-    assert_type(await queue.get(id="a"), trilog.JobDict | None)
-    assert_type(await queue.job(id="a").timeline(), trilog.TimelineDict)
+    assert_type(receipt.describe(), dict[str, Any])
+    assert_type(cast(trilog.QueueDict, receipt.describe())["settings"]["retries"], int)
+    assert_type(receipt.list(), list[dict[str, Any]])
+    assert_type(receipt.get(id="a"), dict[str, Any] | None)
+    assert_type(receipt.job(id="a").timeline(), dict[str, Any])
+    assert_type(await queue.describe(), dict[str, Any])
+    assert_type(await queue.list(), list[dict[str, Any]])
+    assert_type(await queue.get(id="a"), dict[str, Any] | None)
+    assert_type(await queue.job(id="a").timeline(), dict[str, Any])
 
 
 monthly = trilog.Client().workflow("monthly", version=1, input=int)

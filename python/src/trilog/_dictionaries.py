@@ -1,4 +1,8 @@
-"""The types of the responses that the package returns as the dictionaries of the HTTP API."""
+"""The types of the responses that the package returns as the dictionaries of the HTTP API.
+
+Applications cast to them. The methods keep their released type `dict[str, Any]`, for which a type
+checker accepts no `TypedDict`.
+"""
 
 from typing import Any, Literal
 
@@ -146,7 +150,7 @@ class WorkerDict(TypedDict):
 class QueueDict(TypedDict):
     """The dictionary that `describe` returns.
 
-    To pass it to a function, annotate the parameter with this type or with `Mapping[str, Any]`.
+    To have its keys checked, write `typing.cast(trilog.QueueDict, queue.describe())`.
     """
 
     #: The name of the queue or work group.

@@ -11,7 +11,6 @@ from ._async_transport import AsyncTransport
 from ._cluster import ClusterRestoredError, cluster_of
 from ._compat import level_8_refusal
 from ._definition import Definition, topic_exists
-from ._dictionaries import TimelineDict
 from ._errors import TrilogError, invalid
 from ._history import JobHistory, history_of
 from ._json import convert
@@ -263,12 +262,10 @@ class _Handle:
                 raise
             raise refusal from error
 
-    def _timeline(self) -> Operation[TimelineDict]:
+    def _timeline(self) -> Operation[dict[str, Any]]:
         request = Request("GET", self._queue.group_path("job", "timeline"), self._reference)
         response = yield from self._send(request)
-        timeline = TimelineDict(
-            parent=response["parent"], steps=response["steps"], signals=response["signals"]
-        )
+        timeline = {name: response[name] for name in ("parent", "steps", "signals")}
         if "lifetime" in response:
             timeline["lifetime"] = response["lifetime"]
         return timeline
@@ -316,10 +313,11 @@ class JobHandle(_Handle, Generic[Output]):
         """
         return self._run(self._signal(name, value, id))
 
-    def timeline(self) -> TimelineDict:
+    def timeline(self) -> dict[str, Any]:
         """Returns the `parent`, `steps`, `signals` and `lifetime` of an unfinished job.
 
-        `history().timeline` has the first three as records, with `datetime` for times.
+        `TimelineDict` declares them. `history().timeline` has the first three as records, with
+        `datetime` for times.
         """
         return self._run(self._timeline())
 
@@ -359,7 +357,7 @@ class AsyncJobHandle(_Handle, Generic[Output]):
         """See `JobHandle.signal`."""
         return await self._run(self._signal(name, value, id))
 
-    async def timeline(self) -> TimelineDict:
+    async def timeline(self) -> dict[str, Any]:
         """See `JobHandle.timeline`."""
         return await self._run(self._timeline())
 

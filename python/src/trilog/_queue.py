@@ -4,7 +4,7 @@ import builtins
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from datetime import datetime, timedelta
-from typing import Any, Generic, Protocol, TypeVar, cast, overload
+from typing import Any, Generic, Protocol, TypeVar, overload
 
 from typing_extensions import TypedDict, Unpack
 
@@ -14,7 +14,6 @@ from ._cluster import cluster_of
 from ._compat import level_8_refusal
 from ._deadline import within
 from ._definition import Definition, topic_exists
-from ._dictionaries import JobDict, QueueDict
 from ._errors import TrilogError, invalid
 from ._handle import PIN_HEADERS, AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, reference_of
 from ._job import AsyncJob, Job
@@ -223,17 +222,16 @@ class BaseQueue(Generic[Input, Output]):
         keys: KeyList = convert(KeyList, dict(response), "read the keys")
         return keys
 
-    def _describe(self) -> Operation[QueueDict]:
+    def _describe(self) -> Operation[Fields]:
         response = yield from self._manage("GET")
-        fields = {name: value for name, value in response.items() if name != "status"}
-        return cast(QueueDict, fields)
+        return {name: value for name, value in response.items() if name != "status"}
 
     def _statistics(self) -> Operation[Statistics]:
         response = yield from self._manage("GET", "statistics")
         statistics: Statistics = convert(Statistics, dict(response), "read the statistics")
         return statistics
 
-    def _pages(self, route: str, limit: int, fields: Fields) -> Operation[list[Any]]:
+    def _pages(self, route: str, limit: int, fields: Fields) -> Operation[list[Fields]]:
         if type(limit) is not int or limit < 0:
             raise invalid("use option limit", "it is not a whole number of 0 or more")
         items: list[Fields] = []
@@ -247,7 +245,7 @@ class BaseQueue(Generic[Input, Output]):
             fields["after"] = page["next"]
         return items
 
-    def _list(self, limit: int, selection: Selection) -> Operation[list[JobDict]]:
+    def _list(self, limit: int, selection: Selection) -> Operation[list[Fields]]:
         require_key_not_none(selection, "list jobs")
         return self._pages("jobs", limit, fields_of(selection, Selection))
 
@@ -255,14 +253,14 @@ class BaseQueue(Generic[Input, Output]):
         results = yield from self._pages("results", limit, {"state": state} if state else {})
         return [convert(JobResult, result, "read the results") for result in results]
 
-    def _get(self, address: str | None, id: str | None) -> Operation[JobDict | None]:
+    def _get(self, address: str | None, id: str | None) -> Operation[Fields | None]:
         if "id" in (reference := reference_of(address, id)):
             return next(iter((yield from self._pages("jobs", 1, reference))), None)
         if not isinstance(address, str) or address.count("/") != 2:
             raise invalid(f"find job {address!r}", "an address is TOPIC/PARTITION/OFFSET")
         try:
             request = Request("GET", self._definition.group_path("jobs", *address.split("/")))
-            job: JobDict = (yield from self._definition.send(request, has_address=True))["job"]
+            job: Fields = (yield from self._definition.send(request, has_address=True))["job"]
         except TrilogError as error:
             if error.code != "no_such_job":
                 raise
@@ -461,15 +459,15 @@ class ManagedQueue(BaseQueue[Input, Output]):
         """Returns the keys that have waiting or running jobs, with the most waiting jobs first."""
         return self._run(self._keys(limit))
 
-    def describe(self) -> QueueDict:
-        """Returns the settings, counts and workers, as the HTTP API does."""
+    def describe(self) -> dict[str, Any]:
+        """Returns the settings, counts and workers, with the keys of `QueueDict`."""
         return self._run(self._describe())
 
-    def list(self, limit: int = 100, **where: Unpack[Selection]) -> builtins.list[JobDict]:
-        """Returns unfinished jobs with their messages and errors, as the HTTP API does."""
+    def list(self, limit: int = 100, **where: Unpack[Selection]) -> builtins.list[dict[str, Any]]:
+        """Returns unfinished jobs with their messages and errors, with the keys of `JobDict`."""
         return self._run(self._list(limit, where))
 
-    def get(self, address: str | None = None, *, id: str | None = None) -> JobDict | None:
+    def get(self, address: str | None = None, *, id: str | None = None) -> dict[str, Any] | None:
         """Returns an unfinished job as `list` does, or None if there is no such job."""
         return self._run(self._get(address, id))
 
@@ -634,15 +632,19 @@ class AsyncManagedQueue(BaseQueue[Input, Output]):
         """See `Queue.keys`."""
         return await self._run(self._keys(limit))
 
-    async def describe(self) -> QueueDict:
+    async def describe(self) -> dict[str, Any]:
         """See `Queue.describe`."""
         return await self._run(self._describe())
 
-    async def list(self, limit: int = 100, **where: Unpack[Selection]) -> builtins.list[JobDict]:
+    async def list(
+        self, limit: int = 100, **where: Unpack[Selection]
+    ) -> builtins.list[dict[str, Any]]:
         """See `Queue.list`."""
         return await self._run(self._list(limit, where))
 
-    async def get(self, address: str | None = None, *, id: str | None = None) -> JobDict | None:
+    async def get(
+        self, address: str | None = None, *, id: str | None = None
+    ) -> dict[str, Any] | None:
         """See `Queue.get`."""
         return await self._run(self._get(address, id))
 
