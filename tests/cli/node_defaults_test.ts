@@ -130,7 +130,11 @@ Deno.test("the notice names only the nodes that are still needed, with the flags
 const LAPTOPS = readMembers("a1=ann:7001,a2=bob:7001,a3=cy:7001");
 
 Deno.test("a default directory is accepted at new addresses, unless the others there are new", () => {
-  const plan = planNode("atm", { id: "a1", peers: LAPTOPS }, () => ATMS);
+  const plan = planNode(
+    "atm",
+    { id: "a1", peers: LAPTOPS },
+    () => ({ members: ATMS, founders: ATMS }),
+  );
   checkDefaults(plan, MEMBER, []);
   const notice = startNotice(plan, { directory: "/d", isMember: true, running: [] }, {});
   assertStringIncludes(notice[1], "continues the cluster that had a1=127.0.0.1:7001,");
@@ -150,9 +154,23 @@ Deno.test("a node that has joined takes its peers from its directory, unless its
     [{ id: "a1", advertise: "ann:7001" }, LAPTOPS, ATMS],
   ];
   for (const [flags, stored, expected] of cases) {
-    const plan = planNode("atm", flags, () => stored);
+    const plan = planNode("atm", flags, () => ({ members: stored, founders: LAPTOPS }));
     assertEquals(plan.peers, expected);
     checkDefaults(plan, MEMBER, []);
+  }
+});
+
+Deno.test("omitting --peers moves a node to its default port wherever release 0.8.0 does so", () => {
+  const halfMoved = [ATMS[0], ...LAPTOPS.slice(1)];
+  const cases = [
+    [{ id: "a2", data: "d" }, { members: LAPTOPS, founders: LAPTOPS }],
+    [{ id: "a2" }, { members: LAPTOPS, founders: ATMS }],
+    [{ id: "a2" }, { members: LAPTOPS, founders: [] }],
+    [{ id: "a2" }, { members: halfMoved, founders: LAPTOPS }],
+  ];
+  for (const [flags, stored] of cases) {
+    const { listen, peers } = planNode("atm", flags, () => stored);
+    assertEquals([listen, peers], ["127.0.0.1:7002", ATMS]);
   }
 });
 

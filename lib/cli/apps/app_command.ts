@@ -33,8 +33,8 @@ export const nodeOnlyFlags = {
   },
   peers: {
     type: "members",
-    help: "all nodes of the cluster, including this one (default: those that it last knew, or " +
-      "else three on this machine)",
+    help: "all nodes of the cluster, including this one (default: three on this machine, or " +
+      "those that it last knew if these cannot apply)",
   },
   data: { type: "path", help: "directory for this node's data (default: trilog-NAME)" },
   http: {

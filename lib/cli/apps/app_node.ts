@@ -15,7 +15,7 @@ import { HttpService } from "../../server/http_service.ts";
 import { describeEntry } from "../../server/stored_commands.ts";
 import type { Context } from "../../terminal/command.ts";
 import { prepareStart, type StartGuards } from "../server/deno_default_start.ts";
-import { storedMembers } from "../server/deno_stored_node.ts";
+import { storedPeers } from "../server/deno_stored_node.ts";
 import { type NodePlan, planNode } from "../server/node_defaults.ts";
 import {
   checkPeersIncludeSelf,
@@ -36,7 +36,7 @@ export async function prepareNode(
   { program }: AppCommand,
   context: AppContext & Pick<Context, "terminal">,
 ): Promise<PreparedNode | null> {
-  const plan = planNode(program, context.flags, storedMembers);
+  const plan = planNode(program, context.flags, storedPeers);
   checkPeersIncludeSelf(`trilog ${program}`, { ...context.flags, ...plan });
   const guards = await prepareStart(plan, context.flags.http, context);
   return guards && { ...plan, ...guards };

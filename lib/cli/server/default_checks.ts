@@ -104,9 +104,10 @@ function clusterDifference(
   const first = Object.values(founders);
   if (first.length === 0) return null;
   if (!sharesMostNames(first, peers) && !sharesMostNames(storedMembers, peers)) {
+    const remedy = isDefault.peers ? "list its members with --peers" : "omit --peers";
     return `which was started with --peers ${
       peersText(first)
-    }. To continue that cluster, omit --peers`;
+    }. To continue that cluster, ${remedy}`;
   }
   const empty = running.filter(({ replicaId }) => !Object.hasOwn(founders, replicaId));
   const hasMoved = !peers.some((peer) => includesMember([...first, ...storedMembers], peer));

@@ -10,6 +10,7 @@ import { RecoveryPlanner } from "../../consensus/storage/recovery/recovery_plan.
 import { exists } from "../../terminal/deno_text_file.ts";
 import type { Member } from "../../terminal/flags.ts";
 import type { StoredNode } from "./default_checks.ts";
+import { NO_STORED_PEERS, type StoredPeers } from "./node_defaults.ts";
 
 const DAMAGED_NODE: StoredNode = { cluster: null, founders: {}, hasJoined: true };
 
@@ -28,16 +29,17 @@ export function storedNode(directory: string): StoredNode | null {
 }
 
 /**
- * Returns the members that the node last knew, sorted by name, or the founders if its log cannot be
- * read. The result is empty if the node has not joined a cluster.
+ * The members are sorted by name, and are the founders if the log cannot be read. Both lists are
+ * empty if the node has not joined a cluster.
  */
-export function storedMembers(directory: string): Member[] {
+export function storedPeers(directory: string): StoredPeers {
   const stored = storedNode(directory);
-  if (stored === null || stored.cluster === null) return [];
+  if (stored === null || stored.cluster === null) return NO_STORED_PEERS;
+  const founders = Object.values(stored.founders);
   const logged = unlessUnreadable([], () => loggedMembers(new DenoDisk(directory)));
-  const members = logged.length > 0 ? logged : Object.values(stored.founders);
-  const addresses = new Map(members.map(({ name, address }) => [name, address]));
-  return [...addresses.keys()].sort().map((name) => ({ name, address: addresses.get(name)! }));
+  const known = logged.length > 0 ? logged : founders;
+  const byName = new Map(known.map(({ name, address }) => [name, { name, address }]));
+  return { members: [...byName.keys()].sort().map((name) => byName.get(name)!), founders };
 }
 
 /** Two replicas share a name while one replaces the other, so the node's own entry is repeated last. */

@@ -9,7 +9,7 @@ import { nodeFlags } from "../../terminal/common_flags.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { prepareStart } from "./deno_default_start.ts";
-import { storedMembers } from "./deno_stored_node.ts";
+import { storedPeers } from "./deno_stored_node.ts";
 import { includesMember, localHttpAddress, localNodes, planNode } from "./node_defaults.ts";
 import { checkPeersIncludeSelf, descriptorBudget, processOptions } from "./deno_server_setup.ts";
 import { flagsMetric } from "./reported_flags.ts";
@@ -31,8 +31,8 @@ export const managerCommandFlags = {
   },
   peers: {
     type: "members",
-    help: "all managers of the cluster, including this one (default: those that it last knew, " +
-      "or else m1 to m3 at 127.0.0.1:9001 to 9003)",
+    help: "all managers of the cluster, including this one (default: m1 to m3 at " +
+      "127.0.0.1:9001 to 9003, or those that it last knew if these cannot apply)",
   },
   data: { type: "path", help: "directory for this manager's data (default: trilog-NAME)" },
   ...httpAddressFlags,
@@ -48,7 +48,7 @@ export const managerCommandFlags = {
 
 export async function runManager(context: Context<typeof managerCommandFlags>): Promise<number> {
   const { rawFlags, terminal, signal } = context;
-  const plan = planNode("manager", context.flags, storedMembers);
+  const plan = planNode("manager", context.flags, storedPeers);
   const { id, listen, data, peers } = plan;
   const hasDefaultHttp = context.flags.peers === undefined &&
     includesMember(localNodes("manager"), { name: id, address: listen });

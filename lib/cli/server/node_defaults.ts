@@ -1,8 +1,8 @@
 /**
  * This module derives the flags that the command line of a node omits. A node here is an ATM,
  * a node of `trilog kv`, a manager or a broker. On one machine its name is enough, because each of
- * the names `a1`, `k1`, `m1`, `b1` and so on has a fixed port. A node that has joined a cluster
- * takes its peers from its directory.
+ * the names `a1`, `k1`, `m1`, `b1` and so on has a fixed port. Where those ports cannot apply, a
+ * node that has joined a cluster takes its peers from its directory.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -35,6 +35,16 @@ interface GivenFlags {
   readonly peers?: readonly Member[] | undefined;
   readonly managers?: readonly string[] | undefined;
 }
+
+/** The members that a data directory lists. */
+export interface StoredPeers {
+  /** Those that the node last knew. */
+  readonly members: readonly Member[];
+  /** Those that bootstrapped the cluster. The list is empty if the node joined later. */
+  readonly founders: readonly Member[];
+}
+
+export const NO_STORED_PEERS: StoredPeers = { members: [], founders: [] };
 
 export interface NodePlan {
   readonly program: NodeProgram;
@@ -83,23 +93,23 @@ function defaultDirectory(id: string): string {
 }
 
 /**
- * Completes the flags of a node. `membersIn` returns the members that a data directory lists. Throws
+ * Completes the flags of a node. `peersIn` reads a data directory. Throws
  * one `usage` error that names every missing flag.
  */
 export function planNode(
   program: NodeProgram,
   flags: GivenFlags,
-  membersIn: (directory: string) => readonly Member[] = () => [],
+  peersIn: (directory: string) => StoredPeers = () => NO_STORED_PEERS,
 ): NodePlan {
   const { id } = flags;
   const isBroker = program === "broker";
   const needsMembers = !isBroker && (flags.peers === undefined || flags.data === undefined);
-  const storedMembers = needsMembers && id !== undefined
-    ? membersIn(flags.data ?? defaultDirectory(id))
-    : [];
+  const stored = needsMembers && id !== undefined
+    ? peersIn(flags.data ?? defaultDirectory(id))
+    : NO_STORED_PEERS;
   const given = isBroker
     ? flags.managers?.map((address) => ({ name: address, address }))
-    : flags.peers ?? rememberedPeers(program, flags, storedMembers);
+    : flags.peers ?? rememberedPeers(program, flags, stored);
   const peers = given ?? localNodes(isBroker ? "manager" : program);
   const candidates = isBroker ? localNodes("broker").filter(() => peers.every(isLocal)) : peers;
   const address = candidates.find(({ name }) => name === id)?.address;
@@ -123,29 +133,41 @@ export function planNode(
     peers: given === undefined,
   };
   const data = flags.data ?? defaultDirectory(id);
-  return { program, id, listen, data, peers, storedMembers, isDefault };
+  return { program, id, listen, data, peers, storedMembers: stored.members, isDefault };
 }
 
 /**
- * Returns the stored members if they can stand for `--peers`. They cannot if the flags give the node
- * another address, and they need not if it is one of the local nodes and these are all still members.
+ * Returns whether the node's name selects its port even if it last had another address. Omitting
+ * `--peers` moves a node there, unless its default directory belongs to a cluster elsewhere.
  */
+function usesLocalNodes(
+  program: NodeProgram,
+  { id, listen, data }: GivenFlags,
+  { members, founders }: StoredPeers,
+): boolean {
+  const local = localNodes(program);
+  const own = local.find(({ name }) => name === id);
+  if (own === undefined || (listen ?? own.address) !== own.address) return false;
+  if (data !== undefined || founders.length === 0) return true;
+  const localFounders = founders.filter((founder) => includesMember(local, founder));
+  return 2 * localFounders.length > Math.max(founders.length, local.length) ||
+    members.some((member) => member.name !== id && includesMember(local, member));
+}
+
+/** Returns the stored members if they stand for `--peers`. They cannot if the flags move the node. */
 function rememberedPeers(
   program: NodeProgram,
-  { id, listen, advertise }: GivenFlags,
-  members: readonly Member[],
+  flags: GivenFlags,
+  stored: StoredPeers,
 ): readonly Member[] | undefined {
-  const own = members.find(({ name }) => name === id);
-  if (own === undefined) return undefined;
-  const local = localNodes(program);
-  if (includesMember(local, own) && local.every((node) => includesMember(members, node))) {
-    return undefined;
-  }
+  const { id, listen, advertise } = flags;
+  const own = stored.members.find(({ name }) => name === id);
+  if (own === undefined || usesLocalNodes(program, flags, stored)) return undefined;
   // With --advertise, the stored address does not say where the node listens.
   const fitsFlags = advertise === undefined
     ? listen === undefined || listen === own.address || isWildcard(listen)
     : listen !== undefined;
-  return fitsFlags ? members : undefined;
+  return fitsFlags ? stored.members : undefined;
 }
 
 function joinAdvice(program: NodeProgram, id: string): string {
