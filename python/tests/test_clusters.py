@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -111,6 +112,35 @@ def test_tls_and_a_login_with_few_permissions(tmp_path, name, command, caplog):
         env = {**os.environ, **root, "PYTHONPATH": str(Path(trilog.__file__).parents[1])}
         words = [sys.executable, "-c", PATCHED_AFTER_FORK]
         subprocess.run(words, env=env, cwd=tmp_path, check=True, timeout=PATIENCE)
+
+
+def test_the_commands_that_a_refused_worker_prints_are_all_that_it_needs(tmp_path, name, command):
+    def commands_of(worker):
+        return re.search(r"run already: `(.*?)`", worker.output)[1].split("; ")
+
+    def run(commands):
+        for line in commands:
+            server.run(*line.replace("USER", "shop").split()[1:])
+
+    with SecureServer(tmp_path) as server:
+        server.add_user("root", "--admin")
+        settings = {"history": True, "steps": True, "dead_letters": f"{name}.dead"}
+        variables = {**server.add_user("shop"), "SETTINGS": json.dumps(settings)}
+        first = command("sample_app:blocking", **variables)
+        first.await_output("step-details.md#permissions")
+        commands = commands_of(first)
+        topics = [line for line in commands if line.startswith("trilog topic create")]
+        assert [line.split()[-1].removeprefix(name) for line in topics] == [
+            "",
+            ".dead",
+            ".history",
+            ".history.logs",
+        ]
+        run(topics)
+        assert first.status() == 1
+        assert first.output.count("; ".join(commands)) == 2
+        run(commands[len(topics) :])
+        command("sample_app:blocking", **variables).await_output("is ready")
 
 
 def test_a_running_job_and_its_caller_outlast_the_loss_of_their_server(tmp_path, name, command):

@@ -21,7 +21,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
   [/`trilog group dead (?:-- )?(\S+) --drop`$/, 'client.jobs("$1").cancel({ state: "dead" })'],
   [
-    /`trilog topic create (?:-- )?(\S+)`, and for a queue add --until-done$/,
+    /`trilog topic create (?:-- )?(\S+)`, and for a queue add --until-done(?=\.|$)/,
     'client.createTopic("$1"), and for a queue set untilDone',
   ],
 ];

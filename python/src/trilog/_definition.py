@@ -162,13 +162,13 @@ class Definition:
 
     def _missing_topic_error(self, error: TrilogError) -> TrilogError:
         """The general advice would create a topic that keeps finished jobs for ever."""
-        reason = (
-            "it has no topic. If it was deleted by mistake, "
-            f"`trilog cluster restore FILE {flag_word('only', self.topic)}` brings it back "
-            "(see docs/operations/backup-and-restore.md#bring-back-a-deleted-queue). "
-            "Creating a new one needs the admin permission"
+        reason = "it has no topic, and creating one needs the admin permission"
+        advice = (
+            f"Run trilog topic create {argument_word(self.topic)} --until-done. "
+            "If it was deleted by mistake, "
+            f"run `trilog cluster restore FILE {flag_word('only', self.topic)}` instead "
+            "(see docs/operations/backup-and-restore.md#bring-back-a-deleted-queue)"
         )
-        advice = f"Run trilog topic create {argument_word(self.topic)} --until-done"
         message = f"Cannot use {self.label}: {reason}. {advice}"
         return TrilogError(error.code, message, error.response)
 

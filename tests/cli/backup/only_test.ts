@@ -177,7 +177,7 @@ Deno.test("the refusal for a recreated queue counts the jobs that its deletion w
   const missing = await world.settle(client.topic("mail").catch(({ message }) => message));
   assertMatch(
     missing,
-    /restore FILE --only mail.*createTopic\("mail"\), and for a queue set untilDone/,
+    /createTopic\("mail"\), and for a queue set untilDone.*restore FILE --only mail` instead/,
   );
   await world.settle(Promise.all([mail.add("now"), mail.add("later", { delayMs: 60_000 })]));
   await world.settle(client.queue("other").add("not counted"));

@@ -23,6 +23,8 @@ const OTHER_TEXTS = [
   "lib/queue/client/jobs/job_address.ts: --id",
   "lib/queue/client/queues/queue_setup.ts: --only",
   "lib/queue/client/queues/queue_setup.ts: --until-done",
+  "lib/queue/client/queues/worker_needs.ts: --partitions",
+  "lib/queue/client/queues/worker_needs.ts: --until-done",
   "lib/queue/client/store/store_backup.ts: --without-keys",
   "lib/queue/protocol/jobs/work.ts: --drop",
 ];

@@ -311,12 +311,38 @@ Deno.test("a waiting worker prints the command for each topic that it may not cr
     const retention = "--retention-time 36h --retention-bytes 1GiB";
     const logs = `trilog topic create mail.history.logs ${retention}`;
     const waits = lines.filter((line) => line.includes("is waiting for a topic"));
-    assertEquals(waits.map((line) => line.split(/\. Run |: /).at(-1)), [
+    assertEquals(waits.map((line) => line.split(". If it")[0].split(/\. Run |: /).at(-1)), [
       "trilog topic create mail --until-done",
       "user worker lacks the admin permission for mail.dead",
       `trilog topic create mail.history ${retention} && ${logs}`,
       logs,
     ]);
+    assertEquals(lines.filter((line) => line.includes("all that this worker needs")).length, 1);
+  }));
+
+Deno.test("a refused worker lists every topic and permission that it needs, and they suffice", () =>
+  SecuredCluster.run(async (cluster) => {
+    const options = { version: 1, deadLetters: "failed", outcomes: "ended", partitions: 2 };
+    const start = ({ client }) => client.workflow("shop", options).process(() => "ok");
+    const topics = ["shop", "failed", "ended", "shop.history", "shop.history.logs"];
+    for (const topic of topics) await cluster.root.client.createTopic(topic);
+    const refused = start(await cluster.addUser("first", "consume shop"));
+    const { message } = await failure(refused.finished, "not_authorized", "first lacks the");
+    const commands = /`(.*)`/.exec(message)[1].split("; ");
+    const retention = "--retention-time 7d --retention-bytes 1GiB";
+    assertEquals(commands.slice(0, topics.length), [
+      "trilog topic create --until-done --partitions 2 shop",
+      "trilog topic create failed",
+      "trilog topic create ended",
+      `trilog topic create ${retention} shop.history`,
+      `trilog topic create ${retention} shop.history.logs`,
+    ]);
+    assert(message.endsWith("(see docs/jobs/step-details.md#permissions)"), message);
+    const grants = commands.slice(topics.length).map((line) => line.split("grant USER ")[1]);
+    const worker = start(await cluster.addUser("second", ...grants));
+    const job = await cluster.root.client.workflow("shop", options).add(1);
+    assertEquals(await job.result(), "ok");
+    await worker.stop();
   }));
 
 Deno.test("a worker that stops during an outage names the jobs whose outcomes it has not reported", () =>

@@ -134,20 +134,30 @@ async function hasOtherTopics(client: TopicAdminAccess, request: Configuration):
   return (await readTopics(client, [...names])).length === names.size;
 }
 
+function retentionOf({ keepMs, keepBytes }: HistorySetting) {
+  return {
+    retentionMs: keepMs ?? DEFAULT_HISTORY_MS,
+    retentionBytes: keepBytes ?? DEFAULT_HISTORY_BYTES,
+  };
+}
+
+/** Without these flags a history would grow for ever, and its worker may not set them later. */
+export function historyRetentionFlags(history: HistorySetting): string {
+  const { retentionMs, retentionBytes } = retentionOf(history);
+  return `--retention-time ${formatDuration(retentionMs)} ` +
+    `--retention-bytes ${formatSize(retentionBytes)}`;
+}
+
 async function createHistory(admin: TopicAdmin, group: string, history: HistorySetting) {
-  const retentionMs = history.keepMs ?? DEFAULT_HISTORY_MS;
-  const retentionBytes = history.keepBytes ?? DEFAULT_HISTORY_BYTES;
   const refusals = new Map<string, unknown>();
   for (const topic of topicsOfHistory(history)) {
-    await admin.create(topic, { retentionMs, retentionBytes, ifNotExists: true }).catch((cause) => {
+    await admin.create(topic, { ...retentionOf(history), ifNotExists: true }).catch((cause) => {
       if (underlyingRefusal(toTrilogError(cause)).code !== "not_authorized") throw cause;
       refusals.set(topic, cause);
     });
   }
   if (refusals.size === 0) return;
-  // Without these flags the history would grow for ever, and this user cannot set them later.
-  const flags = `--retention-time ${formatDuration(retentionMs)} ` +
-    `--retention-bytes ${formatSize(retentionBytes)}`;
+  const flags = historyRetentionFlags(history);
   const commands = Array.from(
     refusals.keys(),
     (topic) => `trilog topic create ${argumentWord(topic)} ${flags}`,

@@ -7,7 +7,7 @@ import { isUnsupportedVersion } from "../../../base/levels.ts";
 import { describeWorkMethod, type WorkSettings } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
-import { UNDELETE_PAGE } from "../connection/missing_topics.ts";
+import { restoreInstead, UNDELETE_PAGE } from "../connection/missing_topics.ts";
 import { limitedOf } from "../connection/request_limit.ts";
 import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
@@ -17,10 +17,11 @@ import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_op
 import { omissionLines, omittedSettings, withResets } from "../jobs/omitted_settings.ts";
 import type { QueueSettings } from "./queue_types.ts";
 import { queueError } from "./queue_errors.ts";
-import { inQueueTerms, type QueueKind } from "../../protocol/jobs/queue_terms.ts";
+import { inQueueTerms, type QueueKind, withMessage } from "../../protocol/jobs/queue_terms.ts";
 import type { JobRetryOptions } from "../jobs/job_types.ts";
 import { type CreateTopicOptions, TopicAdmin } from "../topic_admin.ts";
 import { warnOnce } from "../warnings.ts";
+import { workerNeeds } from "./worker_needs.ts";
 import { storedWorkflowDefaults } from "./workflow_defaults.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
 
@@ -43,8 +44,9 @@ export function undeleteAdvice(topic: string): string {
 
 /** The general advice for a missing topic would create one that keeps finished jobs for ever. */
 export function missingTopicError(label: string, topic: string, cause: unknown): TrilogError {
-  const reason = `it has no topic. ${undeleteAdvice(topic)}. Creating a new one needs the admin ` +
-    `permission. Run trilog topic create ${argumentWord(topic)} --until-done`;
+  const reason = "it has no topic, and creating one needs the admin permission. " +
+    `Run trilog topic create ${argumentWord(topic)} --until-done. If it was deleted by mistake, ` +
+    `${restoreInstead(topic)} (see ${UNDELETE_PAGE})`;
   return new TrilogError("no_such_topic", `Cannot use ${label}: ${reason}`, { cause });
 }
 
@@ -162,8 +164,8 @@ export class QueueSetup {
 
   /**
    * Creates the queue and applies its settings. It waits while the cluster is unavailable, and for
-   * each topic that the user may not create, and says which. It gives up silently once `signal` has
-   * aborted.
+   * each topic that the user may not create, and says which. After any refusal it lists all that the
+   * worker needs. It gives up silently once `signal` has aborted.
    */
   async prepareWorker(signal: AbortSignal, print: (line: string) => void): Promise<void> {
     const { label, settings } = this;
@@ -201,7 +203,11 @@ export class QueueSetup {
         const mayNotCreate = (error.code === "not_authorized" && !hasTopics) ||
           this.lacksHistoryTopic(error);
         const isOutage = error.retryable || ["unavailable", "outcome_unknown"].includes(error.code);
-        if (!mayNotCreate && !isOutage) throw error;
+        const needs = workerNeeds(this.topic, this.partitions, this.request);
+        if (!mayNotCreate && !isOutage) {
+          const isRefused = error.code === "not_authorized";
+          throw isRefused ? withMessage(error, `${error.message}. ${needs}`) : error;
+        }
         // The messages of one outage vary, whereas each missing topic needs its own remedy.
         const obstacle = mayNotCreate ? error.message : "outage";
         if (!printed.has(obstacle)) {
@@ -209,6 +215,10 @@ export class QueueSetup {
           print(`The worker of ${this.label} is waiting for ${awaited}. ${error.message}`);
         }
         printed.add(obstacle);
+        if (mayNotCreate && !printed.has(needs)) {
+          print(needs);
+          printed.add(needs);
+        }
         await sleep(this.client.clock, RETRY_DELAY_MS);
       }
     }

@@ -4,6 +4,7 @@ import asyncio
 
 from .._cluster import ClusterRestoredError
 from .._errors import TrilogError
+from .._needs import worker_needs
 from .._requests import is_outage
 from .leases import Leases
 
@@ -28,7 +29,10 @@ async def prepare(leases: Leases) -> None:
         except TrilogError as error:
             may_not_create = error.code == "not_authorized" and not has_topics
             may_not_create |= queue.lacks_history_topic(error)
+            needs = worker_needs(queue)
             if not may_not_create and not is_outage(error):
+                if error.code == "not_authorized":
+                    error.args = (f"{error}. {needs}",)
                 raise
             # The messages of one outage vary, whereas each missing topic needs its own remedy.
             obstacle = str(error) if may_not_create else "outage"
@@ -36,4 +40,7 @@ async def prepare(leases: Leases) -> None:
                 awaited = "a topic that it may not create" if may_not_create else "the cluster"
                 leases.warn(f"The worker of {queue.label} waits for {awaited}. {error}")
             reported.add(obstacle)
+            if may_not_create and needs not in reported:
+                leases.warn(needs)
+                reported.add(needs)
         await asyncio.sleep(_RETRY_SECONDS)
