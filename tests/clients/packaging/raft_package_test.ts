@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
+import { issueCertificate, openAuthority } from "../../../lib/cli/tls/certificate_authority.ts";
 import { type Harness, processes, skippedIf } from "../../e2e/harness.ts";
 import { builtPackage } from "../../e2e/npm_project.ts";
 import { freePort } from "../../e2e/ports.ts";
@@ -43,6 +44,16 @@ for (const [runtime, command, name, how] of CASES) {
     ]);
   });
 }
+
+skippedIf(node === null).test(
+  "a node with TLS in Node.js tells a member without TLS why it fails",
+  async (harness) => {
+    const folder = harness.temporaryPath("tls");
+    await issueCertificate(folder, await openAuthority(folder), "127.0.0.1", 2);
+    const words = [node, "main.mjs", folder, String(freePort()), String(freePort())];
+    await runWith(harness, "trilog", read("raft_tls_program.js"), words);
+  },
+);
 
 processes.test("make needs no permissions in the package", async (harness) => {
   const [, example] = /```ts\n(.*?)```/s.exec(read("../../../lib/consensus/embedded/README.md"))!;
