@@ -13,16 +13,16 @@ _STEP_PERMISSIONS_PAGE = "docs/jobs/step-details.md#permissions"
 def worker_needs(queue: Definition) -> str:
     settings = queue.settings
     named = (settings.get("dead_letters"), settings.get("outcomes"))
-    outputs = {topic: "" for topic in named if topic}
+    outputs: dict[str, list[str]] = {topic: [] for topic in named if topic}
     history = settings.get("history", {} if queue.is_workflow else None)
     if history is not None:
         topic = history.get("topic", f"{queue.name}.history")
         topics = (topic, history.get("log_topic", f"{topic}.logs"))
         outputs |= {one: _retention_flags(history) for one in topics if one}
-    partitions = f"--partitions {queue.partitions} " if queue.partitions > 1 else ""
-    created = {queue.topic: f"--until-done {partitions}", **outputs}
+    partitions = [f"--partitions {queue.partitions}"] if queue.partitions > 1 else []
+    created = {queue.topic: ["--until-done", *partitions], **outputs}
     commands = [
-        *(f"trilog topic create {flags}{argument_word(one)}" for one, flags in created.items()),
+        *(_creation(one, flags) for one, flags in created.items()),
         f"trilog grant USER consume {argument_word(queue.topic)}",
         *(f"trilog grant USER produce {argument_word(one)}" for one in outputs),
     ]
@@ -33,7 +33,12 @@ def worker_needs(queue: Definition) -> str:
     )
 
 
-def _retention_flags(history: Fields) -> str:
+def _creation(topic: str, flags: list[str]) -> str:
+    """The flags come first, because none may follow a name that starts with a dash."""
+    return " ".join(["trilog topic create", *flags, argument_word(topic)])
+
+
+def _retention_flags(history: Fields) -> list[str]:
     seconds = history.get("keep_seconds")
     time = f"{seconds:.3f}".rstrip("0").rstrip(".") + "s" if seconds else "7d"
-    return f"--retention-time {time} --retention-bytes {history.get('keep_bytes') or '1GiB'} "
+    return [f"--retention-time {time}", f"--retention-bytes {history.get('keep_bytes') or '1GiB'}"]

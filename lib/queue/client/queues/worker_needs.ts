@@ -1,5 +1,5 @@
 /**
- * PURE. This module lists every topic and permission that the worker of a queue needs, because a server
+ * This module lists every topic and permission that the worker of a queue needs, because a server
  * names only the first that is missing. The Python package has the same list in `_needs.py`.
  */
 
@@ -17,13 +17,14 @@ export function workerNeeds(
   const history = limits.history?.value;
   const outputs = [...new Set([settings.deadLetters, limits.outcomes].flatMap((one) => one || []))];
   const historyTopics = topicsOfHistory(history);
-  const create = (name: string, flags: string) =>
-    `trilog topic create ${flags}${argumentWord(name)}`;
+  // The flags come first, because none may follow a name that starts with a dash.
+  const create = (name: string, ...flags: string[]) =>
+    ["trilog topic create", ...flags, argumentWord(name)].join(" ");
   const grant = (right: string, name: string) => `trilog grant USER ${right} ${argumentWord(name)}`;
   const commands = [
-    create(topic, `--until-done ${partitions > 1 ? `--partitions ${partitions} ` : ""}`),
-    ...outputs.map((name) => create(name, "")),
-    ...historyTopics.map((name) => create(name, `${historyRetentionFlags(history!)} `)),
+    create(topic, "--until-done", ...partitions > 1 ? [`--partitions ${partitions}`] : []),
+    ...outputs.map((name) => create(name)),
+    ...historyTopics.map((name) => create(name, historyRetentionFlags(history!))),
     grant("consume", topic),
     ...[...outputs, ...historyTopics].map((name) => grant("produce", name)),
   ];
