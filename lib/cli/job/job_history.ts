@@ -11,7 +11,7 @@ import type { FoundInput } from "../../queue/client/search/search_types.ts";
 import type { WireJobStatus } from "../../queue/protocol/mod.ts";
 import { timestampText } from "../consume/message_printer.ts";
 import { timelineLines, timelineObject } from "./job_timeline.ts";
-import { attemptLines, indented, jobObject, resultLines, statusObject } from "./job_view.ts";
+import { errorLines, indented, jobObject, resultLines, statusObject } from "./job_view.ts";
 import { groupLabel } from "../../queue/protocol/jobs/queue_terms.ts";
 
 const SHOWN_LOG_LINES = 20;
@@ -73,12 +73,13 @@ export function historyLines(history: StoredHistory, maxWidth: number): string[]
       { ...statusOf(history), error: null },
       fields,
       timeline.steps.length > 0 ? errors.length : 0,
+      timeline.lifetime,
     ),
     "",
     ...input === "kept" && value === null ? ["the value is null"] : [INPUT_TITLES[input]],
     ...value === null ? [] : indented(displayText(value)),
     ...timelineLines(job, timeline, endedAtMs ?? timeMs, maxWidth),
-    ...errors.flatMap(attemptLines),
+    ...errorLines(errors, timeline.lifetime),
     ...DETAILS_NOTES[details],
     ...logLines(history),
   ];

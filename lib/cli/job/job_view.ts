@@ -66,13 +66,12 @@ const isDueLater = (state: JobDetails["state"]) => state === "delayed" || state 
 function attemptsText(
   { state, attempts }: { readonly state: string; readonly attempts: number },
   listedErrors: number,
+  noun = "failed attempt",
 ): string {
   const text = counted(attempts, "attempt");
   const isLastUnfailed = state === "running" || state === "done";
   if (listedErrors <= Math.max(0, attempts - Number(isLastUnfailed))) return text;
-  return `${text} since its last step, with ${
-    counted(listedErrors, "failed attempt")
-  } listed below`;
+  return `${text} since its last step, with ${counted(listedErrors, noun)} listed below`;
 }
 
 /** Returns the description of one job, with its value, its timeline and its failed attempts. */
@@ -103,7 +102,7 @@ export function jobLines(
     ),
   ];
   const copyText = job.isDeadLettered ? ", copied to the dead-letter topic" : "";
-  const attempts = attemptsText(job, steps.length > 0 ? errors.length : 0);
+  const attempts = attemptsText(job, steps.length > 0 ? errors.length : 0, errorNounOf(lifetime));
   const noValue = job.isMessageHidden
     ? "the message is hidden, because reading it needs the consume permission"
     : timestampMs === null
@@ -117,7 +116,7 @@ export function jobLines(
     ...value === null ? [noValue] : ["value:", ...indented(displayText(value))],
     ...lifetime?.state ? ["", "state, since its last restart:", ...indented(lifetime.state)] : [],
     ...timeline,
-    ...errors.flatMap(attemptLines),
+    ...errorLines(errors, lifetime),
   ];
 }
 
@@ -146,6 +145,7 @@ export function resultLines(
   job: WireJobStatus,
   more: Readonly<Record<string, string | null>> = {},
   listedErrors = 0,
+  lifetime: Lifetime = null,
 ): string[] {
   const { state, runMs, error } = job;
   const fields = Object.entries({
@@ -157,7 +157,7 @@ export function resultLines(
     ran: runMs === null ? null : formatDuration(runMs),
   });
   const detail = job.successor === null
-    ? attemptsText({ state, attempts: job.attempts }, listedErrors)
+    ? attemptsText({ state, attempts: job.attempts }, listedErrors, errorNounOf(lifetime))
     : "a newer job has superseded it";
   const value = job.value === null ? undefined : JSON.parse(job.value);
   const text = typeof value === "string" ? value : indentedJson(job.value ?? "");
@@ -169,8 +169,27 @@ export function resultLines(
   ];
 }
 
-export function attemptLines({ attempt, atMs, worker, message, stack }: JobAttempt): string[] {
-  const title = `attempt ${attempt} failed at ${timeText(atMs)}${worker && ` on ${worker}`}:`;
+type Lifetime = WireTimeline["lifetime"];
+
+/** The errors of a job with a version include its holds, which are no failed attempts. */
+function mayHaveHolds(lifetime: Lifetime): boolean {
+  return Boolean(lifetime?.version);
+}
+
+function errorNounOf(lifetime: Lifetime): string {
+  return mayHaveHolds(lifetime) ? "error" : "failed attempt";
+}
+
+export function errorLines(errors: readonly JobAttempt[], lifetime: Lifetime): string[] {
+  const verb = mayHaveHolds(lifetime) ? "ended" : "failed";
+  return errors.flatMap((error) => attemptLines(error, verb));
+}
+
+function attemptLines(
+  { attempt, atMs, worker, message, stack }: JobAttempt,
+  verb = "failed",
+): string[] {
+  const title = `attempt ${attempt} ${verb} at ${timeText(atMs)}${worker && ` on ${worker}`}:`;
   // A JavaScript stack trace begins with the error message, which is then not printed separately.
   const texts = stack?.split("\n", 1)[0].endsWith(message) ? [stack] : [message, stack ?? ""];
   return ["", printable(title), ...texts.filter((text) => text !== "").flatMap(indented)];

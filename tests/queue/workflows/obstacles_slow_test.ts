@@ -1,6 +1,7 @@
 /** These tests check what operators learn about jobs that cannot continue, or cannot run again. */
 
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertNotMatch, assertStringIncludes } from "@std/assert";
+import { jobLines, jobRow } from "../../../lib/cli/job/job_view.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainJobs } from "../../../lib/monitor/explain/findings/job_findings.ts";
@@ -57,6 +58,42 @@ for (
       assertEquals((await findingsOf(client)).filter((one) => one.code === code), []);
     }, { retries: 100, backoffMs: 20_000, longestBackoffMs: 20_000 }));
 }
+
+Deno.test("a hold is no failed attempt, and a job that has healed shows it as past", () =>
+  releaseScenario(async ({ client, orders, deploy, reaches, wait }) => {
+    const waitingTwice = async (job) => {
+      await paying(job);
+      await job.waitFor("end");
+    };
+    await deploy(1, waitingTwice);
+    const job = await orders.add(1);
+    await reaches(job, "suspended");
+    await deploy(2, shipping);
+    await job.signal("go");
+    await wait(10_000);
+    assertStringIncludes((await job.status()).error.message, "has not called");
+    await deploy(1, waitingTwice);
+    await reaches(job, "suspended");
+    assertMatch((await job.status()).error.message, /^The job was held, which cost no attempt/);
+    const stored = await client.jobs("orders").get(job.address);
+    assertStringIncludes(jobRow(stored, 0).at(-1), "was held");
+    const timeline = { steps: [{}], lifetime: { version: 1, highestVersion: 1, endMessages: [] } };
+    const shown = jobLines(stored, timeline).join("\n");
+    assertMatch(shown, /1 error listed below.*was held.*has not called/s);
+    assertNotMatch(shown, /failed/);
+  }));
+
+Deno.test("explain says that a dead job may refuse retries, if it has steps", () =>
+  releaseScenario(async ({ client, orders, deploy, reaches }) => {
+    await client.createTopic("refunds");
+    await deploy(1, async (job) => {
+      await job.step("plan", (step) => step.sendAtEnd("refunds", 1, { ifDead: true }));
+      await decline();
+    });
+    await reaches(await orders.add(1), "dead");
+    const { advice } = (await findingsOf(client)).find(({ code }) => code === "jobs_died");
+    assertStringIncludes(advice, "ifDead refuses retries");
+  }));
 
 for (const history of [undefined, true]) {
   Deno.test(`a restarted job is not run again, ${history ? "with" : "without"} a history`, () =>

@@ -272,6 +272,9 @@ function lostJobs(
 function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
   const { group, dead, sinceDeathMs } = queue;
   if (sinceDeathMs >= FINDINGS.jobs_died.threshold * 1_000) return null;
+  const exception = queue.hasDeadSteps
+    ? "A job that has sent a clean-up with ifDead refuses retries, so add a new one instead. "
+    : "";
   return {
     ...codeAndLevel("jobs_died"),
     text: `Group ${group} has ${counted(dead, "dead job")}${inTopic(queue)}, and the newest died ` +
@@ -279,7 +282,7 @@ function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
     advice: "Fix or roll back the cause, and then run " +
       `\`${
         command(`job retry ${argumentWord(group)} --state dead`)
-      }\`, or cancel the jobs. To read their errors`,
+      }\`, or cancel the jobs. ${exception}To read their errors`,
     command: command(`job list ${argumentWord(group)} --state dead`),
   };
 }

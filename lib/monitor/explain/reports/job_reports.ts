@@ -18,6 +18,8 @@ export interface QueueReport {
   readonly isPaused: boolean;
   /** Whether a limit of job records or of the outbox holds the group back. */
   readonly isHeldBack: boolean;
+  /** Whether dead jobs of the group have stored steps, and so may have sent a clean-up. */
+  readonly hasDeadSteps: boolean;
   readonly ready: number;
   readonly delayed: number;
   readonly blocked: number;
@@ -155,6 +157,7 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
       topic: labelOf(labels, "topic"),
       workers,
       isHeldBack: heldBack.has(labelOf(labels, "group")),
+      hasDeadSteps: Boolean(valueOf("_dead_records_bytes", ["group", labelOf(labels, "group")])),
       results: valueOf("_results", ["group", labelOf(labels, "group")]) ?? 0,
       ...queueValues((name, ...more) => valueOf(name, [...labels, ...more])),
     })),

@@ -16,6 +16,8 @@ export const MAX_SIGNAL_ID_BYTES = 256;
 export const MAX_MISMATCH_LENGTH = 1_000;
 /** The time for which a job is released if its handler does not match its record. */
 export const HOLD_MS = 60_000;
+/** Begins the message of a hold among a job's errors, where it would look like a present failure. */
+export const HOLD_NOTE = "The job was held, which cost no attempt. ";
 
 /** Returns why a value cannot be the id of a signal, or null if it can. */
 export function problemOfSignalId(id: unknown): string | null {

@@ -68,7 +68,8 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
         html`<${TimelineView} timeline=${timeline} job=${job} failure=${failure} />`}
       ${isOpen ? html`<${Details} job=${job} />` : html`
         <p class="preview mono">${previewOf(bodyOf(job))}</p>
-        ${errors.length > 0 && errors.at(-1).message !== job.obstacle?.reason &&
+        ${errors.length > 0 && job.obstacle?.kind !== "held" &&
+          errors.at(-1).message !== job.obstacle?.reason &&
           html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}
       `}
       ${isOpen && hasLogs && mayConsume && html`<${UnfinishedJobLog} group=${group} job=${job} />`}

@@ -227,7 +227,8 @@ function FoundJob({ job, actions }) {
         html`<${DeadChildren} job=${job} timeline=${timeline} isListed actions=${actions} />`}
       <${ObstacleNote} obstacle=${job.obstacle} />
       <p class="preview mono">${previewOf(inputOf(job))}</p>
-      ${errors.length > 0 && errors.at(-1).message !== job.obstacle?.reason &&
+      ${errors.length > 0 && job.obstacle?.kind !== "held" &&
+        errors.at(-1).message !== job.obstacle?.reason &&
         html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}
       <${Successor} job=${job} group=${group} />
     </li>

@@ -8,6 +8,7 @@ import * as t from "../../../../base/encoding/codec.ts";
 import { limits } from "../../../../base/limits.ts";
 import type { Delivery, JobError, WorkResult } from "../../../protocol/jobs/work.ts";
 import { bytesOfAllSent } from "../../../protocol/jobs/job_messages.ts";
+import { HOLD_NOTE } from "../../../protocol/jobs/job_versions.ts";
 import { textIndexFields } from "../../../protocol/jobs/jobs.ts";
 import { FIELD_BYTES } from "../results/result_batch.ts";
 import { indexesOf } from "./failure_log.ts";
@@ -107,7 +108,8 @@ function reportBytesOf(result: WorkResult): number {
   }
   const error = errorOf(result);
   if (error === null) return 0;
-  const textBytes = 3 * (error.message.length + (error.stack?.length ?? 0));
+  const noteBytes = result.isMismatch ? HOLD_NOTE.length : 0;
+  const textBytes = noteBytes + 3 * (error.message.length + (error.stack?.length ?? 0));
   return ATTEMPT_BYTES + (error === NO_REASON ? 0 : Math.min(textBytes, MAX_ERROR_BYTES));
 }
 

@@ -16,7 +16,7 @@ import { recordInterruption } from "../failures/unreported.ts";
 import { reportsPermanent } from "../../../protocol/jobs/parent_link.ts";
 import type { WorkResult, WorkSettings } from "../../../protocol/jobs/work.ts";
 import { lifetimeOf } from "../steps/job_record.ts";
-import { MAX_MISMATCH_LENGTH } from "../../../protocol/jobs/job_versions.ts";
+import { HOLD_NOTE, MAX_MISMATCH_LENGTH } from "../../../protocol/jobs/job_versions.ts";
 
 export interface WorkerReportsOptions extends CoordinatorLeadership {
   readonly workers: Workers;
@@ -58,7 +58,7 @@ export class WorkerReports {
       if (change === null) continue;
       changes.add(number, change.kind, offset, offset + 1, change);
       const isHeldAgain = settings.steps && this.recordMismatch(result, changes);
-      if (!isHeldAgain) changes.failures.addResult(result, worker);
+      if (!isHeldAgain) changes.failures.addResult(this.withHoldNote(result, settings), worker);
       if (outcome === "done") this.options.results.addCompletion(group, result, changes);
       else if (settings.steps) this.recordRunEnd(result, settings, changes);
       const messages = change.kind === "complete" ? result.completion?.messages : null;
@@ -82,6 +82,14 @@ export class WorkerReports {
     if (stored?.reason === mismatch?.reason && stored?.isHeld === mismatch?.isHeld) return isHeld;
     changes.steps.add("mismatches", { sharePartition, offset, delivery, mismatch });
     return false;
+  }
+
+  private withHoldNote(result: WorkResult, { steps }: WorkSettings): WorkResult {
+    const { outcome, error, isMismatch } = result;
+    const isHeld = steps && outcome === "release" && isMismatch &&
+      this.options.level() >= WORKFLOW_VERSIONS_LEVEL;
+    if (!isHeld || error === null) return result;
+    return { ...result, error: { ...error, message: HOLD_NOTE + error.message } };
   }
 
   private recordRunEnd(result: WorkResult, settings: WorkSettings, changes: JobChanges): void {
