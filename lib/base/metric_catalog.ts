@@ -84,6 +84,11 @@ const SERVER_METRICS = {
       "is the one that grows most, or empty if other files do.",
     "topic",
   ),
+  trilog_disk_recent_growth_bytes: gauge(
+    "Growth of the topic that has taken most of the last 1 to 2 % of a broker's disk. It is absent " +
+      "if no topic has grown that much since the broker started.",
+    "topic",
+  ),
   trilog_memory_budget_bytes: gauge(
     "Memory that a broker's process may use, from --memory, its cgroup or the machine.",
   ),

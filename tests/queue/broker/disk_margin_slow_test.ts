@@ -176,6 +176,23 @@ Deno.test("the printed remedy frees space, however few segments the topic has", 
   }
 });
 
+Deno.test("the printed remedy limits the topic that has filled the disk, and spares a larger one", async () => {
+  const { cluster, client, send, leave, finding } = await start(1);
+  await cluster.settle(client.createTopic("archive"));
+  await send("archive", 12 * MIB);
+  await leave(MARGIN + 9 * MIB);
+  for (let round = 0; round < 7; round += 1) {
+    await send("logs", MIB);
+    await cluster.run(1_500);
+  }
+  await assertRejects(() => send("logs", 3 * MIB), Error, "margin");
+  await cluster.run(30_000);
+  await leave(0.9 * MARGIN);
+  const { fact, command } = await finding("disk_refuses_data");
+  assertMatch(fact, /largest topics are archive .* but logs has taken/);
+  assertMatch(command, /topic alter logs --retention-bytes/);
+});
+
 Deno.test("explain says when a growing topic will have filled the disk", async () => {
   const { cluster, send, leave, finding } = await start(1, { hasGroup: false });
   await leave(10 * MIB);

@@ -1,4 +1,4 @@
-/** PURE. This module names the topics that fill a broker's disk, and the command that bounds the largest. */
+/** PURE. This module names the topics that fill a broker's disk, and the command that bounds their growth. */
 
 import { limits } from "../../../base/limits.ts";
 import { listed } from "../../../base/text/listed.ts";
@@ -53,10 +53,14 @@ export function diskContentsOf(
   const sizes = topics.map(({ name, bytes, holds }) =>
     `${name} (${roundedSize(bytes)}${holds === undefined ? "" : `, with ${holds}`})`
   );
+  // A limit on a topic that merely is large would delete its messages, and leave the cause.
+  const growing = stored.slice(1).find(({ name }) => name === contact.disk?.growingTopic);
+  const { action, commands } = growing ? remedyFor(growing, contact, evidence) : topics[0];
+  const cause = growing ? `, but ${growing.name} has taken the most space lately` : "";
   return {
-    fact: `its largest ${topics.length === 1 ? "topic is" : "topics are"} ${listed(sizes)}`,
-    advice: `Free some disk space, or ${topics[0].action}`,
-    command: topics[0].commands.map((args) => clientCommand(evidence.status, args)).join(" && "),
+    fact: `its largest ${topics.length === 1 ? "topic is" : "topics are"} ${listed(sizes)}${cause}`,
+    advice: `Free some disk space, or ${action}`,
+    command: commands.map((args) => clientCommand(evidence.status, args)).join(" && "),
   };
 }
 

@@ -23,6 +23,7 @@ import {
 } from "../../protocol/cluster/disk_writers.ts";
 import { DiskGrowth } from "./disk_growth.ts";
 import { MarginSize } from "./margin_size.ts";
+import { RecentGrowth } from "./recent_growth.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/mod.ts";
 import type { ServedReplica } from "../../replica/served_replica.ts";
 
@@ -86,6 +87,7 @@ export class DiskSpace {
   private hasChanged = true;
   private readonly margin: MarginSize;
   private growth = new DiskGrowth();
+  private readonly recentGrowth = new RecentGrowth();
   private protectsWork = false;
   /** The free space as of the last comparison with the margin, and the bytes written since. */
   private compared = { freeBytes: Infinity, writtenBytes: 0 };
@@ -107,6 +109,7 @@ export class DiskSpace {
       onWritten: (bytes) => {
         this.writeCount += 1;
         this.writtenBytes += bytes;
+        this.recentGrowth.noteWrite(bytes);
         this.recentRoom.bytes -= bytes;
         this.unwrittenBytes = Math.max(0, this.unwrittenBytes - bytes);
         if (this.hasGrown) this.checkSoon();
@@ -182,6 +185,9 @@ export class DiskSpace {
     if (freeBytes !== null) {
       this.growth.record(nowMs, freeBytes + this.disk.sizeBytes, topicSizes());
     }
+    if (this.recentGrowth.isDue && !this.options.hasUnopened()) {
+      this.recentGrowth.record(topicSizes(), this.disk.freeBytes() ?? 0);
+    }
     this.admissible.bytes = 0;
     // A proposal that has failed is never written.
     this.unwrittenBytes = 0;
@@ -241,6 +247,7 @@ export class DiskSpace {
     const forecast = this.isShort || roomBytes === Infinity
       ? null
       : this.growth.forecast(roomBytes);
+    const grower = this.recentGrowth.grower(this.options.topicSizes());
     return [
       metric("trilog_disk_used_ratio", usedBytes / Math.max(1, usedBytes + this.freeBytes())),
       metric("trilog_disk_spare_bytes", this.disk.sizeBytes),
@@ -257,6 +264,9 @@ export class DiskSpace {
           Math.round(forecast.fullInMs / 1_000),
         ]]),
       ],
+      ...grower === null
+        ? []
+        : [labelledMetric("trilog_disk_recent_growth_bytes", [[[grower.topic], grower.bytes]])],
     ];
   }
 
