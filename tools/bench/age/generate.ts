@@ -1,5 +1,5 @@
 /**
- * This module appends batches to the partition of a stopped server, with the checkpoints and history
+ * This module appends batches to the partition of stopped servers, with the checkpoints and history
  * files that the server would write. The batches repeat in "cycles" of 100, with one to three
  * messages each. A cycle begins with an aborted and a committed transaction. The value of a message
  * is its position in its cycle, so that a reader can check every offset.
@@ -54,18 +54,40 @@ function replayed(store: LogStore, machine: PartitionMachine): AppliedState {
   return state;
 }
 
-function commit(writer: SnapshotWriter, parts: Iterable<Uint8Array>): number {
-  for (const part of parts) writer.write(part);
-  writer.commit();
-  return writer.size;
+/** Replicas stop at different entries, so this copies the newest log's. Returns that log. */
+function aligned(stores: readonly LogStore[], term: number): LogStore {
+  const lastTerm = (store: LogStore) => store.termAt(store.lastIndex())!;
+  const [newest, ...others] = stores.toSorted((one, other) =>
+    lastTerm(other) - lastTerm(one) || other.lastIndex() - one.lastIndex()
+  );
+  // In a term of their own, the new entries conflict with none that a replica has known.
+  for (const store of stores) store.append({ ...store.recovered.hardState, term, vote: null }, []);
+  for (const store of others) {
+    let index = Math.min(store.lastIndex(), newest.lastIndex());
+    while (store.termAt(index) !== newest.termAt(index)) index -= 1;
+    for (; index < newest.lastIndex(); index = store.lastIndex()) {
+      store.append(null, newest.read(index + 1, 2 ** 20));
+    }
+  }
+  return newest;
+}
+
+function commit(writers: readonly SnapshotWriter[], parts: Iterable<Uint8Array>): number {
+  for (const part of parts) for (const writer of writers) writer.write(part);
+  for (const writer of writers) writer.commit();
+  return writers[0].size;
 }
 
 /** Returns the size of the checkpoint. */
-function checkpoint(store: LogStore, machine: PartitionMachine, state: AppliedState): number {
-  const bytes = commit(store.beginSnapshot(state.meta), machine.freeze());
+function checkpoint(
+  stores: readonly LogStore[],
+  machine: PartitionMachine,
+  state: AppliedState,
+): number {
+  const bytes = commit(stores.map((store) => store.beginSnapshot(state.meta)), machine.freeze());
   const moves = machine.history.movesAt(state.index);
   for (let move = moves.next(state.level); move !== null; move = moves.next(state.level)) {
-    commit(store.history.begin(move.file), [move.content]);
+    commit(stores.map(({ history }) => history.begin(move.file)), [move.content]);
     move.finish();
   }
   return bytes;
@@ -99,17 +121,18 @@ export interface OffsetRange {
   readonly to: number;
 }
 
-/** Appends `batches` batches to the partition in the data directory of a broker. */
-export function generate(root: string, batches: number): OffsetRange {
-  const store = openPartition(root);
+/** Appends `batches` batches to the partition in the data directories of all its brokers. */
+export function generate(roots: readonly string[], batches: number): OffsetRange {
+  const stores = roots.map(openPartition);
+  const term = 1 + Math.max(...stores.map(({ recovered }) => recovered.hardState.term));
+  const store = aligned(stores, term);
   const machine = new PartitionMachine();
   const state = replayed(store, machine);
-  const { term } = store.recovered.hardState;
   const from = machine.endOffset;
   const nextCycle = cyclesOf(1_000_000 + state.index);
   let dueAtBytes = 0;
   for (let left = batches; left > 0; left -= CYCLES_PER_APPEND * COUNTS.length) {
-    if (left === REPLAYED_BATCHES) store.roll();
+    if (left === REPLAYED_BATCHES) stores.forEach((one) => one.roll());
     const timeMs = Math.max(Date.now(), state.meta.timeMs);
     const entries: Entry[] = [];
     let { index } = state;
@@ -118,14 +141,14 @@ export function generate(root: string, batches: number): OffsetRange {
         entries.push({ index: index += 1, term, timeMs, kind: EntryKind.command, data });
       }
     }
-    store.append(null, entries);
+    for (const one of stores) one.append(null, entries);
     const startsSegment = store.segmentStarts().at(-1)!.first === state.index + 1;
     if (startsSegment && (left === REPLAYED_BATCHES || store.bytes() >= dueAtBytes)) {
-      dueAtBytes = store.bytes() + LOG_TO_STATE_RATIO * checkpoint(store, machine, state);
+      dueAtBytes = store.bytes() + LOG_TO_STATE_RATIO * checkpoint(stores, machine, state);
     }
     for (const entry of entries) state.apply(entry, term);
   }
-  store.close();
+  for (const one of stores) one.close();
   const to = from + batches / COUNTS.length * CYCLE_MESSAGES;
   if (machine.endOffset === to) return { from, to };
   throw new Error(`Cannot generate the batches: they end at ${machine.endOffset} instead of ${to}`);

@@ -2,9 +2,7 @@
 
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { Client } from "../../../lib/queue/client/mod.ts";
-import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
 import {
   freeAddress,
   type Harness,
@@ -12,9 +10,9 @@ import {
   type RunningProcess,
   sleep,
 } from "../../../tests/e2e/harness.ts";
-import { CYCLE_MESSAGES, generate, type OffsetRange, SEGMENT_BYTES, TOPIC } from "./generate.ts";
+import { checkRange, createOldTopic, fetchOld, PATIENCE_MS } from "./old_topic.ts";
+import { generate, type OffsetRange, SEGMENT_BYTES, TOPIC } from "./generate.ts";
 
-export const PATIENCE_MS = 120_000;
 const LIVE_MESSAGE_BYTES = 64 * 1024;
 
 export class OldServer {
@@ -40,11 +38,7 @@ export class OldServer {
     this.process = this.harness.startCommand(...program, ...words);
     await this.process.line("stderr", /registered/, { timeoutMs: PATIENCE_MS });
     this.client = await Client.connect({ bootstrap: [this.address] }, PATIENCE_MS);
-    if (this.generated.length === 0) {
-      await this.client.createTopic(TOPIC, { retentionBytes: 0, retentionMs: 0 });
-      // A transaction raises the new partition to the cluster's feature level at once.
-      await this.client.transaction((one) => one.produce(TOPIC, { value: new Uint8Array(1) }));
-    }
+    if (this.generated.length === 0) await createOldTopic(this.client);
     await this.client.producer().send(TOPIC, { value: new Uint8Array(1) });
     return nowMs() - startMs;
   }
@@ -57,7 +51,7 @@ export class OldServer {
 
   generate(batches: number): void {
     const startMs = nowMs();
-    this.generated.push(generate(join(this.data, "broker"), batches));
+    this.generated.push(generate([join(this.data, "broker")], batches));
     console.error(`Generated ${batches} batches in ${Math.round(nowMs() - startMs)} ms.`);
   }
 
@@ -80,7 +74,7 @@ export class OldServer {
     const probe = async () => {
       while (isWriting) {
         const startMs = nowMs();
-        await this.fetch(0, 1);
+        await fetchOld(this.client, 0, 1);
         longestMs = Math.max(longestMs, nowMs() - startMs);
         await sleep(2);
       }
@@ -92,37 +86,8 @@ export class OldServer {
   /** Checks the generated messages at 200 places of each range, or all of them. Returns their number. */
   async check(extent: "sample" | "all"): Promise<number> {
     let count = 0;
-    for (const { from, to } of this.generated) {
-      const stride = extent === "all" ? 0 : Math.floor((to - from) / 200);
-      for (let next = from; next < to; next += stride) {
-        const start = next;
-        for (const batch of await this.fetch(start, extent === "all" ? 2 ** 20 : 2 ** 14)) {
-          for (const { offset, value } of recordsOf(batch)) {
-            if (offset < start || offset >= to) continue;
-            if ((next - from) % CYCLE_MESSAGES === 0) next += 1;
-            if (offset !== next || value![0] !== (offset - from) % CYCLE_MESSAGES) {
-              throw new Error(`Cannot find message ${next}: read ${value} at offset ${offset}`);
-            }
-            next += 1;
-            count += 1;
-          }
-        }
-        if (next === start) throw new Error(`Cannot find message ${next}: the read is empty`);
-      }
-    }
+    for (const range of this.generated) count += await checkRange(this.client, range, extent);
     return count;
-  }
-
-  private async fetch(offset: number, maxBytes: number): Promise<readonly Uint8Array[]> {
-    const request = {
-      offset,
-      maxBytes,
-      minBytes: 1,
-      maxWaitMs: 0,
-      isolation: "linearizable",
-    } as const;
-    const options = { deadlineMs: PATIENCE_MS };
-    return (await this.client.partitionRequest(TOPIC, 0, fetchMethod, request, options)).batches;
   }
 
   private sample(): void {

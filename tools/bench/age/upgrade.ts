@@ -3,7 +3,8 @@
 import { resolve } from "@std/path";
 import { type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
 import { formatInteger, report } from "../figures.ts";
-import { OldServer, PATIENCE_MS } from "./old_server.ts";
+import { OldServer } from "./old_server.ts";
+import { PATIENCE_MS } from "./old_topic.ts";
 
 async function until(what: string, isDone: () => boolean): Promise<void> {
   for (const endMs = nowMs() + PATIENCE_MS; !isDone(); await sleep(1)) {

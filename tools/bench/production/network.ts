@@ -12,9 +12,10 @@ import { hostOf, SITES } from "../sites/sites.ts";
 /** The name of a site's host, device and rack. */
 export const nameOf = (site: number) => `site${site + 1}`;
 
-export async function compileWire(harness: Harness): Promise<string> {
+export async function compileWire(harness: Harness, sites: number = SITES.length): Promise<string> {
   const program = harness.temporaryPath("wire");
-  await outputOf(["cc", "-O2", "-o", program, join(import.meta.dirname!, "wire.c")]);
+  const source = join(import.meta.dirname!, "wire.c");
+  await outputOf(["cc", "-O2", `-DSITES=${sites}`, "-o", program, source]);
   return program;
 }
 

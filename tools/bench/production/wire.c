@@ -1,5 +1,6 @@
-// This program forwards packets between the devices site1 to site3 after a delay. The last byte of
-// an address names its site. Each line of input sets the round trip in milliseconds, and is echoed.
+// This program forwards packets between the devices site1, site2 and so on after a delay. The last
+// byte of an address names its site. Each line of input sets the round trip in milliseconds, and is
+// echoed. The compiler's option -DSITES gives the number of sites.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <linux/if.h>
@@ -13,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { SITES = 3, SLOTS = 4096, MTU = 9000, SITE_BYTE = 19 };
+enum { SLOTS = 4096, MTU = 9000, SITE_BYTE = 19 };
 // A packet may leave this much early, because sleeping would take longer.
 enum { EARLY_NANOS = 30000, MAX_WAIT_NANOS = 999999999 };
 
