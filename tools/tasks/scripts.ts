@@ -310,8 +310,8 @@ export const SUITES: Scripts = {
   "bad-week": {
     script: "tests/clients/bad_week/run.ts",
     needsBinary: true,
-    description: "take a shop through twelve incidents, with an operator who runs only the " +
-      "commands that trilog prints (--seed N --only EVENT,... --verbose)",
+    description: "take a shop through fourteen incidents, with an operator who runs only the " +
+      "commands that trilog prints (--seed N --batches N --only EVENT,... --verbose)",
   },
   "five-replicas": {
     script: "tests/clients/cluster_life/five_replicas.ts",

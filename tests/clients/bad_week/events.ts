@@ -5,18 +5,20 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
+import { roundedDuration } from "../../../lib/base/text/units.ts";
+import { TOPIC } from "../../../tools/bench/age/generate.ts";
 import { eventually, nowMs, ROOT, sleep } from "../../e2e/harness.ts";
 import { Advice } from "./advice.ts";
+import { fullDisk, runawayProducer } from "./disk_events.ts";
 import { MEMORY_MIB, PORT } from "./machines.ts";
 import { AS_USER, WITH_TOKEN } from "./operator.ts";
 import { hungServer, killedServer, lostZone, replacedServer } from "./server_events.ts";
 import { silentServer } from "./silent_server.ts";
+import { suspendedServer } from "./suspended_server.ts";
 
 const SURGE = { seconds: 5, ordersPerSecond: 200, clicks: 20, percentOfCore: 10 };
 const STALL = { forMs: 4_000, everyMs: 10_000 };
-const FREE_MIB = 40;
-/** The space that streams leave with the smallest margin. */
-const MARGIN_MIB = 36;
+const WITHOUT_OLD_DATA = { ...WITH_TOKEN, WITHOUT_MESSAGES: TOPIC };
 const PREORDERS = { count: 10, delayMs: 15_000 };
 
 export const EVENTS = {
@@ -25,9 +27,11 @@ export const EVENTS = {
   "killed-server": killedServer,
   "hung-server": hungServer,
   "silent-server": silentServer,
+  "suspended-server": suspendedServer,
   "lost-zone": lostZone,
   "replaced-server": replacedServer,
   "full-disk": fullDisk,
+  "runaway-producer": runawayProducer,
   "bad-release": badRelease,
   "deleted-queue": deletedQueue,
   "more-servers": moreServers,
@@ -78,44 +82,24 @@ async function stallingDisk({ machines, random, operator, afterwards }) {
   return `the disk of ${id} keeps stalling for ${STALL.forMs} ms in ${STALL.everyMs}`;
 }
 
-async function fullDisk({ site, machines, operator, afterwards, isEvenSeed }) {
-  // A topic that began on a roomy disk has segments so large that a size limit frees nothing.
-  const createTopic = () =>
-    site.run("trilog topic create clicks; echo | trilog produce clicks", AS_USER);
-  if (isEvenSeed) await createTopic();
-  for (const machine of machines) {
-    await machine.setFreeSpace(FREE_MIB + MARGIN_MIB);
-    afterwards.defer(() => machine.setFreeSpace());
-  }
-  if (!isEvenSeed) await createTopic();
-  const clicks = `head -n ${1_100 * FREE_MIB} <(yes $(printf %01000d 0))`;
-  const flood = site.execute(
-    ["bash", "-c", `${clicks} | trilog produce clicks --timeout 100s`],
-    AS_USER,
-  );
-  // While a coordinator's metrics are missing, `explain` advises no limit.
-  const advice = await operator.repeat("a command that frees space", async () => {
-    const advice = await operator.diagnose(["disk_refuses_data"]);
-    return advice.commands[0]?.includes("topic alter") && advice;
-  });
-  await operator.run(advice.command("topic alter"));
-  const { success, printed } = await flood;
-  assert(success, `the commands have not made room for the other clicks: ${printed}`);
-  return `${isEvenSeed ? "an old" : "a new"} topic without a limit fills three disks`;
-}
-
 async function badRelease({ shop, operator }) {
-  await shop.deploy("bad");
+  await shop.deploy("bad", 2);
   const names = Object.keys(shop.queues);
   const findings = [];
   for (const name of names) findings.push(await operator.diagnose(["jobs_died"], name));
   for (const advice of findings) {
     assertMatch(await operator.run(advice.command("job list")), /unknown (tax rate|carrier)/);
   }
-  await operator.perform(findings[0].says("roll back"), () => shop.deploy("good"));
+  await operator.perform(findings[0].says("roll back"), () => shop.deploy("good", 1));
   const counts = await Promise.all(names.map((name) => shop.queues[name].counts()));
   // The repair is repeated, as by a colleague who has read the same advice.
   for (const advice of [...findings, ...findings]) await operator.run(advice.command("job retry"));
+  // A job in which version 2 has stored a step never goes to a worker of version 1.
+  const postponed = await operator.diagnose(["jobs_need_higher_version"], "orders");
+  await operator.perform(
+    postponed.says("release the corrected code"),
+    () => shop.deploy("good", 3),
+  );
   return `${counts[0].dead} orders and ${counts[1].dead} parcels die`;
 }
 
@@ -125,11 +109,11 @@ async function deletedQueue(week) {
   if (!isRecreated) await site.run("trilog revoke shop admin '*'", AS_USER);
   let printed = "";
   const deleteQueue = async () => printed = await site.run("trilog topic delete orders", AS_USER);
-  const note = await loseAfterBackup(week, deleteQueue);
+  const { note } = await loseAfterBackup(week, deleteQueue, WITHOUT_OLD_DATA);
   const deletedAt = Date.now();
   // After the timer's next backup, `latest` is the wrong one. restic lists whole seconds.
   await sleep(1_000);
-  await site.run("trilog-backup store", WITH_TOKEN);
+  await site.run("trilog-backup store", WITHOUT_OLD_DATA);
   const { code, message } = shop.errors.at(-1) ?? {};
   const advice = isRecreated
     ? new Advice("topic delete", printed)
@@ -191,10 +175,12 @@ async function moreServers({ machines, spares, operator, afterwards }) {
 }
 
 async function lostData(week) {
-  const { machines, operator, afterwards } = week;
+  const { machines, shop, oldData, operator, afterwards } = week;
   const onAll = (action) => Promise.all(machines.map(action));
-  const note = await loseAfterBackup(week, () => onAll((machine) => machine.kill()));
+  const killAll = () => onAll((machine) => machine.kill());
+  const { note, beganMs } = await loseAfterBackup(week, killAll, WITH_TOKEN);
   await onAll((machine) => machine.erase());
+  shop.log.excuseSince(beganMs);
   await onAll((machine) => machine.start(machine.bootCommand));
   const page = (await operator.diagnose(["unavailable"])).page();
   await operator.perform(page.says("use `--token-file`"), () => operator.login = WITH_TOKEN);
@@ -203,21 +189,25 @@ async function lostData(week) {
   const isComplete = new RegExp(`CLOSED.*${machines.length} brokers alive`);
   await operator.watch(page.command("cluster status"), isComplete);
   await operator.run(page.command("cluster restore"));
+  oldData.isRestored = true;
   await operator.run(page.command("trilog-backup"));
   return note;
 }
 
 /** Delayed orders are still uncharged at the loss, so only the backup can bring them back. */
-async function loseAfterBackup({ site, shop }, lose: () => Promise<unknown>): Promise<string> {
+async function loseAfterBackup({ site, shop }, lose: () => Promise<unknown>, variables) {
   const preorders = await Promise.all(
     Array.from({ length: PREORDERS.count }, () => shop.place(PREORDERS)),
   );
   const beganMs = nowMs();
-  await site.run("trilog-backup store", WITH_TOKEN);
+  await site.run("trilog-backup store", variables);
+  const took = roundedDuration(nowMs() - beganMs);
   const later = await shop.place({});
   await eventually("a charge after the backup", () => later.payment > 0);
   await lose();
   const uncharged = preorders.filter(({ payment }) => payment === 0).length;
   const excused = shop.ledger.excuseSince(beganMs);
-  return `${uncharged} uncharged orders are only in the backup, and ${excused} orders are newer`;
+  const note = `a backup takes ${took}; ${uncharged} uncharged orders are only in it, and ` +
+    `${excused} orders are newer`;
+  return { note, beganMs };
 }

@@ -8,6 +8,9 @@ const PROMPT = { orders: 15, withinMs: 3_000 };
 const RECOVERY_MS = 60_000;
 const EFFECTS = ["payment", "parcel", "receipt"];
 
+const timeOf = (order) => Math.max(order.finishedMs, order.acknowledgedMs) - order.placedMs;
+const isPrompt = (order) => timeOf(order) <= PROMPT.withinMs;
+
 export class Ledger {
   readonly orders = [];
 
@@ -41,20 +44,29 @@ export class Ledger {
 
   /** Returns how long after `sinceMs` work had its rate again, with no earlier order left over. */
   async untilRecovered(sinceMs: number, count = PROMPT.orders): Promise<number> {
-    const isPrompt = (order) =>
-      Math.max(order.finishedMs, order.acknowledgedMs) - order.placedMs <= PROMPT.withinMs;
     const recoveredMs = await eventually("the return of the rate", () => {
       const steady = this.orders.filter((order) => order.isSteady && order.placedMs >= sinceMs);
       const first = steady.find((_, at) =>
         steady.slice(at, at + count).filter(isPrompt).length === count
       );
-      assert(first, `${steady.filter(isPrompt).length} of ${steady.length} orders were prompt`);
+      const prompt = `${steady.filter(isPrompt).length} of ${steady.length} orders were prompt`;
+      const lastMs = steady.map(timeOf).findLast((ms) => ms < Infinity) ?? Infinity;
+      assert(first, `${prompt}, and the last to finish took ${Math.round(lastMs)} ms`);
       const earlier = this.owed().filter(({ number }) => number <= first.number);
       const left = earlier.filter(({ receipt }) => receipt === 0);
       assert(left.length === 0, `${left.length} are unfinished, like ${JSON.stringify(left[0])}`);
       return Math.max(...earlier.map(({ finishedMs }) => finishedMs));
     }, sinceMs + RECOVERY_MS - nowMs());
     return recoveredMs - sinceMs;
+  }
+
+  /** Requires that each steady order since then is prompt. Returns their number and the longest time. */
+  async requirePromptSince(sinceMs: number): Promise<string> {
+    const steady = this.orders.filter((order) => order.isSteady && order.placedMs >= sinceMs);
+    await eventually("the orders to finish", () => steady.every((one) => timeOf(one) < Infinity));
+    assert(steady.length >= PROMPT.orders, `only ${steady.length} orders were placed`);
+    assertEquals(steady.filter((order) => !isPrompt(order)), [], "these orders were slow");
+    return `${steady.length} orders took at most ${Math.round(Math.max(...steady.map(timeOf)))} ms`;
   }
 
   async audit(): Promise<string> {

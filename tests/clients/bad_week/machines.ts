@@ -2,6 +2,7 @@
 
 import { assert } from "@std/assert";
 import { join } from "@std/path";
+import { KEPT_MARGIN } from "../../../lib/queue/protocol/cluster/disk_writers.ts";
 import { compileShim, ShimControl } from "../../../lib/verify/chaos/shim.ts";
 import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
 import { eventually, type Harness, sleep } from "../../e2e/harness.ts";
@@ -12,7 +13,8 @@ export const MEMORY_MIB = 512;
 export const PORT = "9001";
 const ZONES = ["east", "west", "north"];
 /** `explain` reports a disk with less than 1 GiB of free space. */
-const DISK_MIB = 2_048;
+const FREE_MIB = 2_048;
+const MARGIN = { share: 0.05, leastMib: 32 };
 
 export class Machine {
   /** The first command that started its server, which the machine runs again when it boots. */
@@ -76,26 +78,43 @@ export class Machine {
     return this.peakMib;
   }
 
-  async setFreeSpace(mebibytes = DISK_MIB): Promise<void> {
-    const used = Number(await this.site.run(`df -B1 --output=used ${this.name} | tail -1`));
-    const options = `remount,size=${used + mebibytes * MIB}`;
+  get dataDirectory(): string {
+    return join(this.site.cwd, this.name);
+  }
+
+  /** Leaves this much to streams, beside the margin that a disk of the resulting size has. */
+  async setRoomForStreams(mebibytes: number): Promise<void> {
+    const sizeMib = await this.usedBytes() / MIB + mebibytes;
+    const marginMib = Math.max(MARGIN.leastMib, sizeMib * MARGIN.share / (1 - MARGIN.share));
+    await this.setFreeSpace(Math.ceil(mebibytes + marginMib * KEPT_MARGIN.streams));
+  }
+
+  async setFreeSpace(mebibytes = FREE_MIB): Promise<void> {
+    const options = `remount,size=${await this.usedBytes() + mebibytes * MIB}`;
     await this.site.run(`mount --options-mode ignore -o ${options} ${this.name}`);
   }
 
   async erase(): Promise<void> {
     await this.site.run(`find ${this.name} -mindepth 1 -delete`);
   }
+
+  private async usedBytes(): Promise<number> {
+    return Number(await this.site.run(`df -B1 --output=used ${this.name} | tail -1`));
+  }
 }
 
-/** The machines have the names, directories and addresses of the production page. */
-export async function rentMachines(harness: Harness, site: Site, count: number) {
+/**
+ * The machines have the names, directories and addresses of the production page. Their disks have
+ * room for `storedMib` of old data besides.
+ */
+export async function rentMachines(harness: Harness, site: Site, count: number, storedMib: number) {
   const shim = await compileShim(harness.temporaryDirectory());
   if (!("path" in shim)) throw new Error(`Cannot delay syncs: ${shim.unavailableReason}`);
   const machines: Machine[] = [];
   for (let number = 1; number <= count; number += 1) {
     const data = join(site.cwd, `s${number}`);
     Deno.mkdirSync(data);
-    const disk = await SmallDisk.mount(data, `${DISK_MIB}m`);
+    const disk = await SmallDisk.mount(data, `${FREE_MIB + storedMib}m`);
     if (typeof disk === "string") throw new Error(`Cannot create a disk: ${disk}`);
     harness.defer(() => disk.unmount());
     Deno.chmodSync(data, 0o700);

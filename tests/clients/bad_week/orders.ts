@@ -2,14 +2,14 @@
 
 import { Client } from "../../../lib/queue/client/mod.ts";
 
-export function openShop(env: Record<string, string>, orderSettings = {}) {
+export function openShop(env: Record<string, string>, version = 1, orderSettings = {}) {
   const client = Client.unconnected({
     bootstrap: env.TRILOG_BOOTSTRAP.split(","),
     user: env.TRILOG_USER,
     password: Deno.readTextFileSync(env.TRILOG_PASSWORD_FILE).trim(),
     tlsCa: Deno.readTextFileSync(env.TRILOG_TLS_CA),
   });
-  const settings = { retries: 2, backoffMs: 100 };
+  const settings = { retries: 2, backoffMs: 100, version };
   return {
     client,
     orders: client.workflow("orders", {

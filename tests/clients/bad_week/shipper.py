@@ -6,7 +6,14 @@ from urllib.request import Request, urlopen
 import trilog
 
 client = trilog.Client()
-parcels = client.workflow("parcels", input=int, dead_letters="parcels.dead", retries=2, backoff=0.1)
+parcels = client.workflow(
+    "parcels",
+    version=int(os.environ["VERSION"]),
+    input=int,
+    dead_letters="parcels.dead",
+    retries=2,
+    backoff=0.1,
+)
 
 
 def create_parcel(order: int, key: str) -> None:
@@ -20,4 +27,6 @@ def create_parcel(order: int, key: str) -> None:
 
 @parcels.handler(concurrency=50)
 def ship(job: trilog.Job[int]) -> None:
+    if job.version >= 2:
+        job.step("weigh", lambda _: job.data % 10)
     job.step("ship", lambda step: create_parcel(job.data, step.idempotency_key))

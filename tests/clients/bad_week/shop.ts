@@ -1,11 +1,13 @@
-/** This module runs the application: its web server, a supervised worker in each language, and the providers. */
+/** This module runs the application: its web server and its log, a supervised worker in each language, and the providers. */
 
 import { join } from "@std/path";
+import { readVersions } from "../../../lib/queue/client/jobs/version_summary.ts";
 import { eventually, type Harness, nowMs, ROOT, sleep } from "../../e2e/harness.ts";
 import { pythonWithTools } from "../python/tools.ts";
 import { Service } from "../restic/service.ts";
 import type { Site } from "../restic/site.ts";
 import { Ledger } from "./ledger.ts";
+import { LogStream } from "./log_stream.ts";
 import { openShop } from "./orders.ts";
 
 const ORDER_INTERVAL_MS = 333;
@@ -18,12 +20,15 @@ export class Shop {
   /** The errors that the web server has logged. */
   readonly errors = [];
   readonly queues;
+  readonly log: LogStream;
+  private version = 1;
   private readonly env;
   private readonly requests = new Set();
   private workers: Service[] = [];
   private customers;
 
-  constructor(private readonly harness: Harness, { cwd, bootstrap }: Site) {
+  constructor(private readonly harness: Harness, private readonly site: Site) {
+    const { cwd, bootstrap } = site;
     this.env = {
       TRILOG_BOOTSTRAP: bootstrap,
       TRILOG_USER: "shop",
@@ -37,6 +42,7 @@ export class Shop {
     };
     const { client, ...queues } = openShop(this.env);
     this.queues = queues;
+    this.log = new LogStream(harness, openShop(this.env).client);
     const services = [...DENO, join(ROOT, "docs/orders/services.ts")];
     const providers = harness.startCommand("env", `DELAY_MS=${PROVIDER_MS}`, ...services);
     let read = 0;
@@ -50,21 +56,44 @@ export class Shop {
     });
   }
 
-  async deploy(release: "good" | "bad"): Promise<void> {
+  async deploy(release: "good" | "bad", version = this.version): Promise<void> {
+    this.version = version;
     await this.stopWorkers();
-    const env = Object.entries({ ...this.env, RELEASE: release }).map((pair) => pair.join("="));
+    const env = Object.entries({ ...this.env, RELEASE: release, VERSION: version }).map((pair) =>
+      pair.join("=")
+    );
     this.workers = [
       [...DENO, join(import.meta.dirname!, "worker.ts")],
       [await pythonWithTools(), "-m", "trilog", "worker", "shipper", "--processes", "1"],
     ].map((words) => new Service(this.harness, ["env", ...env, ...words]));
   }
 
-  newClient(login: Record<string, string>) {
-    return openShop({ ...this.env, ...login }).client;
+  /** Returns a client of the operator. */
+  newRootClient() {
+    const TRILOG_PASSWORD_FILE = join(this.site.cwd, "root.password");
+    return openShop({ ...this.env, TRILOG_USER: "root", TRILOG_PASSWORD_FILE }).client;
+  }
+
+  /** Starts another program of this folder with the shop's login, and without a supervisor. */
+  startProgram(name: string) {
+    const env = Object.entries(this.env).map((pair) => pair.join("="));
+    return this.harness.startCommand("env", ...env, ...DENO, join(import.meta.dirname!, name));
   }
 
   async stopWorkers(): Promise<void> {
     await Promise.all(this.workers.splice(0).map((worker) => worker.stop()));
+  }
+
+  /** Orders must be arriving, because the cluster counts only unfinished jobs. */
+  async describeVersions(): Promise<string> {
+    const client = this.newRootClient();
+    const observe = (name: string) =>
+      eventually(`a job of ${name} with version ${this.version}`, async () => {
+        const { versions } = await readVersions(client, name);
+        return versions.some(({ version }) => version === this.version);
+      });
+    await Promise.all(Object.keys(this.queues).map(observe)).finally(() => client.close());
+    return `The running jobs of both workflows have version ${this.version}.`;
   }
 
   open(): void {

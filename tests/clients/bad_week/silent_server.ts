@@ -1,7 +1,6 @@
 /** This module holds the event in which a server goes silent, and returns without the operator. */
 
 import { assertLess } from "@std/assert";
-import { join } from "@std/path";
 import { roundedDuration } from "../../../lib/base/text/units.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { MAX_WAIT_MS, requireShortWaits } from "../../../lib/verify/chaos/silence.ts";
@@ -19,11 +18,10 @@ const RETURN_MS = 20_000;
 export async function silentServer({ site, machines, random, shop, operator }) {
   await operator.untilSettled();
   const [machine, meter] = [random.pick(machines), new WaitMeter(systemClock)];
-  const login = { TRILOG_USER: "root", TRILOG_PASSWORD_FILE: join(site.cwd, "root.password") };
   const applications = ["a", "b", "c"].map((name) =>
     new TimedClients({
       ...{ name, meter, clock: systemClock, random: random.fork(), paceMs: 500 },
-      newClient: () => shop.newClient(login),
+      newClient: () => shop.newRootClient(),
     })
   );
   let waits;

@@ -1,5 +1,5 @@
 /**
- * This worker charges each order, and leaves its parcel to `shipper.py`. The bad release fails half
+ * This worker charges each order, and leaves its parcel to `shipper.py`. Version 2 adds a step in both workers. The bad release fails half
  * of the orders in the middle of their charge, and adds a rate limit that is too low.
  */
 
@@ -9,6 +9,7 @@ const env = Deno.env.toObject();
 const isBad = env.RELEASE === "bad";
 const { client, orders, parcels } = openShop(
   env,
+  Number(env.VERSION),
   isBad ? { rate: { limit: 4, periodMs: 1_000 } } : {},
 );
 
@@ -18,6 +19,7 @@ async function create(kind: string, order: number, key: string): Promise<string>
 }
 
 const worker = orders.process(async (job) => {
+  if (job.version >= 2) await job.step("screen", () => "accepted");
   await job.step("charge", async ({ idempotencyKey }) => {
     await create("payment", job.data, idempotencyKey);
     if (isBad && job.data % 2 === 0) throw new Error("unknown tax rate");

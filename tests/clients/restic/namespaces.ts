@@ -5,7 +5,9 @@ import { join } from "@std/path";
 import { findProgram, outputOf } from "../../support/programs.ts";
 import { pythonWithTools } from "../python/tools.ts";
 
-const NAMESPACES = ["-rn", "--pid", "--fork", "--kill-child", "--mount-proc"];
+/** Root needs no user namespace, in which it could not give priority to the wire of `bad-week`. */
+const NETWORK = Deno.uid() === 0 ? "-n" : "-rn";
+const NAMESPACES = [NETWORK, "--pid", "--fork", "--kill-child", "--mount-proc"];
 
 /** `packages` names one program of each package. Returns the script's exit status. */
 export async function runInNamespaces(

@@ -15,7 +15,11 @@ export class Site {
   readonly cwd: string;
   private servers = [];
 
-  constructor(private readonly harness: Harness, readonly bootstrap = BOOTSTRAP) {
+  constructor(
+    private readonly harness: Harness,
+    readonly bootstrap = BOOTSTRAP,
+    private readonly timeoutMs = 120_000,
+  ) {
     this.cwd = harness.temporaryDirectory();
     for (const name of ["bin", "scratch", "secret"]) Deno.mkdirSync(join(this.cwd, name));
     Deno.symlinkSync(harness.binary, join(this.cwd, "bin/trilog"));
@@ -31,7 +35,7 @@ export class Site {
       // The names of pods do not resolve here.
       TRILOG_BOOTSTRAP: this.bootstrap,
     };
-    return execute(words, { cwd: this.cwd, env, timeoutMs: 120_000 });
+    return execute(words, { cwd: this.cwd, env, timeoutMs: this.timeoutMs });
   }
 
   /** Runs a shell command, or the words of a program, and returns what it printed. */

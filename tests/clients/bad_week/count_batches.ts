@@ -1,0 +1,28 @@
+/**
+ * This script prints how many batches of the old partition are stored in each of the given
+ * directories of brokers, or null for one without a replica. It changes nothing, so they may be in use.
+ */
+
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import { inspectDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
+import { EntryKind } from "../../../lib/consensus/raft/types.ts";
+import { readReplicaManifest } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
+import { commandKindOf, isBatch } from "../../../lib/queue/partition/commands.ts";
+import { TOPIC } from "../../../tools/bench/age/generate.ts";
+
+function countIn(root: string): number | null {
+  const disk = new DenoDisk(root);
+  const group = inspectDirectory(disk).groups
+    .find(({ directory }) => readReplicaManifest(disk, directory)?.topic === TOPIC);
+  if (group === undefined) return null;
+  if (group.faults.length > 0) throw new Error(`Cannot read ${root}: ${group.faults[0].problem}`);
+  let count = 0;
+  for (const { kind, data } of group.log!.entries(0)) {
+    if (kind === EntryKind.command && (isBatch(data) || commandKindOf(data) === "place")) {
+      count += 1;
+    }
+  }
+  return count;
+}
+
+console.log(JSON.stringify(Deno.args.map(countIn)));
