@@ -4,6 +4,8 @@
  * exports, routes and metrics. A difference therefore changes a step's output, and nothing else.
  */
 
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+
 export interface PageDifference {
   readonly page: string;
   /** The line of the release's page on which `was` starts. */
@@ -15,4 +17,21 @@ export interface PageDifference {
   readonly reason: string;
 }
 
-export const PAGE_DIFFERENCES: readonly PageDifference[] = [];
+const HIGHER_LEVEL = "This build supports a higher feature level.";
+
+export const PAGE_DIFFERENCES: readonly PageDifference[] = [
+  {
+    page: "docs/operations/install.md",
+    line: 100,
+    was: "levels 1 to 7",
+    is: `levels 1 to ${HIGHEST_LEVEL}`,
+    reason: HIGHER_LEVEL,
+  },
+  {
+    page: "docs/operations/upgrade.md",
+    line: 79,
+    was: "level 7",
+    is: `level ${HIGHEST_LEVEL}`,
+    reason: HIGHER_LEVEL,
+  },
+];

@@ -13,4 +13,59 @@ export interface PythonDifference {
   readonly reason: string;
 }
 
-export const PYTHON_DIFFERENCES: readonly PythonDifference[] = [];
+/** Returns the names of a function's tests for every combination of these parameters. */
+function casesOf(name: string, ...parameters: readonly string[][]): string[] {
+  return parameters
+    .reduce((ids, values) => ids.flatMap((id) => values.map((value) => `${id}-${value}`)))
+    .map((id) => `${name}[${id}]`);
+}
+
+export const PYTHON_DIFFERENCES: readonly PythonDifference[] = [
+  {
+    file: "test_outages.py",
+    tests: casesOf(
+      "test_the_calls_of_a_handler_wait_until_its_attempt_ends",
+      ["dead", "silent", "overloaded"],
+      [
+        "step",
+        "step with a message",
+        "save",
+        "send",
+        "sleep",
+        "sleep_until",
+        "wait_for",
+        "children",
+      ],
+      ["Job", "AsyncJob"],
+    ),
+    symptom: /Extra items in the left set:\s+'(waive|restart)'/,
+    reason: "The test lists all methods of a job, to which `restart` and `waive` were added.",
+  },
+  {
+    file: "test_resources.py",
+    tests: ["test_many_threads_share_few_sockets"],
+    symptom: /^AttributeError: 'IdleConnections' object has no attribute 'values'/,
+    reason: "The test counts the connections in a private pool.",
+  },
+  {
+    file: "test_resources.py",
+    tests: ["test_the_result_of_an_ended_job_does_not_queue_behind_other_waits"],
+    symptom: /^AttributeError: .*Permits object .* has no attribute 'acquire'/,
+    reason: "The test replaces a method of a private class.",
+  },
+  {
+    file: "test_transports.py",
+    tests: [
+      ...casesOf(
+        "test_a_response_is_read_wherever_it_is_cut_and_no_part_of_it_counts_as_whole",
+        ["plain", "chunked", "hint", "gzip"],
+      ),
+      ...casesOf(
+        "test_requests_share_a_connection_and_keep_the_path_of_a_proxy",
+        ["blocking", "asyncio"],
+      ),
+    ],
+    symptom: /At index 0 diff: HttpResponse\(status=200,/,
+    reason: "The test compares a private tuple, which now also names the responding server.",
+  },
+];
