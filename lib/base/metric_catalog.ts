@@ -249,8 +249,8 @@ const PARTITION_METRICS = {
   ),
   trilog_partition_term: gauge("Raft term of the leader.", ...PARTITION),
   trilog_partition_freeing_limit_bytes: gauge(
-    "A size limit that would delete at least one segment now, or 0 if none would. Compacted " +
-      "partitions and those below a mebibyte have no value.",
+    "A size limit that would delete a segment on every replica now, or 0 if none is sure to. " +
+      "Compacted partitions and those below a mebibyte have no value.",
     "topic",
     "partition",
   ),

@@ -77,12 +77,19 @@ export function retentionPlan(
 /**
  * Returns the largest size limit with which {@link retentionPlan} deletes a quarter of the log, or
  * else as much as it can. Returns 0 if no size limit deletes anything.
+ *
+ * A follower's segment may end just after the leader's, and is then deleted only by a trim at the
+ * leader's next boundary. With followers, a limit must therefore delete two segments.
  */
-export function freeingLimitBytes(segments: readonly RetainedSegment[]): number {
+export function freeingLimitBytes(
+  segments: readonly RetainedSegment[],
+  hasFollowers: boolean,
+): number {
   const totalBytes = segments.reduce((sum, { bytes }) => sum + bytes, 0);
   let [freedBytes, limitBytes] = [0, 0];
-  for (const { bytes, previousAppendMs } of segments) {
-    if (previousAppendMs !== null && isWorthATrim(0, freedBytes) && freedBytes < totalBytes) {
+  for (const [at, { bytes, previousAppendMs }] of segments.entries()) {
+    const mayStartHere = previousAppendMs !== null && (at >= 2 || !hasFollowers);
+    if (mayStartHere && isWorthATrim(0, freedBytes) && freedBytes < totalBytes) {
       limitBytes = totalBytes - freedBytes;
       if (freedBytes >= totalBytes / 4) break;
     }

@@ -45,6 +45,13 @@ async function start(brokers: number, { hasGroup = true, ...more } = {}) {
   return { cluster, client, machines, send, leave, finding };
 }
 
+function limitIn({ command }) {
+  const [, kind, value] = /--retention-(\w+) (\S+)/.exec(command);
+  return kind === "time"
+    ? { retentionMs: parseDuration(value) }
+    : { retentionBytes: parseSize(value) };
+}
+
 for (const brokers of [1, 3]) {
   Deno.test(`a runaway stream leaves half the margin to jobs and keys on ${brokers}, also after a restart`, async () => {
     const { cluster, client, machines, send, leave, finding } = await start(brokers);
@@ -164,16 +171,25 @@ Deno.test("the printed remedy frees space, however few segments the topic has", 
     const { cluster, client, send, leave, finding } = await start(1, { segmentBytes });
     await send("logs", 5 * MIB);
     await leave(0.9 * MARGIN);
-    const [, kind, value] = /--retention-(\w+) (\S+)/.exec(
-      (await finding("disk_refuses_data")).command,
-    );
-    const limit = kind === "time"
-      ? { retentionMs: parseDuration(value) }
-      : { retentionBytes: parseSize(value) };
+    const limit = limitIn(await finding("disk_refuses_data"));
     await cluster.settle(client.alterTopic("logs", limit));
     await cluster.run(15_000);
     await send("logs");
   }
+});
+
+Deno.test("the printed remedy frees space on followers whose segments end after the leader's", async () => {
+  const { cluster, client, machines, send, leave, finding } = await start(3, {
+    segmentBytes: 3.25 * MIB,
+  });
+  await send("logs", 3 * MIB);
+  machines.flatMap(({ broker }) => [...broker.hosting.served()])
+    .find(({ topic, replica }) => topic === "logs" && replica.isLeader).replica.store.roll();
+  await send("logs", 2 * MIB);
+  await leave(0.9 * MARGIN);
+  await cluster.settle(client.alterTopic("logs", limitIn(await finding("disk_refuses_data"))));
+  await cluster.run(15_000);
+  await send("logs");
 });
 
 Deno.test("the printed remedy limits the topic that has filled the disk, and spares a larger one", async () => {

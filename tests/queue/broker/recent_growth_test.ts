@@ -27,9 +27,10 @@ Deno.test("a runaway topic is named although a larger one was restored just befo
   assertEquals(growerAfter({}, { old: 5_000 }, ...runaway), "debug");
 });
 
-Deno.test("growth is measured anew after a deletion", () => {
+Deno.test("after a deletion, a topic stays named until it is small or another one grows", () => {
   const before = [{ a: 3_000, b: 0 }, { a: 3_000, b: 500 }, { b: 500 }];
-  assertEquals(growerAfter(...before), undefined);
+  assertEquals(growerAfter(...before), "b");
+  assertEquals(growerAfter(...before.slice(0, 2), { a: 2_000, b: 10 }), undefined);
   assertEquals(growerAfter(...before, { a: 200, b: 500 }), "a");
 });
 

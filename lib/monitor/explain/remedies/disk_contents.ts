@@ -162,7 +162,7 @@ function sizeLimit(stored: StoredTopic, evidence: Evidence): Remedy {
       holds,
       action:
         `delete the messages of ${name} after ten seconds, even if they are unread, until you ` +
-        "choose its lasting limits. A size limit would free nothing now, " +
+        "choose its lasting limits. A size limit may free nothing now, " +
         "because only whole segments are deleted",
       commands: [`topic alter ${argumentWord(name)} --retention-time 10s`],
     };

@@ -211,7 +211,8 @@ function addLogGauges(
   gauges.add("trilog_partition_end_offset", labels, machine.endOffset);
   gauges.add("trilog_partition_bytes", labels, replica.store.bytes());
   if (replica.store.bytes() >= MIN_LIMITED_BYTES && machine.compactedBatches.isEmpty) {
-    const limitBytes = freeingLimitBytes(segmentsOf(partition));
+    const hasFollowers = replica.raft.membership.voters.length > 1;
+    const limitBytes = freeingLimitBytes(segmentsOf(partition), hasFollowers);
     gauges.add("trilog_partition_freeing_limit_bytes", labels, limitBytes);
   }
   const missingBytes = missingRoomBytes(partition);

@@ -23,6 +23,8 @@ export interface Grower {
 export class RecentGrowth {
   private earlier: Sizes | null = null;
   private later: Sizes = new Map();
+  /** The last answer before space was freed. A first limit on that topic may not have been enough. */
+  private former: string | null = null;
   private stepBytes = MIN_STEP_BYTES;
   private writtenBytes = Infinity;
 
@@ -40,13 +42,14 @@ export class RecentGrowth {
     this.stepBytes = Math.max(MIN_STEP_BYTES, (totalBytes + freeBytes) * STEP_SHARE);
     // The space that was taken since the earlier state has become free again.
     if (this.earlier === null || totalBytes < totalOf(this.earlier)) {
+      this.former = this.grower(this.later)?.topic ?? this.former;
       this.earlier = this.later = topics;
     } else if (totalBytes >= totalOf(this.later) + this.stepBytes) {
       [this.earlier, this.later] = [this.later, topics];
     }
   }
 
-  /** Returns the topic that has grown most, or null if none has grown by half a step. */
+  /** Returns the topic that has grown most, if one has grown by half a step, or else the former one. */
   grower(topics: Sizes): Grower | null {
     if (this.earlier === null) return null;
     let most: Grower | null = null;
@@ -54,7 +57,9 @@ export class RecentGrowth {
       const bytes = sizeBytes - (this.earlier.get(topic) ?? 0);
       if (bytes >= (most?.bytes ?? this.stepBytes / 2)) most = { topic, bytes };
     }
-    return most;
+    if (most !== null || this.former === null) return most;
+    const isLarge = (topics.get(this.former) ?? 0) >= this.stepBytes / 2;
+    return isLarge ? { topic: this.former, bytes: 0 } : null;
   }
 }
 
