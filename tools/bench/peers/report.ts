@@ -89,8 +89,11 @@ export function printedTablesOf(results: readonly Result[], peers: readonly Peer
 
 /** Returns the table of medians. The first element of `peers` is trilog. */
 function tableOf(results: readonly Result[], peers: readonly Peer[]): string {
-  const versions = new Map(results.map(({ system, version }) => [system, version]));
-  const present = peers.filter(({ name }) => versions.has(name));
+  const bySystem = Map.groupBy(results, ({ system }) => system);
+  const present = peers.filter(({ name }) => bySystem.has(name));
+  // A run of some parts leaves the other rows at an earlier release.
+  const titleOf = ({ name }: Peer) =>
+    `${name} ${[...new Set(bySystem.get(name)!.map(({ version }) => version))].join(" or ")}`;
   const lines = rowsIn(results).map((row) => {
     const medians = mediansOf(results, row);
     const cells = present.map(({ name }) =>
@@ -99,7 +102,7 @@ function tableOf(results: readonly Result[], peers: readonly Peer[]): string {
     return [row.title, ...cells, ratioOf(row, medians, peers)];
   });
   return markdownTable(
-    ["", ...present.map(({ name }) => `${name} ${versions.get(name)}`), "times the best other"],
+    ["", ...present.map(titleOf), "times the best other"],
     [["a confirmed write is", ...present.map(({ confirms }) => confirms), ""], ...lines],
   );
 }
