@@ -6,7 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { join } from "@std/path";
-import { HIGHEST_LEVEL, SEVENTH_LEVEL } from "../../lib/base/levels.ts";
+import { EIGHTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { findProgram, outputOf } from "../support/programs.ts";
 import { sharedFolder } from "../runner/shared_folders.ts";
@@ -40,6 +40,9 @@ export const LEVEL_6_RELEASE = "ae35e0e1";
 /** Release 0.8.0, whose servers support the feature levels up to 7. */
 export const LEVEL_7_RELEASE = "e14d7d36";
 
+/** Release 0.9.0, whose servers support the feature levels up to 8. */
+export const LEVEL_8_RELEASE = "288c9256";
+
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [
   "2379b67",
@@ -50,13 +53,14 @@ export const RELEASES = [
   LEVEL_5_RELEASE,
   LEVEL_6_RELEASE,
   LEVEL_7_RELEASE,
+  LEVEL_8_RELEASE,
 ] as const;
 
 /**
  * The last release with a lower feature level than this build's. A later one differs little from
  * this build, so an upgrade from it shows less.
  */
-export const PREVIOUS_RELEASE = HIGHEST_LEVEL > SEVENTH_LEVEL ? LEVEL_7_RELEASE : LEVEL_6_RELEASE;
+export const PREVIOUS_RELEASE = HIGHEST_LEVEL > EIGHTH_LEVEL ? LEVEL_8_RELEASE : LEVEL_7_RELEASE;
 
 /** Returns whether this repository contains a commit. A shallow clone may not. */
 export function hasSources(commit: string): boolean {

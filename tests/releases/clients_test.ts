@@ -9,6 +9,7 @@ import { join, toFileUrl } from "@std/path";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import type { Codec } from "../../lib/base/encoding/codec.ts";
 import {
+  EIGHTH_LEVEL,
   FIFTH_LEVEL,
   FIRST_LEVEL,
   FOURTH_LEVEL,
@@ -33,6 +34,7 @@ import {
   LEVEL_5_RELEASE,
   LEVEL_6_RELEASE,
   LEVEL_7_RELEASE,
+  LEVEL_8_RELEASE,
   sourcesOf,
 } from "./builds.ts";
 import { Program } from "./program.ts";
@@ -67,6 +69,7 @@ const LEVELS = [
   [LEVEL_5_RELEASE, FIFTH_LEVEL],
   [LEVEL_6_RELEASE, SIXTH_LEVEL],
   [LEVEL_7_RELEASE, SEVENTH_LEVEL],
+  [LEVEL_8_RELEASE, EIGHTH_LEVEL],
 ] as const;
 
 /** The modules that declare methods. Each release has only some of them. */

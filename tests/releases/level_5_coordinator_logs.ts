@@ -118,10 +118,11 @@ export function changeOf(job: Job, kind: ChangeKind, details: Partial<Change> = 
 export function writeOf(job: Job, fields: Partial<StepWrite>): CoordinatorCommand {
   const empty = { value: null, runMs: 0, sequence: 0, untilMs: null, signals: [], messages: [] };
   const write = { ...job, ...empty, origin: null, endsAtDate: false, sendsWithSave: false };
-  return work(({ steps }) => steps.add("writes", { ...write, ...fields } as StepWrite));
+  const later = { error: null, version: 0, endMessages: null };
+  return work(({ steps }) => steps.add("writes", { ...write, ...later, ...fields } as StepWrite));
 }
 
-function messageTo(topic: string, childGroup: string | null) {
+export function messageTo(topic: string, childGroup: string | null) {
   return { topic, key: null, value: utf8("1"), headers: [], childGroup };
 }
 

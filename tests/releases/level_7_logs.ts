@@ -82,7 +82,7 @@ const restoreHeldId: PartitionAction = (random, { endOffset }) => {
   return { bytes: encodeCommand({ kind: "restore_ids", ids }), feature: "restored held ids" };
 };
 
-const PARTITION_LOGS: LogGenerator<PartitionMachine> = {
+export const PARTITION_LOGS: LogGenerator<PartitionMachine> = {
   level: SEVENTH_LEVEL,
   machine: PartitionMachine,
   entries: 400,

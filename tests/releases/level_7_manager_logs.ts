@@ -22,7 +22,7 @@ import { TOPICS } from "./level_5_logs.ts";
 
 type ManagerAction = Action<MetadataMachine>;
 
-const BROKERS = ["b1", "b2", "b3", "b4", "b5", "b6"];
+export const BROKERS = ["b1", "b2", "b3", "b4", "b5", "b6"];
 /** With this baseline, a feature counts if its command is accepted. */
 const NO_CHANGE = encodeCommand(applyPlannedMoves, { term: 1, moves: [] });
 

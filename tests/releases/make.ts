@@ -26,6 +26,8 @@ import { answersOfLevel6, fillLevel6, leaveJobId } from "./level_6_data.ts";
 import { LEVEL_6_LOGS } from "./level_6_logs.ts";
 import { answersOfLevel7, fillLevel7, fillNewReplicas, loseUnsyncedFiles } from "./level_7_data.ts";
 import { LEVEL_7_LOGS } from "./level_7_logs.ts";
+import { answersOfLevel8, fillLevel8, LEVEL_8_BACKUP } from "./level_8_data.ts";
+import { LEVEL_8_LOGS } from "./level_8_logs.ts";
 import { messagesOf } from "./messages.ts";
 import {
   answersOfServer,
@@ -268,6 +270,17 @@ async function makeLevel7(client: string): Promise<object> {
   return answers;
 }
 
+async function makeLevel8(client: string): Promise<object> {
+  Deno.writeFileSync(join(work, "kept", "level-8-logs"), await recordLogs(source, LEVEL_8_LOGS));
+  return await recordServer(
+    "level-8",
+    [],
+    (run, listen) => fillLevel8(run, client, listen, join(work, "level-8")),
+    answersOfLevel8,
+    (run, file) => run(["cluster", "backup", file, ...LEVEL_8_BACKUP]),
+  );
+}
+
 /** Records three nodes of the bank or the store. `input` has one command per line. */
 async function makeNodes(
   program: "atm" | "kv",
@@ -356,6 +369,7 @@ try {
     level5: await makeLevel5(client),
     level6: await makeLevel6(client),
     level7: await makeLevel7(client),
+    level8: await makeLevel8(client),
     bank: await makeNodes("atm", 30, deposits, BANK),
     store: await makeNodes("kv", 40, entries, STORE),
   };

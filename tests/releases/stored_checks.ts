@@ -16,6 +16,7 @@ import {
   LEVEL_5_RELEASE,
   LEVEL_6_RELEASE,
   LEVEL_7_RELEASE,
+  LEVEL_8_RELEASE,
   RELEASES,
 } from "./builds.ts";
 import { answersOfLevel3, assertJobIdIsKnown, assertLevel3Continues } from "./level_3_data.ts";
@@ -33,6 +34,7 @@ import {
   assertNewReplicasContinue,
   loseUnsyncedFiles,
 } from "./level_7_data.ts";
+import { answersOfLevel8, assertLevel8Continues } from "./level_8_data.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { Program } from "./program.ts";
 import { readRecord } from "./records.ts";
@@ -62,6 +64,8 @@ interface Answers {
   readonly level6?: Json;
   /** This is absent for releases before feature level 7. */
   readonly level7?: Json;
+  /** This is absent for releases before feature level 8. */
+  readonly level8?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
 }
@@ -422,7 +426,7 @@ function declareLevel6Tests(release: string): void {
   declareReplayTest(release, 6);
 }
 
-export function declareLevel7Tests(release: string): void {
+function declareLevel7Tests(release: string): void {
   for (const source of ["level-7-clean", "level-7-hard", "level-7-backup"]) {
     Deno.test(`the workflows, reruns and merged jobs in ${source} of ${release} finish`, async () => {
       await withStored(release, async (folder, { level7 }) => {
@@ -443,6 +447,20 @@ export function declareLevel7Tests(release: string): void {
     });
   });
   declareReplayTest(release, 7);
+}
+
+export function declareLevel8Tests(release: string): void {
+  for (const source of ["level-8-clean", "level-8-hard", "level-8-backup"]) {
+    Deno.test(`the versioned workflows and old batches in ${source} of ${release} open`, async () => {
+      await withStored(release, async (folder, { level8 }) => {
+        const { address, run, isBackup } = await openWithoutLogin(folder, source);
+        const answers = await eventually("the server", () => answersOfLevel8(run, address));
+        assertSame(answers as Json, level8!);
+        await assertLevel8Continues(run, address, isBackup);
+      });
+    });
+  }
+  declareReplayTest(release, 8);
 }
 
 export function declareStoredDataTests(release: string): void {
@@ -466,4 +484,5 @@ export function declareLaterLevelTests(release: string): void {
   if (releasesFrom(LEVEL_5_RELEASE).includes(release)) declareLevel5Tests(release);
   if (releasesFrom(LEVEL_6_RELEASE).includes(release)) declareLevel6Tests(release);
   if (releasesFrom(LEVEL_7_RELEASE).includes(release)) declareLevel7Tests(release);
+  if (releasesFrom(LEVEL_8_RELEASE).includes(release)) declareLevel8Tests(release);
 }
