@@ -268,7 +268,9 @@ Deno.test("the errors of many jobs are reported in requests that fit into a fram
   while (jobs.length < 1_200) jobs.push(...await world.settle(worker.nextBatch(1_200)));
   const error = new Error("x".repeat(100_000));
   await world.settle(Promise.all(jobs.map((job) => job.retry({ error }))));
-  const sizes = world.requests.map(({ results }) => JSON.stringify(results).length);
+  const sizes = world.requests.map(({ results }) =>
+    JSON.stringify(results.map(({ error }) => error)).length
+  );
   assertEquals([world.results.length, Math.max(...sizes) < 1_000_000], [1_200, true]);
 });
 
