@@ -65,6 +65,8 @@ export class Progress {
   private inflights: Inflight[] = [];
   private inflightHead = 0;
   inflightBytes = 0;
+  /** The mean size of the entries in the last pipelined message, which sizes the next read. */
+  meanEntryBytes = Infinity;
   /** The time that the follower took to acknowledge its last entries. */
   lastAckDelayMs = 0;
 

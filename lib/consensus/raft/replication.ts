@@ -15,6 +15,13 @@ import type { Progress } from "./progress.ts";
 import { confirmReads } from "./reads.ts";
 import type { AppendResponse, Entry, HeartbeatResponse, Index, LogId, ReplicaId } from "./types.ts";
 
+/**
+ * Old entries are also limited by their number. Each costs both sides processor time however small it
+ * is, and the heartbeats of all other groups wait for that.
+ */
+const OLD_ENTRIES_PER_MESSAGE = 1_024;
+const MAX_OLD_ENTRIES_IN_FLIGHT = 4 * OLD_ENTRIES_PER_MESSAGE;
+
 /** Sends each follower the entries that it lacks, within the flow control limits. */
 export function replicate(core: Core, leadership: Leadership): void {
   if (!leadership.sendPending) return;
@@ -100,6 +107,7 @@ function sendPipelined(
   let bytes = 0;
   for (let at = 0; at < entries.length; at += 1) bytes += entryBytes(entries[at]);
   const last = entries[entries.length - 1].index;
+  progress.meanEntryBytes = bytes / entries.length;
   progress.recordSent(last, bytes, leadership.rounds.latest, core.nowMs);
 }
 
@@ -125,12 +133,16 @@ function sendEntries(
 }
 
 function fetchFor(core: Core, progress: Progress): void {
+  if (progress.next - progress.match > MAX_OLD_ENTRIES_IN_FLIGHT) return;
   if (core.fetching.get(progress.id) === progress.next) return;
   core.fetching.set(progress.id, progress.next);
   core.out.fetches = appended(core.out.fetches, {
     to: progress.id,
     from: progress.next,
-    maxBytes: core.options.maxAppendBytes,
+    maxBytes: Math.min(
+      core.options.maxAppendBytes,
+      Math.ceil(progress.meanEntryBytes * OLD_ENTRIES_PER_MESSAGE),
+    ),
   });
 }
 
