@@ -11,6 +11,7 @@ import { eventually, nowMs, ROOT, sleep } from "../../e2e/harness.ts";
 import { Advice } from "./advice.ts";
 import { fullDisk, runawayProducer } from "./disk_events.ts";
 import { MEMORY_MIB, PORT } from "./machines.ts";
+import { COPY_MS } from "./old_data.ts";
 import { AS_USER, WITH_TOKEN } from "./operator.ts";
 import { hungServer, killedServer, lostZone, replacedServer } from "./server_events.ts";
 import { silentServer } from "./silent_server.ts";
@@ -154,7 +155,7 @@ async function restoreOnly({ shop, operator }, first: Advice, FILE: string) {
 }
 
 /** This runs the commands for a cluster with TLS of docs/operations/grow.md. */
-async function moreServers({ machines, spares, operator, afterwards }) {
+async function moreServers({ machines, spares, shop, operator, afterwards }) {
   for (const machine of machines) {
     await machine.setFreeSpace(900);
     afterwards.defer(() => machine.setFreeSpace());
@@ -170,8 +171,10 @@ async function moreServers({ machines, spares, operator, afterwards }) {
     await operator.perform({ source, text: `${text} ${rack}` }, (text) => machine.start(text));
     machines.push(machine);
   }
-  await operator.watch(page.command("cluster status"), /HEALTHY: 5 brokers alive/);
-  return "the disks get low, and two machines are free";
+  const beganMs = nowMs();
+  await operator.watch(page.command("cluster status"), /HEALTHY: 5 brokers alive/, COPY_MS);
+  const orders = await shop.ledger.requirePromptSince(beganMs);
+  return `the disks get low, and two machines are free; during the moves, ${orders}`;
 }
 
 async function lostData(week) {

@@ -61,11 +61,12 @@ export class Operator {
   }
 
   /** Repeats a command that only reads, until its output matches. */
-  watch(command: Instruction, pattern: RegExp) {
+  watch(command: Instruction, pattern: RegExp, patienceMs = PATIENCE_MS) {
     return this.perform(command, (text) =>
       this.repeat(
         `${text} to print ${pattern}`,
         async () => pattern.test((await this.shell(text)).printed),
+        patienceMs,
       ));
   }
 
@@ -93,12 +94,12 @@ export class Operator {
   }
 
   /** Unlike `eventually`, this is slow enough not to load the machine, and lets errors through. */
-  async repeat(what: string, attempt) {
-    for (const endMs = nowMs() + PATIENCE_MS; nowMs() < endMs; await sleep(REPEAT_MS)) {
+  async repeat(what: string, attempt, patienceMs = PATIENCE_MS) {
+    for (const endMs = nowMs() + patienceMs; nowMs() < endMs; await sleep(REPEAT_MS)) {
       const result = await attempt();
       if (result) return result;
     }
-    throw new Error(`The operator has waited ${PATIENCE_MS / 1_000} s for ${what}`);
+    throw new Error(`The operator has waited ${patienceMs / 1_000} s for ${what}`);
   }
 
   private async shell(text: string) {

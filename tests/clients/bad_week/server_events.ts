@@ -48,7 +48,7 @@ export async function lostZone({ site, machines, random, shop, operator }) {
 }
 
 /** The lost server is one of the first three, because their addresses are in every list. */
-export async function replacedServer({ site, machines, spares, random, operator }) {
+export async function replacedServer({ site, machines, spares, shop, random, operator }) {
   const [lost, successor] = [random.pick(machines.slice(0, 3)), spares.pop()];
   await lost.kill();
   machines[machines.indexOf(lost)] = successor;
@@ -59,11 +59,15 @@ export async function replacedServer({ site, machines, spares, random, operator 
   const values = { HOST, PORT, DIR, FILE: [`tls/${HOST}.pem`, `tls/${HOST}.key`] };
   const start = await commandFor(operator, lost, "--listen HOST:PORT", values);
   await operator.perform(start, (text) => successor.start(text));
-  for (const words of ["cluster drain", "cluster remove-manager", "cluster remove "]) {
+  const drain = await commandFor(operator, lost, "cluster drain");
+  const beganMs = nowMs();
+  await operator.run(drain);
+  const orders = await shop.ledger.requirePromptSince(beganMs);
+  for (const words of ["cluster remove-manager", "cluster remove "]) {
     await operator.run(await commandFor(operator, lost, words));
   }
   await updateJoinLists(operator, machines);
-  return `${lost.id} is lost for good, and ${successor.id} has another address`;
+  return `${lost.id} is lost for good, and ${successor.id} has another address; during the copy, ${orders}`;
 }
 
 /** Without this, the servers could not bootstrap a cluster after `lost-data`. */

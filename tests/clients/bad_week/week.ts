@@ -10,14 +10,13 @@ import { Advice } from "./advice.ts";
 import { EVENTS, PROMPT_ORDERS } from "./events.ts";
 import { MEMORY_MIB, rentMachines } from "./machines.ts";
 import { delayPackets, measureRoundTrip, requireLogin } from "./network.ts";
-import { mebibytesOf, OldData } from "./old_data.ts";
+import { COPY_MS, mebibytesOf, OldData } from "./old_data.ts";
 import { Operator, WITH_TOKEN } from "./operator.ts";
 import { Shop } from "./shop.ts";
 
 const BOOTSTRAP = "127.0.0.1:9001,127.0.0.2:9001,127.0.0.3:9001";
 const MACHINES = 6;
-/** The backup and the restore of the old data are the longest commands. */
-const COMMAND_MS = 600_000;
+
 const COLUMNS = ["EVENT", right("AT"), right("TOOK"), "TOLD BY", "COMMAND"];
 
 function refuse(): never {
@@ -47,7 +46,7 @@ const seconds = (ms: number) => `${(ms / 1_000).toFixed(1)} s`;
 const log = (text: string) => flags.verbose && console.log(`[${seconds(nowMs())}] ${text.trim()}`);
 
 async function install(harness: Harness) {
-  const site = new Site(harness, BOOTSTRAP, COMMAND_MS);
+  const site = new Site(harness, BOOTSTRAP, COPY_MS);
   await delayPackets(harness, site, MACHINES);
   const spares = await rentMachines(harness, site, MACHINES, mebibytesOf(batches));
   const machines = spares.splice(0, 3);
