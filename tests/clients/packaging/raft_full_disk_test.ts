@@ -18,6 +18,17 @@ const { test } = skippedIf(
 /** A few of these use up the space that a segment has allocated in advance. */
 const PADDING = " ".repeat(400_000);
 
+/** A start needs space if the kill has left entries that were not synced, which is a matter of chance. */
+async function refusedStarts(members: Members): Promise<string[]> {
+  const refused = [];
+  for (const name of NAMES) {
+    if ((await members.ask(name, { f: "status" })).code !== "died") continue;
+    await members.running[name].line("stderr", /code: 'disk_full'/);
+    refused.push(name);
+  }
+  return refused;
+}
+
 test("propose names the full disks, and nothing is lost or applied twice", async (harness) => {
   const members = await Members.install(harness);
   const disks = {};
@@ -59,9 +70,12 @@ test("propose names the full disks, and nothing is lost or applied twice", async
   disks[third].fill();
   for (const name of NAMES) await members.running[name].kill();
   for (const name of NAMES) members.start(name);
-  await refusal(first, /(is|are) full. Free some space/);
+  const refused = await refusedStarts(members);
+  const running = NAMES.filter((name) => !refused.includes(name));
+  if (running.length >= 2) await refusal(running[0], /(is|are) full. Free some space/);
 
   for (const name of NAMES) disks[name].free();
+  for (const name of refused) members.start(name);
   assertEquals((await append(first, 30_000)).message, undefined);
   for (const name of NAMES) {
     const { value } = await members.ask(name, { f: "get", key: "k", timeoutMs: 30_000 });
