@@ -45,6 +45,10 @@ declare module "@std/assert/assert" {
   export function assert(expr: unknown, msg?: string): asserts expr;
 }
 
+declare module "@std/assert/assertion-error" {
+  export class AssertionError extends Error {}
+}
+
 declare module "@std/cli/parse-args" {
   export interface ParseOptions {
     readonly boolean?: readonly string[];
