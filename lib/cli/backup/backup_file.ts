@@ -35,7 +35,7 @@ import { existsSync, statSync } from "node:fs";
 import { crc32 } from "node:zlib";
 import { dirname } from "@std/path";
 import * as t from "../../base/encoding/codec.ts";
-import { concatBytes, utf8, viewOf } from "../../base/encoding/bytes.ts";
+import { allocateTemporary, concatBytes, utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import {
   BACKUP_ROUTINE_LEVEL,
@@ -64,7 +64,7 @@ import {
 } from "../../base/levels.ts";
 import { type FileSystem, fileSystem } from "../../base/platform/deno_file_system.ts";
 import { limits } from "../../base/limits.ts";
-import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
+import { type Packable, packShared, unpack } from "../../base/encoding/msgpack.ts";
 import { scheduleDefinition } from "../../queue/protocol/jobs/schedules.ts";
 import { resultPage } from "../../queue/protocol/jobs/job_results.ts";
 import { failurePage } from "../../queue/protocol/jobs/jobs.ts";
@@ -238,13 +238,17 @@ export function encodePreamble(level: number): Uint8Array {
   return bytes;
 }
 
-export function encodePart(part: Part): [header: Uint8Array, payload: Uint8Array] {
+/** A backup can have millions of batches, so their results share buffers and should not be kept. */
+export function encodePart(part: Part): Uint8Array {
   const codec = partCodecs[part.kind] as t.Codec<unknown>;
-  const payload = pack([part.kind, ...(codec.encode(part) as readonly Packable[])]);
-  const header = new Uint8Array(PART_HEADER_BYTES);
-  viewOf(header).setUint32(0, payload.length, true);
-  viewOf(header).setUint32(4, crc32(payload), true);
-  return [header, payload];
+  const payload = packShared([part.kind, ...(codec.encode(part) as readonly Packable[])]).bytes;
+  const length = PART_HEADER_BYTES + payload.length;
+  const bytes = part.kind === "batch" ? allocateTemporary(length) : new Uint8Array(length);
+  const header = viewOf(bytes);
+  header.setUint32(0, payload.length, true);
+  header.setUint32(4, crc32(payload), true);
+  bytes.set(payload, PART_HEADER_BYTES);
+  return bytes;
 }
 
 /** Runs an operation on a file, and turns the system's error into one for the user. */
@@ -264,7 +268,8 @@ export class PartWriter {
 
   add(part: Part): void {
     this.level = Math.max(this.level, levelFor(part));
-    for (const bytes of encodePart(part)) this.operation(() => writeAll(this.file, bytes));
+    const bytes = encodePart(part);
+    this.operation(() => writeAll(this.file, bytes));
   }
 
   get position(): number {
@@ -446,20 +451,21 @@ class BackupReader {
   }
 
   part(): Part {
-    const partDescription = `the part at byte ${groupedNumber(this.position)}`;
-    const damaged: (reason: string) => never = (reason) =>
-      throwCorrupt(
-        this.path,
-        `it is damaged: ${partDescription} ${reason}. Use another copy of the backup`,
-      );
-    const header = this.readBytes(PART_HEADER_BYTES) ?? this.truncated();
-    const length = viewOf(header).getUint32(0, true);
-    const crc = viewOf(header).getUint32(4, true);
-    if (length === 0 || length > limits.largeFrameBytes) damaged("has an impossible length");
+    const start = this.position;
+    const header = viewOf(this.readBytes(PART_HEADER_BYTES) ?? this.truncated());
+    const length = header.getUint32(0, true);
+    if (length === 0 || length > limits.largeFrameBytes) {
+      this.damaged(start, "has an impossible length");
+    }
     const payload = this.readBytes(length) ??
-      (this.hasEndPart() ? damaged("has a wrong length") : this.truncated());
-    if (crc32(payload) !== crc) damaged("fails its checksum");
-    return decodePart(payload) ?? damaged("cannot be decoded");
+      (this.hasEndPart() ? this.damaged(start, "has a wrong length") : this.truncated());
+    if (crc32(payload) !== header.getUint32(4, true)) this.damaged(start, "fails its checksum");
+    return decodePart(payload) ?? this.damaged(start, "cannot be decoded");
+  }
+
+  private damaged(start: number, reason: string): never {
+    const part = `the part at byte ${groupedNumber(start)}`;
+    throwCorrupt(this.path, `it is damaged: ${part} ${reason}. Use another copy of the backup`);
   }
 
   /**

@@ -85,9 +85,9 @@ export class DirectStream {
   private acceptHeld(): void {
     for (const part of this.held.splice(0)) {
       this.reader.addPart(part);
-      const chunks = encodePart(part);
-      this.unwritten.push(...chunks);
-      if (part.kind !== "batch") this.outline.push(...chunks);
+      const bytes = encodePart(part);
+      this.unwritten.push(bytes);
+      if (part.kind !== "batch") this.outline.push(bytes);
       this.acceptedParts += 1;
     }
   }

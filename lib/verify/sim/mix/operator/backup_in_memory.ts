@@ -16,7 +16,7 @@ export class BackupInMemory implements BackupOutput {
 
   add(part: Part): void {
     this.level = Math.max(this.level, levelFor(part));
-    this.chunks.push(...encodePart(part));
+    this.chunks.push(encodePart(part));
   }
 
   get position(): number {
