@@ -7,8 +7,14 @@ import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
 import { inspectDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { readReplicaManifest } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
-import { commandKindOf, isBatch } from "../../../lib/queue/partition/commands.ts";
+import { decodeCommand, isBatch } from "../../../lib/queue/partition/commands.ts";
 import { TOPIC } from "../../../tools/bench/age/generate.ts";
+
+function holdsBatch(data: Uint8Array): boolean {
+  if (isBatch(data)) return true;
+  const { kind, batch } = decodeCommand(data);
+  return kind === "place" || (kind === "restore_at" && batch !== null);
+}
 
 function countIn(root: string): number | null {
   const disk = new DenoDisk(root);
@@ -18,9 +24,7 @@ function countIn(root: string): number | null {
   if (group.faults.length > 0) throw new Error(`Cannot read ${root}: ${group.faults[0].problem}`);
   let count = 0;
   for (const { kind, data } of group.log!.entries(0)) {
-    if (kind === EntryKind.command && (isBatch(data) || commandKindOf(data) === "place")) {
-      count += 1;
-    }
+    if (kind === EntryKind.command && holdsBatch(data)) count += 1;
   }
   return count;
 }

@@ -20,7 +20,7 @@ import { suspendedServer } from "./suspended_server.ts";
 const SURGE = { seconds: 5, ordersPerSecond: 200, clicks: 20, percentOfCore: 10 };
 const STALL = { forMs: 4_000, everyMs: 10_000 };
 const WITHOUT_OLD_DATA = { ...WITH_TOKEN, WITHOUT_MESSAGES: TOPIC };
-const PREORDERS = { count: 10, delayMs: 15_000 };
+const PREORDERS = { count: 10, delayMs: 86_400_000 };
 
 export const EVENTS = {
   "surge": surge,
@@ -110,7 +110,7 @@ async function deletedQueue(week) {
   if (!isRecreated) await site.run("trilog revoke shop admin '*'", AS_USER);
   let printed = "";
   const deleteQueue = async () => printed = await site.run("trilog topic delete orders", AS_USER);
-  const { note } = await loseAfterBackup(week, deleteQueue, WITHOUT_OLD_DATA);
+  const { note, releasePreorders } = await loseAfterBackup(week, deleteQueue, WITHOUT_OLD_DATA);
   const deletedAt = Date.now();
   // After the timer's next backup, `latest` is the wrong one. restic lists whole seconds.
   await sleep(1_000);
@@ -126,6 +126,7 @@ async function deletedQueue(week) {
   const dump = page.command("restic dump", { ID });
   await operator.run(dump);
   await restoreOnly(week, advice, dump.text.split(" ").at(-1));
+  await releasePreorders();
   return isRecreated ? `${note}; the shop creates the queue again` : note;
 }
 
@@ -181,7 +182,7 @@ async function lostData(week) {
   const { machines, shop, oldData, operator, afterwards } = week;
   const onAll = (action) => Promise.all(machines.map(action));
   const killAll = () => onAll((machine) => machine.kill());
-  const { note, beganMs } = await loseAfterBackup(week, killAll, WITH_TOKEN);
+  const { note, beganMs, releasePreorders } = await loseAfterBackup(week, killAll, WITH_TOKEN);
   await onAll((machine) => machine.erase());
   shop.log.excuseSince(beganMs);
   await onAll((machine) => machine.start(machine.bootCommand));
@@ -193,11 +194,12 @@ async function lostData(week) {
   await operator.watch(page.command("cluster status"), isComplete);
   await operator.run(page.command("cluster restore"));
   oldData.isRestored = true;
+  await releasePreorders();
   await operator.run(page.command("trilog-backup"));
   return note;
 }
 
-/** Delayed orders are still uncharged at the loss, so only the backup can bring them back. */
+/** Preorders wait until they are released after the restore, so only the backup can bring them back. */
 async function loseAfterBackup({ site, shop }, lose: () => Promise<unknown>, variables) {
   const preorders = await Promise.all(
     Array.from({ length: PREORDERS.count }, () => shop.place(PREORDERS)),
@@ -208,9 +210,14 @@ async function loseAfterBackup({ site, shop }, lose: () => Promise<unknown>, var
   const later = await shop.place({});
   await eventually("a charge after the backup", () => later.payment > 0);
   await lose();
-  const uncharged = preorders.filter(({ payment }) => payment === 0).length;
+  assertEquals(preorders.filter(({ payment }) => payment > 0), []);
   const excused = shop.ledger.excuseSince(beganMs);
-  const note = `a backup takes ${took}; ${uncharged} uncharged orders are only in it, and ` +
+  const note = `a backup takes ${took}; ${preorders.length} uncharged orders are only in it, and ` +
     `${excused} orders are newer`;
-  return { note, beganMs };
+  const releasePreorders = async () => {
+    for (const { number } of preorders) {
+      assertEquals(await shop.queues.orders.retry({ id: `order-${number}` }), 1);
+    }
+  };
+  return { note, beganMs, releasePreorders };
 }
