@@ -214,10 +214,5 @@ async function loseAfterBackup({ site, shop }, lose: () => Promise<unknown>, var
   const excused = shop.ledger.excuseSince(beganMs);
   const note = `a backup takes ${took}; ${preorders.length} uncharged orders are only in it, and ` +
     `${excused} orders are newer`;
-  const releasePreorders = async () => {
-    for (const { number } of preorders) {
-      assertEquals(await shop.queues.orders.retry({ id: `order-${number}` }), 1);
-    }
-  };
-  return { note, beganMs, releasePreorders };
+  return { note, beganMs, releasePreorders: () => shop.release(preorders) };
 }

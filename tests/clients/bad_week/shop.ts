@@ -1,5 +1,6 @@
 /** This module runs the application: its web server and its log, a supervised worker in each language, and the providers. */
 
+import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { readVersions } from "../../../lib/queue/client/jobs/version_summary.ts";
 import { eventually, type Harness, nowMs, ROOT, sleep } from "../../e2e/harness.ts";
@@ -111,6 +112,18 @@ export class Shop {
       const { ready, running, delayed, suspended } = await this.queues[queue].counts();
       return !(ready || running || delayed || suspended);
     });
+  }
+
+  /** This uses a new client, because the web server's may take 30 s to follow a restore. */
+  async release(delayed): Promise<void> {
+    const { client, orders } = openShop(this.env);
+    try {
+      for (const { number } of delayed) {
+        assertEquals(await orders.retry({ id: `order-${number}` }), 1);
+      }
+    } finally {
+      await client.close();
+    }
   }
 
   /** An impatient customer clicks several times, which sends the same id again. */
