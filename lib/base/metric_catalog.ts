@@ -85,8 +85,9 @@ const SERVER_METRICS = {
     "topic",
   ),
   trilog_disk_recent_growth_bytes: gauge(
-    "Growth of the topic that has taken most of the last 1 to 2 % of a broker's disk. It is absent " +
-      "if no topic has grown that much since the broker started.",
+    "Growth of the topic that has taken most of the last 1 to 2 % of a broker's disk, apart from " +
+      "its margin. It is absent if other files have taken that space, or if no topic has grown that " +
+      "much since the broker started.",
     "topic",
   ),
   trilog_memory_budget_bytes: gauge(

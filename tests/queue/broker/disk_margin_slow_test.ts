@@ -34,15 +34,18 @@ async function start(brokers: number, { hasGroup = true, ...more } = {}) {
     for (const { disk } of filled) disk.fill(Math.floor(bytes));
     await cluster.run(1_500);
   };
-  const finding = async (code: string) => {
-    const [status] = await cluster.settle(
-      readStatus(client.managers.request.bind(client.managers)),
+  const findings = async (code: string) =>
+    explainServerMetrics(await cluster.settle(readEvidence(client))).filter((one) =>
+      one.code === code
     );
-    const contacts = await cluster.settle(readContacts(status, client.askServer.bind(client)));
-    const evidence = evidenceOf(status, { contacts, jobs: allJobReports(contacts.values()) });
-    return explainServerMetrics(evidence).find((one) => one.code === code);
-  };
-  return { cluster, client, machines, send, leave, finding };
+  const finding = async (code: string) => (await findings(code))[0];
+  return { cluster, client, machines, send, leave, finding, findings };
+}
+
+async function readEvidence(client) {
+  const [status] = await readStatus(client.managers.request.bind(client.managers));
+  const contacts = await readContacts(status, client.askServer.bind(client));
+  return evidenceOf(status, { contacts, jobs: allJobReports(contacts.values()) });
 }
 
 function limitIn({ command }) {
@@ -192,21 +195,65 @@ Deno.test("the printed remedy frees space on followers whose segments end after 
   await send("logs");
 });
 
-Deno.test("the printed remedy limits the topic that has filled the disk, and spares a larger one", async () => {
-  const { cluster, client, send, leave, finding } = await start(1);
+/** Lets `logs` grow by 7 MiB beside a larger `archive`, until little more than the margin is left. */
+async function startBesideArchive(brokers: number, diskMarginBytes = MARGIN) {
+  const started = await start(brokers, { diskMarginBytes });
+  const { cluster, client, send, leave } = started;
+  const grow = async (topic: string, mebibytes: number) => {
+    for (let round = 0; round < mebibytes; round += 1) {
+      await send(topic, MIB);
+      await cluster.run(1_500);
+    }
+  };
   await cluster.settle(client.createTopic("archive"));
   await send("archive", 12 * MIB);
-  await leave(MARGIN + 9 * MIB);
-  for (let round = 0; round < 7; round += 1) {
-    await send("logs", MIB);
-    await cluster.run(1_500);
-  }
-  await assertRejects(() => send("logs", 3 * MIB), Error, "margin");
+  await leave(diskMarginBytes + 11 * MIB);
+  await grow("logs", 7);
+  return { ...started, grow };
+}
+
+Deno.test("the printed remedy limits the topic that has filled the disk, also after jobs have used the margin", async () => {
+  const margin = 20 * MIB;
+  const { cluster, send, leave, finding, grow } = await startBesideArchive(1, margin);
+  await assertRejects(() => send("logs", 5 * MIB), Error, "margin");
   await cluster.run(30_000);
-  await leave(0.9 * MARGIN);
+  await leave(0.95 * margin);
+  await grow("mail", 8);
   const { fact, command } = await finding("disk_refuses_data");
   assertMatch(fact, /largest topics are archive .* but logs has taken/);
   assertMatch(command, /topic alter logs --retention-bytes/);
+});
+
+Deno.test("the topic that has filled a disk stays named after a limit has freed space", async () => {
+  const { cluster, client, machines } = await startBesideArchive(1);
+  await cluster.settle(client.alterTopic("logs", { retentionBytes: 2.5 * MIB }));
+  await cluster.run(15_000);
+  const { contacts } = await cluster.settle(readEvidence(client));
+  assert(machines[0].broker.servedReplica("logs", 0).replica.store.bytes() < 3.5 * MIB);
+  assertEquals([...contacts.values()].flatMap(({ disk }) => disk?.growingTopic ?? []), [
+    "logs",
+  ]);
+});
+
+Deno.test("the printed remedy spares the topic that was written last if another file has filled the disk", async () => {
+  const { send, leave, finding, grow } = await startBesideArchive(1);
+  await leave(200 * MIB);
+  await send("archive", 12 * MIB);
+  await grow("logs", 9);
+  await leave(0.9 * MARGIN);
+  assertMatch((await finding("disk_refuses_data")).command, /topic alter archive/);
+});
+
+Deno.test("a restarted broker gets the remedy of the other full disks", async () => {
+  const { cluster, machines, leave, findings } = await startBesideArchive(3);
+  await leave(0.9 * MARGIN);
+  cluster.deployment.crash(machines[0], "kill", 100);
+  await cluster.run(8_000);
+  const commands = (await findings("disk_refuses_data")).map(({ command }) => command);
+  assertEquals(
+    commands.map((command) => /topic alter (\w+)/.exec(command)[1]),
+    Array(3).fill("logs"),
+  );
 });
 
 Deno.test("explain says when a growing topic will have filled the disk", async () => {

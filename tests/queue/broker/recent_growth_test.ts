@@ -6,12 +6,16 @@ import { RecentGrowth } from "../../../lib/queue/broker/space/recent_growth.ts";
 const MIB = 2 ** 20;
 const DISK_MIB = 10_000;
 
-/** Records each state of the topics, in mebibytes, and returns the topic after the last one. */
+/**
+ * Records each state of the topics, in mebibytes, and returns the topic after the last one.
+ * `otherFiles` is not a topic.
+ */
 function growerAfter(...states: Record<string, number>[]) {
   const growth = new RecentGrowth();
   let sizes;
   for (const state of states) {
     sizes = new Map(Object.entries(state).map(([topic, size]) => [topic, size * MIB]));
+    sizes.delete("otherFiles");
     growth.record(sizes, Object.values(state).reduce((free, size) => free - size, DISK_MIB) * MIB);
   }
   return growth.grower(sizes)?.topic;
@@ -37,4 +41,16 @@ Deno.test("after a deletion, a topic stays named until it is small or another on
 Deno.test("a busy topic with a limit does not hide one that keeps growing", () => {
   const states = Array.from({ length: 300 }, (_, at) => ({ busy: 900 + at % 2 * 40, slow: at }));
   assertEquals(growerAfter(...states), "slow");
+});
+
+Deno.test("no topic is named if other files have taken the space", () => {
+  const before = [{ old: 3_000 }, { old: 3_000, orders: 150 }];
+  assertEquals(growerAfter(...before), "orders");
+  const filled = { old: 3_000, orders: 150, otherFiles: 6_000 };
+  assertEquals(growerAfter(...before, filled), undefined);
+  assertEquals(growerAfter(...before, filled, { ...filled, logs: 30 }), "logs");
+});
+
+Deno.test("a topic is named although four more of its replicas share the disk", () => {
+  assertEquals(growerAfter({ old: 3_000 }, { old: 3_000, logs: 150, otherFiles: 600 }), "logs");
 });

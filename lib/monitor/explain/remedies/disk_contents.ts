@@ -54,7 +54,8 @@ export function diskContentsOf(
     `${name} (${roundedSize(bytes)}${holds === undefined ? "" : `, with ${holds}`})`
   );
   // A limit on a topic that merely is large would delete its messages, and leave the cause.
-  const growing = stored.slice(1).find(({ name }) => name === contact.disk?.growingTopic);
+  const growingTopic = growingTopicOf(contact, evidence);
+  const growing = stored.slice(1).find(({ name }) => name === growingTopic);
   const { action, commands } = growing ? remedyFor(growing, contact, evidence) : topics[0];
   const cause = growing ? `, but ${growing.name} has taken the most space lately` : "";
   return {
@@ -62,6 +63,13 @@ export function diskContentsOf(
     advice: `Free some disk space, or ${action}`,
     command: commands.map((args) => clientCommand(evidence.status, args)).join(" && "),
   };
+}
+
+/** A restart makes a server forget the topic, which has probably filled the other full disks too. */
+function growingTopicOf({ disk }: Contact, { contacts }: Evidence): string | undefined {
+  return disk?.growingTopic ??
+    contacts.values().find((other) => other.disk?.isFull && other.disk.growingTopic !== undefined)
+      ?.disk?.growingTopic;
 }
 
 /** Returns the largest topic first. */

@@ -185,9 +185,7 @@ export class DiskSpace {
     if (freeBytes !== null) {
       this.growth.record(nowMs, freeBytes + this.disk.sizeBytes, topicSizes());
     }
-    if (this.recentGrowth.isDue && !this.options.hasUnopened()) {
-      this.recentGrowth.record(topicSizes(), this.disk.freeBytes() ?? 0);
-    }
+    if (this.recentGrowth.isDue) this.recordRecentGrowth();
     this.admissible.bytes = 0;
     // A proposal that has failed is never written.
     this.unwrittenBytes = 0;
@@ -268,6 +266,13 @@ export class DiskSpace {
         ? []
         : [labelledMetric("trilog_disk_recent_growth_bytes", [[[grower.topic], grower.bytes]])],
     ];
+  }
+
+  /** What is written into the margin has not filled the disk, so a refusal ends the records. */
+  private recordRecentGrowth(): void {
+    if (this.isShort || this.options.hasUnopened()) return;
+    const freeBytes = (this.disk.freeBytes() ?? 0) + this.disk.sizeBytes;
+    this.recentGrowth.record(this.options.topicSizes(), freeBytes);
   }
 
   private freeBytes(): number {
@@ -354,6 +359,7 @@ export class DiskSpace {
       freeBytes < this.keptBytes(writer) + (writer === "streams" ? resumingBytes : 0)
     );
     if (last + 1 === this.refusedCount) return;
+    this.recordRecentGrowth();
     this.refusedCount = last + 1;
     const { logger, marks, onChange } = this.options;
     if (this.isShort) {
