@@ -158,8 +158,9 @@ export function onFetchedFor(core: Core, to: ReplicaId, entries: readonly Entry[
   if (progress.state !== "replicate") return;
   if (entries.length === 0) return startSnapshot(core, progress);
   if (entries[0].index !== progress.next || progress.next < core.log.firstIndex) return;
+  // The size of a read is an estimate, which is far too high after a large entry.
+  let count = Math.min(entries.length, 2 * OLD_ENTRIES_PER_MESSAGE);
   // The store may still hold a tail that was replaced in the log.
-  let count = entries.length;
   while (count > 0 && !core.log.matches(entries[count - 1])) count -= 1;
   if (count > 0) sendPipelined(core, leadership, progress, entries.slice(0, count));
 }
