@@ -31,6 +31,7 @@ export class Machine {
     readonly host: string,
     public zone: string,
     readonly disk: ShimControl,
+    private readonly usualFreeMib: number,
   ) {}
 
   async start(command: string): Promise<void> {
@@ -89,7 +90,7 @@ export class Machine {
     await this.setFreeSpace(Math.ceil(mebibytes + marginMib * KEPT_MARGIN.streams));
   }
 
-  async setFreeSpace(mebibytes = FREE_MIB): Promise<void> {
+  async setFreeSpace(mebibytes = this.usualFreeMib): Promise<void> {
     const options = `remount,size=${await this.usedBytes() + mebibytes * MIB}`;
     await this.site.run(`mount --options-mode ignore -o ${options} ${this.name}`);
   }
@@ -111,17 +112,19 @@ export async function rentMachines(harness: Harness, site: Site, count: number, 
   const shim = await compileShim(harness.temporaryDirectory());
   if (!("path" in shim)) throw new Error(`Cannot delay syncs: ${shim.unavailableReason}`);
   const machines: Machine[] = [];
+  const freeMib = FREE_MIB + storedMib;
   for (let number = 1; number <= count; number += 1) {
     const data = join(site.cwd, `s${number}`);
     Deno.mkdirSync(data);
-    const disk = await SmallDisk.mount(data, `${FREE_MIB + storedMib}m`);
+    const disk = await SmallDisk.mount(data, `${freeMib}m`);
     if (typeof disk === "string") throw new Error(`Cannot create a disk: ${disk}`);
     harness.defer(() => disk.unmount());
     Deno.chmodSync(data, 0o700);
     const control = new ShimControl(shim.path, harness.temporaryPath("control"), data);
     harness.defer(() => control.close());
     const zone = ZONES[(number - 1) % ZONES.length];
-    machines.push(new Machine(harness, site, `s${number}`, `127.0.0.${number}`, zone, control));
+    const [name, host] = [`s${number}`, `127.0.0.${number}`];
+    machines.push(new Machine(harness, site, name, host, zone, control, freeMib));
   }
   return machines;
 }

@@ -14,9 +14,6 @@ const REPLICAS = 3;
 /** A backup omits the batches of aborted transactions. */
 const COMMITTED_SHARE = 0.99;
 
-/** The time limit for whatever copies the old data: a move, a backup or a restore. */
-export const COPY_MS = 1_200_000;
-
 export const mebibytesOf = (batches: number) => Math.ceil(batches * BYTES_PER_BATCH / MIB);
 
 export class OldData {

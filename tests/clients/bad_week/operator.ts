@@ -15,6 +15,8 @@ export const AS_USER = {
 };
 
 const PATIENCE_MS = 90_000;
+/** The time limit for whatever copies the old data: a move, a backup or a restore. */
+export const COPY_MS = 1_200_000;
 const REPEAT_MS = 3_000;
 
 export class Operator {
@@ -51,6 +53,11 @@ export class Operator {
 
   /** Repeats `explain` until it has nothing worse than warnings. */
   async untilSettled(): Promise<void> {
+    await this.repeat(
+      "the moves to end",
+      async () => (await this.explain()).every(({ text }) => !text.includes("replicas moving")),
+      COPY_MS,
+    );
     await this.repeat(
       "the cluster to settle",
       async () =>

@@ -10,8 +10,8 @@ import { Advice } from "./advice.ts";
 import { EVENTS, PROMPT_ORDERS } from "./events.ts";
 import { MEMORY_MIB, rentMachines } from "./machines.ts";
 import { delayPackets, measureRoundTrip, requireLogin } from "./network.ts";
-import { COPY_MS, mebibytesOf, OldData } from "./old_data.ts";
-import { Operator, WITH_TOKEN } from "./operator.ts";
+import { mebibytesOf, OldData } from "./old_data.ts";
+import { COPY_MS, Operator, WITH_TOKEN } from "./operator.ts";
 import { Shop } from "./shop.ts";
 
 const BOOTSTRAP = "127.0.0.1:9001,127.0.0.2:9001,127.0.0.3:9001";
