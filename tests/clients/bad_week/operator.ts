@@ -55,7 +55,7 @@ export class Operator {
   async untilSettled(): Promise<void> {
     await this.repeat(
       "the moves to end",
-      async () => (await this.explain()).every(({ text }) => !text.includes("replicas moving")),
+      async () => (await this.explain()).every(({ text }) => !text?.includes("replicas moving")),
       COPY_MS,
     );
     await this.repeat(
