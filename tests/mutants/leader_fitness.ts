@@ -31,7 +31,6 @@ export const leaderFitnessMutants: readonly Mutant[] = [
     find: "return hasMoreRoom ? roomBytes",
     put: "return false ? roomBytes",
     breaks: "A coordinator with a full disk discards results until its leadership has moved.",
-    killers: ["tests/verify/sim/mix/plans_slow_test.ts"],
-    filter: "full-coordinator-ignores-other-disks",
+    killers: ["tests/queue/broker/full_coordinator_test.ts"],
   },
 ];
