@@ -6,7 +6,12 @@ import { allPages, readPage } from "../clients/docs/page.ts";
 
 const NOTES = "docs/upgrade-notes.md";
 /** The pages that name earlier versions on purpose. A figure names the version that was measured. */
-const PAGES_WITH_HISTORY = [NOTES, "docs/older-releases.md", "docs/figures.md"];
+const PAGES_WITH_HISTORY = [
+  NOTES,
+  "docs/older-releases.md",
+  "docs/figures.md",
+  "docs/figures/capacity.md",
+];
 
 // `npm pack` refuses a package.json without a version.
 Deno.test("package.json has the version of deno.json", () => {
