@@ -47,6 +47,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "this.concurrency - running - this.unknownRunning",
     put: "Math.min(this.concurrency, 1) - running - this.unknownRunning",
     breaks: "A worker waits beside the jobs of a key that has free slots.",
+    killers: ["tests/queue/work_groups/lines_test.ts"],
+    filter: "the concurrency limit spans",
   },
   {
     name: "finished-jobs-stay-in-lines",
