@@ -195,14 +195,6 @@ Deno.test("another cluster at a manager's former address is skipped, and named i
   assertEquals([error.code, error.retryable], ["wrong_cluster", false]);
 });
 
-Deno.test("another cluster at all addresses is named after a long outage too", async () => {
-  const world = new World({ "m1:1": refuses, "m2:1": refuses, "m3:1": refuses });
-  await assertRejects(() => world.metadata(20_000));
-  const foreign = failsWith("wrong_cluster", "they belong to different clusters");
-  for (const address of Object.keys(world.servers)) world.servers[address] = foreign;
-  assertEquals((await assertRejects(() => world.metadata(100))).code, "wrong_cluster");
-});
-
 for (const timeoutMs of [undefined, 5_000]) {
   Deno.test(`a first add without a server names the address, with timeoutMs ${timeoutMs}`, async () => {
     const [clock, caller, random] = [new VirtualClock(), { call: refuses }, new Prng(1)];

@@ -118,11 +118,7 @@ export class Managers {
         if ("answer" in outcome) continue;
         const { address } = outcome;
         const error = retryableIfNotManager(address, outcome.error);
-        if (error !== outcome.error && !unusableAddresses.has(address)) {
-          unusableAddresses.add(address);
-          // With a backoff, the deadline could pass before every address has been found unusable.
-          shortestDelayMs = 0;
-        }
+        if (error !== outcome.error) unusableAddresses.add(address);
         failures.record(address, this.names.get(address), error, this.clock.monotonicMs() >= endMs);
         this.lastFailures = failures;
         const decision = this.tracker.failed(address, error);
