@@ -23,7 +23,14 @@ function catchUp(sizes: readonly number[]) {
   return turns;
 }
 
-Deno.test("small old entries are limited by their number, also after a large one", () => {
+Deno.test("small old entries are limited by their number", () => {
+  const turns = catchUp(Array(30_000).fill(100));
+  // The size of the first read is a guess.
+  for (const { inFlight, entries } of turns.slice(1)) assert(inFlight < 6_000 && entries < 1_500);
+  assert(turns.length > 10);
+});
+
+Deno.test("the first read and those after a large entry are limited too", () => {
   const small = Array(15_000).fill(100);
   const turns = catchUp([...small, 2_000_000, ...small]);
   for (const { inFlight, entries } of turns) assert(inFlight <= 6_144 && entries <= 2_048);
