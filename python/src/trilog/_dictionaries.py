@@ -340,7 +340,8 @@ class LifetimeDict(TypedDict):
     highest_version: int
     #: How often the job has restarted.
     restarts: int
-    #: The state of the last restart, or None without one.
+    #: The state of the last restart. It is None if the job has not restarted, or if the caller
+    #: lacks the `consume` permission for its queue.
     state: Any
     #: Whether the job's death has sent messages, so that it cannot be retried.
     cleaned_up: bool

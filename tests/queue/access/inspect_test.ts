@@ -124,3 +124,23 @@ Deno.test("the reason for a held job reaches only those who may inspect it", () 
     const web = await cluster.addUser("web", "inspect orders");
     assertStringIncludes((await web.http("GET /groups/mail/versions")).body, "bill ann");
   }));
+
+Deno.test("the state of a restarted job is its message, so inspect does not show it", () =>
+  SecuredCluster.run(async (cluster) => {
+    const { root } = cluster;
+    await root.client.enqueue("orders", "1");
+    await root.client.jobs("mail").configure({ topics: ["orders"], workflow: true });
+    const post = async (route, fields) =>
+      JSON.parse((await root.http(`POST /topics/orders/groups/mail/${route}`, fields)).body);
+    const { jobs: [{ job }] } = await post("take", { version: 1, wait_seconds: 5 });
+    await post("restart", { job, version: 1, state: "card-4242" });
+    const web = await cluster.addUser("web", "inspect orders");
+    const lifetime = async () => {
+      const { restarts, state } = (await web.client.jobs("mail").job("orders/0/0").timeline())
+        .lifetime;
+      return { restarts, state };
+    };
+    assertEquals(await lifetime(), { restarts: 1, state: undefined });
+    await cluster.setGrant(web, "consume orders", true);
+    assertEquals(await lifetime(), { restarts: 1, state: "card-4242" });
+  }));

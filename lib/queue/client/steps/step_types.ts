@@ -241,7 +241,10 @@ export interface JobLifetime {
   readonly highestVersion: number;
   /** How often the job has restarted. */
   readonly restarts: number;
-  /** The data that the last restart has given the job, or undefined without a restart. */
+  /**
+   * The data that the last restart has given the job. It is undefined if the job has not restarted,
+   * or if the caller lacks the `consume` permission for its queue.
+   */
   readonly state: unknown;
   /** Whether the job's death has sent messages, so that it cannot be retried. */
   readonly isCleanedUp: boolean;

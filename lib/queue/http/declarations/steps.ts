@@ -90,7 +90,10 @@ const jobLifetime = record("JobLifetime", {
   ),
   highest_version: required(whole, "No worker with a lower version receives the job."),
   restarts: required(whole, "How often the job has restarted."),
-  state: required(anyJson, "The state of the last restart, or null without one."),
+  state: required(
+    anyJson,
+    "The state of the last restart. It is null if the job has not restarted, or if the user may not consume its topic.",
+  ),
   cleaned_up: required(
     flag,
     "Whether the job's death has sent messages, so that it cannot be retried.",

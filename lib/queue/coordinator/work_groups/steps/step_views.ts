@@ -61,3 +61,8 @@ export function timelinePage(
     lifetime: from === 0 && record?.lifetime ? shownLifetimeOf(record) : null,
   };
 }
+
+/** A restart makes its state the job's message, which only users with `consume` may read. */
+export function withoutMessage(page: WireTimeline): WireTimeline {
+  return { ...page, lifetime: page.lifetime && { ...page.lifetime, state: null } };
+}

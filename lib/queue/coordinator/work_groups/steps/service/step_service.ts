@@ -37,7 +37,7 @@ import { bytesOfEnding, bytesOfEndMessages, stepNamed } from "../job_record.ts";
 import type { ChildOrigin } from "../step_batch.ts";
 import { isUnfinished, ownerOf } from "../step_context.ts";
 import { actionOf, FENCED, refused } from "../step_tracker.ts";
-import { timelinePage } from "../step_views.ts";
+import { timelinePage, withoutMessage } from "../step_views.ts";
 import { serveChildStates, withDeadChildren } from "./child_states.ts";
 import { type GroupCall, groupHandler, type JobServiceOptions } from "../../service/group_call.ts";
 import { relevantNotices } from "./relevant_notices.ts";
@@ -80,7 +80,9 @@ export function serveSteps(options: StepServiceOptions): void {
       ? ownerOf(machine, { ...address, group: group.name })
       : context.group.sharePartitions.get(address.raftGroupId);
     const record = owner && machine.records.get(owner.number, address.offset);
-    const page = timelinePage(record, from, context);
+    const whole = timelinePage(record, from, context);
+    const mayConsume = owner && options.access.allows(group.call.principal, "consume", owner.topic);
+    const page = mayConsume ? whole : withoutMessage(whole);
     return await withDeadChildren(options.client, { ...address, group: group.name }, record, page);
   });
   handle(jobVersionsMethod, (group) => {
