@@ -40,7 +40,10 @@ export const LEVEL_6_RELEASE = "ae35e0e1";
 /** Release 0.8.0, whose servers support the feature levels up to 7. */
 export const LEVEL_7_RELEASE = "e14d7d36";
 
-/** Release 0.9.0, whose servers support the feature levels up to 8. */
+/**
+ * Release 0.9.0, whose servers support the feature levels up to 8. The commit 67ebc961 has the same
+ * formats and interfaces, so this record covers it too.
+ */
 export const LEVEL_8_RELEASE = "288c9256";
 
 /** All releases, oldest first. Each has a folder with its name in this directory. */
