@@ -15,11 +15,11 @@ const ON_VIRTUAL_TIME = [
   "apps/bank/client_test.ts",
   "apps/kv/machine_test.ts",
   "apps/kv/serving_test.ts",
-  "queue/partition/machine_test.ts",
-  "queue/manager/manager_test.ts",
-  "queue/broker/broker_test.ts",
-  "queue/client/producer_test.ts",
-  "queue/consumer_groups/consumer_test.ts",
+  "partition/machine_test.ts",
+  "manager/manager_test.ts",
+  "broker/broker_test.ts",
+  "client/producer_test.ts",
+  "coordinator/consumer_groups/consumer_test.ts",
 ];
 const CHAOS = "chaos/flags_test.ts";
 

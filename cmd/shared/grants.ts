@@ -1,6 +1,6 @@
 /** This module declares the arguments that `trilog grant` and `trilog revoke` share. */
 
-import { permissions } from "../../lib/queue/protocol/mod.ts";
+import { permissions } from "../../lib/protocol/mod.ts";
 import { changePermission } from "../../lib/cli/user/users.ts";
 import type { Command } from "../../lib/terminal/command.ts";
 import { managersCommand } from "../../lib/cli/shared/managers_client.ts";

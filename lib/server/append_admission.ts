@@ -2,7 +2,7 @@
 
 import type { Packable } from "../base/encoding/msgpack.ts";
 import type { ServerProcess } from "../consensus/multiraft/process.ts";
-import { appendUniqueMethod, produceMethod } from "../queue/protocol/mod.ts";
+import { appendUniqueMethod, produceMethod } from "../protocol/mod.ts";
 
 /** The name under which the HTTP API of every release connects to the brokers. */
 export const HTTP_CLIENT_NAME = "http";

@@ -6,17 +6,17 @@
 import { raftViewMethod, serveRaftView } from "../consensus/node/raft_view.ts";
 import { directoryOptionsOf } from "../consensus/multiraft/process.ts";
 import { replayBeforeOpen } from "../consensus/storage/directory/identity.ts";
-import { Broker } from "../queue/broker/broker.ts";
-import type { BrokerOptions } from "../queue/broker/options.ts";
-import { requireKnownState } from "../queue/broker/replicas/replica_start.ts";
-import { KafkaGateway } from "../queue/kafka/gateway.ts";
-import type { KafkaHost } from "../queue/kafka/host.ts";
-import { PartitionMachine } from "../queue/partition/machine.ts";
+import { Broker } from "../broker/broker.ts";
+import type { BrokerOptions } from "../broker/options.ts";
+import { requireKnownState } from "../broker/replicas/replica_start.ts";
+import { KafkaGateway } from "../gateways/kafka/gateway.ts";
+import type { KafkaHost } from "../gateways/kafka/host.ts";
+import { PartitionMachine } from "../partition/machine.ts";
 import { queueClientAppends } from "./append_admission.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
 import { requireKnownStoreState, storeHosting } from "./store_partition.ts";
 import { serveStore } from "./store_service.ts";
-import { serveHttpConsumers } from "../queue/registrations/broker_service.ts";
+import { serveHttpConsumers } from "../gateways/registrations/broker_service.ts";
 
 /** The timeout for reading the state of the managers' log. */
 const VIEW_TIMEOUT_MS = 3_000;

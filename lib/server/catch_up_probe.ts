@@ -12,8 +12,8 @@ import type { Clock } from "../base/time/clock.ts";
 import { groupsAwaiting } from "../monitor/explain/reports/catching_up.ts";
 import { readContacts } from "../monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../monitor/explain/evidence.ts";
-import type { Client } from "../queue/client/client.ts";
-import { clusterStatusMethod } from "../queue/protocol/mod.ts";
+import type { Client } from "../client/client.ts";
+import { clusterStatusMethod } from "../protocol/mod.ts";
 
 /** It allows for a busy server with many partitions. An inquiry may outlast the request that began it. */
 const INQUIRY_STEP_MS = 5_000;

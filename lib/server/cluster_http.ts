@@ -4,8 +4,8 @@
  */
 
 import { systemClock } from "../base/time/system_clock.ts";
-import { HttpServer, type HttpServerOptions } from "../queue/http/server/system_server.ts";
-import { HttpAdapter } from "../queue/http/server/system_stream.ts";
+import { HttpServer, type HttpServerOptions } from "../gateways/http/server/system_server.ts";
+import { HttpAdapter } from "../gateways/http/server/system_stream.ts";
 import { ClusterApi, type ClusterApiOptions } from "./cluster_api.ts";
 import { HttpService, type ServedCertificate, stopHttp } from "./http_service.ts";
 

@@ -14,13 +14,13 @@ import type { Logger } from "../base/logging/logger.ts";
 import type { Random } from "../base/prng.ts";
 import { formatAddress, parseAddress } from "../consensus/net/addresses/address.ts";
 import { GROUPS_DIRECTORY, SET_ASIDE_DIRECTORY } from "../consensus/storage/directory/layout.ts";
-import type { Managers } from "../queue/client/connection/managers.ts";
+import type { Managers } from "../client/connection/managers.ts";
 import {
   type BrokerStatus,
   clusterStatusMethod,
   drainBrokerMethod,
   removeBrokerMethod,
-} from "../queue/protocol/mod.ts";
+} from "../protocol/mod.ts";
 import { Child, type ChildSpec } from "../terminal/children.ts";
 import { exists } from "../terminal/deno_text_file.ts";
 

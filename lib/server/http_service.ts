@@ -5,8 +5,8 @@ import type { Logger } from "../base/logging/logger.ts";
 import { systemClock } from "../base/time/system_clock.ts";
 import type { Sockets } from "../consensus/net/socket.ts";
 import type { Certificate } from "../consensus/net/tls/tls.ts";
-import type { HttpRequest, HttpResponse } from "../queue/http/message.ts";
-import { HttpServer, type HttpServerOptions } from "../queue/http/server/system_server.ts";
+import type { HttpRequest, HttpResponse } from "../gateways/http/message.ts";
+import { HttpServer, type HttpServerOptions } from "../gateways/http/server/system_server.ts";
 import { hostOf } from "./cluster_api.ts";
 import { MixedHttpServer } from "./mixed_http.ts";
 

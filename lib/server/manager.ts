@@ -8,17 +8,17 @@ import type { DiskReport } from "../consensus/net/reports/disk_report.ts";
 import { Node, type NodeOptions } from "../consensus/node/node.ts";
 import { serveRaftView } from "../consensus/node/raft_view.ts";
 import type { Disk } from "../consensus/storage/disks/disk.ts";
-import { type Access, CLUSTER } from "../queue/access/access.ts";
-import { copySigningKey } from "../queue/manager/stored_signing_key.ts";
-import { Client } from "../queue/client/client.ts";
-import { Manager, type ManagerOptions } from "../queue/manager/manager.ts";
-import { managerFamilies } from "../queue/manager/manager_metrics.ts";
-import { recordHistorySample } from "../queue/metadata/history.ts";
-import { MetadataMachine } from "../queue/metadata/machine.ts";
-import { serve } from "../queue/protocol/calls.ts";
-import { checkLinksMethod, metricsMethod, signingKeyMethod } from "../queue/protocol/mod.ts";
+import { type Access, CLUSTER } from "../protocol/access/access.ts";
+import { copySigningKey } from "../manager/stored_signing_key.ts";
+import { Client } from "../client/client.ts";
+import { Manager, type ManagerOptions } from "../manager/manager.ts";
+import { managerFamilies } from "../manager/manager_metrics.ts";
+import { recordHistorySample } from "../manager/metadata/history.ts";
+import { MetadataMachine } from "../manager/metadata/machine.ts";
+import { serve } from "../protocol/calls.ts";
+import { checkLinksMethod, metricsMethod, signingKeyMethod } from "../protocol/mod.ts";
 import { Recorder } from "../monitor/dashboard/recorder.ts";
-import { BARRIER_QUERY } from "../queue/manager/leadership.ts";
+import { BARRIER_QUERY } from "../manager/leadership.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
 import { MANAGER_EXTENSIONS } from "./manager_extensions.ts";
 
@@ -36,7 +36,7 @@ export interface ManagerSettings extends
   Pick<ManagerOptions, "defaultRetentionMs" | "startsClosed" | "marks"> {
   /**
    * Whether the manager, while it leads, periodically records samples of the cluster's state (see
-   * `queue/metadata/history.ts`).
+   * `manager/metadata/history.ts`).
    */
   readonly recordsHistory?: boolean;
   /**
@@ -158,7 +158,7 @@ function diskReportOf(disk: Disk, node: Node): DiskReport {
   return { isFull: roomBytes < SIZES.spareBytes, roomBytes };
 }
 
-/** Serves the probes of `queue/broker/links/manager_probes.ts`. */
+/** Serves the probes of `broker/links/manager_probes.ts`. */
 function serveLinkChecks({ process: { rpc, fitness } }: Node): void {
   serve(rpc, checkLinksMethod, ({ broken }) => {
     for (const manager of broken) fitness!.recordLinkEnd(manager);

@@ -5,7 +5,7 @@ import type { Logger } from "../base/logging/logger.ts";
 import { sleep } from "../base/time/clock.ts";
 import type { Listener, Socket, Sockets } from "../consensus/net/socket.ts";
 import { SocketStream } from "../consensus/net/socket_stream.ts";
-import { HttpServer, type HttpServerOptions } from "../queue/http/server/system_server.ts";
+import { HttpServer, type HttpServerOptions } from "../gateways/http/server/system_server.ts";
 
 /** The delay after a failed accept, which usually means that no file descriptors are left. */
 const ACCEPT_RETRY_MS = 50;

@@ -1,11 +1,11 @@
 /** This module serves the methods that back up and restore the key-value store on a broker. */
 
 import type { Call } from "../consensus/net/rpc.ts";
-import { type Access, CLUSTER } from "../queue/access/access.ts";
-import type { Broker } from "../queue/broker/broker.ts";
-import type { PartitionRequest } from "../queue/client/connection/access.ts";
-import { serve } from "../queue/protocol/calls.ts";
-import { restoreKeysMethod, saveKeysMethod } from "../queue/protocol/backups/store_backups.ts";
+import { type Access, CLUSTER } from "../protocol/access/access.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { PartitionRequest } from "../client/connection/access.ts";
+import { serve } from "../protocol/calls.ts";
+import { restoreKeysMethod, saveKeysMethod } from "../protocol/backups/store_backups.ts";
 import type { StorePartition } from "./store_partition.ts";
 import { NO_VIEW } from "./store_views.ts";
 

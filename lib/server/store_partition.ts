@@ -16,15 +16,15 @@ import type { Packable } from "../base/encoding/msgpack.ts";
 import { TurnBudget } from "../base/load/turn_budget.ts";
 import type { Replica } from "../consensus/multiraft/replica.ts";
 import { TurnBatches } from "../consensus/node/turn_batches.ts";
-import type { StoreHosting } from "../queue/broker/replicas/store_hosting.ts";
+import type { StoreHosting } from "../broker/replicas/store_hosting.ts";
 import {
   type RestoreOutcome,
   restoreOutcome,
   type RestoreStep,
   type SavedKeys,
-} from "../queue/protocol/backups/store_backups.ts";
-import { type KeyValue, storeCommands } from "../queue/protocol/store_format.ts";
-import { type PartitionIdentity, ServedReplica } from "../queue/replica/served_replica.ts";
+} from "../protocol/backups/store_backups.ts";
+import { type KeyValue, storeCommands } from "../protocol/store_format.ts";
+import { type PartitionIdentity, ServedReplica } from "../partition/replica/served_replica.ts";
 import { StoreViews } from "./store_views.ts";
 import type { TableBytes } from "../base/load/memory_budget.ts";
 

@@ -14,16 +14,16 @@ import type { Packable } from "../base/encoding/msgpack.ts";
 import type { Call } from "../consensus/net/rpc.ts";
 import { estimatedBytesOf } from "../consensus/node/query_runner.ts";
 import type { Outcome } from "../consensus/node/turn_batches.ts";
-import { type Access, CLUSTER, type Principal } from "../queue/access/access.ts";
-import type { Broker } from "../queue/broker/broker.ts";
-import type { PartitionRequest } from "../queue/client/connection/access.ts";
-import { serve } from "../queue/protocol/calls.ts";
+import { type Access, CLUSTER, type Principal } from "../protocol/access/access.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { PartitionRequest } from "../client/connection/access.ts";
+import { serve } from "../protocol/calls.ts";
 import {
   type RequestOf,
   storeCommandsMethod,
   storeQueriesMethod,
   storeWatchMethod,
-} from "../queue/protocol/mod.ts";
+} from "../protocol/mod.ts";
 import { serveStoreBackups, tryToOpen } from "./store_backup_service.ts";
 import { StorePartition } from "./store_partition.ts";
 

@@ -8,8 +8,8 @@ import type { StorePartitionMachine } from "../apps/kv/partition_machine.ts";
 import type { StoredEntry } from "../apps/kv/store.ts";
 import { bytesOf } from "../apps/kv/stored_bytes.ts";
 import type { Clock, Timer } from "../base/time/clock.ts";
-import { KEY_PAGE, type SavedKeys } from "../queue/protocol/backups/store_backups.ts";
-import type { KeyValue } from "../queue/protocol/store_format.ts";
+import { KEY_PAGE, type SavedKeys } from "../protocol/backups/store_backups.ts";
+import type { KeyValue } from "../protocol/store_format.ts";
 
 /** A further view replaces the one that was used least recently. */
 const MAX_VIEWS = 3;

@@ -2,11 +2,15 @@
 
 import { displayText } from "../base/encoding/bytes.ts";
 import { counted } from "../base/text/units.ts";
-import { NO_PRODUCER, readBatchHeader, readDetachedHeader } from "../queue/batch/batch_header.ts";
+import {
+  NO_PRODUCER,
+  readBatchHeader,
+  readDetachedHeader,
+} from "../protocol/batch/batch_header.ts";
 import { bankApp } from "../apps/bank/application.ts";
-import { readCommand } from "../queue/metadata/machine.ts";
-import { decodeCommand as decodeCoordinatorCommand } from "../queue/coordinator/commands.ts";
-import { batchIn, decodeCommand, isBatch } from "../queue/partition/commands.ts";
+import { readCommand } from "../manager/metadata/machine.ts";
+import { decodeCommand as decodeCoordinatorCommand } from "../coordinator/commands.ts";
+import { batchIn, decodeCommand, isBatch } from "../partition/commands.ts";
 import { kvApp } from "../apps/kv/application.ts";
 import { EntryKind } from "../consensus/raft/types.ts";
 import { describeSessionCommand } from "../consensus/node/sessions.ts";

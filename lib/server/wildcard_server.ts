@@ -8,7 +8,7 @@ import { TrilogError } from "../base/errors.ts";
 import { isWildcard } from "../consensus/net/addresses/address.ts";
 import type { Node } from "../consensus/node/node.ts";
 import { JOIN_METHOD } from "../consensus/node/protocol.ts";
-import { registerBrokerMethod } from "../queue/protocol/mod.ts";
+import { registerBrokerMethod } from "../protocol/mod.ts";
 
 /** Refuses servers that want to join, and brokers other than the server's own. */
 export function refuseOtherServers(node: Node, name: string): void {

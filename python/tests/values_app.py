@@ -1,4 +1,4 @@
-"""Python's side of tests/clients/core/values_test.ts, which describes the cases and runs this.
+"""Python's side of tests/integration/core/values_test.ts, which describes the cases and runs this.
 
 As a module, it declares the queue whose handler reports what it receives. As a script, it sends the
 cases in the file that its argument names, and prints their outcomes as JSON.

@@ -9,12 +9,12 @@ import {
   SHARE_NAMES,
 } from "../../lib/base/load/memory_budget.ts";
 import { decodeDiskReport, encodeDiskReport } from "../../lib/consensus/net/reports/disk_report.ts";
-import { partOfShare } from "../../lib/queue/coordinator/service/table_limits.ts";
-import { latestReports } from "../../lib/queue/coordinator/table_reports.ts";
+import { partOfShare } from "../../lib/coordinator/service/table_limits.ts";
+import { latestReports } from "../../lib/coordinator/table_reports.ts";
 import { parseSize } from "../../lib/base/text/units.ts";
 import { CLUSTER_STORE_BYTES } from "../../lib/apps/kv/partition_machine.ts";
-import { ITEM_BYTES } from "../../lib/queue/broker/served_partition.ts";
-import { SPAN_BYTES } from "../../lib/queue/coordinator/coordinator_partition.ts";
+import { ITEM_BYTES } from "../../lib/broker/served_partition.ts";
+import { SPAN_BYTES } from "../../lib/coordinator/coordinator_partition.ts";
 import { skipOnWindows } from "../runner/skipping.ts";
 
 const MIB = 2 ** 20;

@@ -11,12 +11,12 @@ const importing = (path: string) => `import ${JSON.stringify(path)};`;
 const running = (command: string) => `\`\`\`sh\n${command}\n\`\`\`\n`;
 
 const TESTS = {
-  "tests/queue/plain_test.ts": importing("../e2e/harness.ts"),
-  "tests/queue/page_test.ts": 'read("../../docs/jobs/shell.md");',
-  "tests/queue/folder_test.ts": "read(`docs/jobs/${page}`);",
-  "tests/queue/python_test.ts": importing("./helper.ts"),
-  "tests/queue/course_test.ts": importing("../../lib/course/grader.ts"),
-  "tests/queue/program_test.ts": 'run("main.ts", "sim");',
+  "tests/broker/plain_test.ts": importing("../e2e/harness.ts"),
+  "tests/broker/page_test.ts": 'read("../../docs/jobs/shell.md");',
+  "tests/broker/folder_test.ts": "read(`docs/jobs/${page}`);",
+  "tests/broker/python_test.ts": importing("./helper.ts"),
+  "tests/broker/course_test.ts": importing("../../lib/course/grader.ts"),
+  "tests/broker/program_test.ts": 'run("main.ts", "sim");',
   "tests/tidy/all_test.ts": "",
   "docs/jobs/shell.md": running("trilog topic list"),
   "docs/jobs/worker.md": running("python3 -m trilog worker"),
@@ -26,7 +26,7 @@ const FILES = {
   ...TESTS,
   "main.ts": importing("./lib/course/grader.ts"),
   "tests/e2e/harness.ts": 'walk("docs/course");',
-  "tests/queue/helper.ts": 'join(ROOT, "python/src");',
+  "tests/broker/helper.ts": 'join(ROOT, "python/src");',
   "lib/course/grader.ts": "",
   "docs/course/raft.go": "",
   "python/src/queue.py": "",
@@ -55,7 +55,7 @@ Deno.test("after an unrelated change, only the tests that use the file run again
   assertEquals(repeatedAfter("docs/new.md"), ["all"]);
   assertEquals(repeatedAfter("python/pyproject.toml"), ["python", "all", "worker"]);
   assertEquals(repeatedAfter("docs/course/raft.go"), ["course", "program", "all", "grading"]);
-  assertEquals(repeatedAfter("tests/queue/plain_test.ts"), ["plain", "all"]);
+  assertEquals(repeatedAfter("tests/broker/plain_test.ts"), ["plain", "all"]);
 });
 
 Deno.test("two tests with the same inputs are remembered separately", () => {

@@ -5,7 +5,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { scriptOf } from "../clients/docs/script.ts";
+import { scriptOf } from "../integration/docs/script.ts";
 import { importedBy, pathsNamedBy } from "../runner/affected.ts";
 import { isPage, moduleOfTest } from "../runner/manual_pages.ts";
 import { withoutComments } from "../tidy/imports.ts";
@@ -22,7 +22,7 @@ export interface Tree {
  * of these helpers, but their strings and their imports say nothing about what it uses.
  */
 const GENERAL_HELPERS =
-  /^tests\/(runner\/|platforms\/wine\/(setup|checks)\.ts|e2e\/(harness|npm_project)\.ts|clients\/docs\/(page|run|script)\.ts|releases\/builds\.ts|support\/programs\.ts)|^tools\/build\//;
+  /^tests\/(runner\/|platforms\/wine\/(setup|checks)\.ts|e2e\/(harness|npm_project)\.ts|integration\/docs\/(page|run|script)\.ts|releases\/builds\.ts|support\/programs\.ts)|^tools\/build\//;
 
 /** The pages that `allPages` returns are found here. */
 const ALL_PAGES = ["docs", "deploy", "README.md", "CONTRIBUTING.md", "SECURITY.md"];

@@ -15,7 +15,7 @@ const MANUAL: Area = {
 };
 
 const PYTHON: Area = {
-  paths: /^(python|tests\/clients\/python)\//,
+  paths: /^(python|tests\/integration\/python)\//,
   usedByPage: /python|pytest/,
   isIndivisible: true,
 };
@@ -44,17 +44,17 @@ function allBut(...related: readonly Area[]): Area[] {
 export const PARTS: readonly Part[] = [
   {
     name: "manual-jobs",
-    tests: /^docs\/jobs\/|^clients\/docs\/(example|orders)_test/,
+    tests: /^docs\/jobs\/|^integration\/docs\/(example|orders)_test/,
     unrelated: allBut(),
   },
-  { name: "manual-general", tests: /\.md$|^clients\/docs\//, unrelated: allBut() },
-  { name: "python", tests: /^clients\/python\//, unrelated: allBut(PYTHON) },
-  { name: "kafka", tests: /^clients\/kafka\//, unrelated: allBut() },
-  { name: "browsers", tests: /^clients\/browsers\//, unrelated: allBut() },
+  { name: "manual-general", tests: /\.md$|^integration\/docs\//, unrelated: allBut() },
+  { name: "python", tests: /^integration\/python\//, unrelated: allBut(PYTHON) },
+  { name: "kafka", tests: /^integration\/kafka\//, unrelated: allBut() },
+  { name: "browsers", tests: /^integration\/browsers\//, unrelated: allBut() },
   { name: "packaging-forms", tests: /^(stand_in|platforms\/wine)\/run/, unrelated: allBut(COURSE) },
   {
     name: "packaging-files",
-    tests: /^((clients|e2e)\/packaging\/|releases\/(compiled_form|release|shells|types)_test)/,
+    tests: /^((e2e|integration)\/packaging\/|releases\/(compiled_form|release|shells|types)_test)/,
     unrelated: allBut(COURSE),
   },
   {
@@ -68,9 +68,13 @@ export const PARTS: readonly Part[] = [
       /^releases\/(stored|stored_levels|upgrade|unfinished_jobs|transactions_upgrade|outcomes|downgrade|stranded|clients)_test/,
     unrelated: allBut(),
   },
-  { name: "cluster-life", tests: /^(clients|e2e)\/cluster_life\//, unrelated: allBut() },
-  { name: "core-processes", tests: /^(chaos|clients|e2e|promises)\//, unrelated: allBut() },
-  { name: "core-queue", tests: /^queue\//, unrelated: allBut() },
+  { name: "cluster-life", tests: /^(e2e|integration)\/cluster_life\//, unrelated: allBut() },
+  { name: "core-processes", tests: /^(chaos|e2e|integration|promises)\//, unrelated: allBut() },
+  {
+    name: "core-queue",
+    tests: /^(broker|client|coordinator|gateways|manager|partition|protocol)\//,
+    unrelated: allBut(),
+  },
   { name: "core-simulations", tests: /^(crashpoints|releases|verify)\//, unrelated: allBut() },
   { name: "core-foundations", tests: /^/, unrelated: allBut() },
 ];

@@ -11,7 +11,7 @@ import {
   readBackup,
 } from "../../lib/cli/backup/backup_file.ts";
 import { pack } from "../../lib/base/encoding/msgpack.ts";
-import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../lib/coordinator/jobs/work_rules.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { stubMethods, temporaryFile } from "../support/surroundings.ts";
 import { throwsWith } from "../support/refusals.ts";

@@ -5,11 +5,11 @@ import { allCommittedOffsets, copyTopic } from "../../lib/cli/backup/compat/back
 import { DirectRestore } from "../../lib/cli/backup/compat/restore_direct.ts";
 import type { Part } from "../../lib/cli/backup/backup_file.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { patchBaseOffset } from "../../lib/queue/batch/batch_header.ts";
-import { BatchBuilder } from "../../lib/queue/batch/batch_writer.ts";
-import type { Client } from "../../lib/queue/client/client.ts";
-import { refusalAfterLostAttempt } from "../../lib/queue/client/connection/unknown_outcomes.ts";
-import { listGroupsMethod, type Method } from "../../lib/queue/protocol/mod.ts";
+import { patchBaseOffset } from "../../lib/protocol/batch/batch_header.ts";
+import { BatchBuilder } from "../../lib/protocol/batch/batch_writer.ts";
+import type { Client } from "../../lib/client/client.ts";
+import { refusalAfterLostAttempt } from "../../lib/client/connection/unknown_outcomes.ts";
+import { listGroupsMethod, type Method } from "../../lib/protocol/mod.ts";
 
 const progress = { add: () => {} };
 

@@ -8,12 +8,12 @@ import { join } from "@std/path";
 import { describeEntry } from "../../lib/server/stored_commands.ts";
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { pack } from "../../lib/base/encoding/msgpack.ts";
-import { encodeCommand as partitionCommand } from "../../lib/queue/partition/commands.ts";
+import { encodeCommand as partitionCommand } from "../../lib/partition/commands.ts";
 import type { CommandTable } from "../../lib/terminal/program.ts";
 import {
   manifestForLostReplica,
   writeReplicaManifest,
-} from "../../lib/queue/broker/replicas/replica_manifest.ts";
+} from "../../lib/broker/replicas/replica_manifest.ts";
 import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { openDataDirectory } from "../../lib/consensus/storage/directory/identity.ts";
 import {
@@ -23,7 +23,7 @@ import {
   openLog,
   storeSnapshot,
 } from "../consensus/storage/fixtures.ts";
-import { sentBy } from "../queue/partition/support.ts";
+import { sentBy } from "../partition/support.ts";
 import { kvApp } from "../../lib/apps/kv/application.ts";
 import { encodeMembership } from "../../lib/consensus/raft/membership.ts";
 import { EntryKind } from "../../lib/consensus/raft/types.ts";

@@ -3,7 +3,7 @@
 import { assertStringIncludes, assertThrows } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { cancelJobs, retryJobs, showJob } from "../../lib/cli/job/jobs.ts";
-import { noSuchWorkGroup } from "../../lib/queue/protocol/jobs/work.ts";
+import { noSuchWorkGroup } from "../../lib/protocol/jobs/work.ts";
 
 Deno.test("an address in place of the group is reported as a missing group", () => {
   const invocation = { flags: {}, args: { group: "mail/0/7", address: undefined } } as never;

@@ -2,7 +2,7 @@
 
 import { assertRejects } from "@std/assert";
 import { openClusterStore } from "../../lib/cli/kv/cluster_store.ts";
-import { ClusterStoreBackend } from "../../lib/queue/client/store/kv_cluster.ts";
+import { ClusterStoreBackend } from "../../lib/client/store/kv_cluster.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 import { eventually } from "../e2e/waiting.ts";
 import { freeAddress } from "../e2e/ports.ts";

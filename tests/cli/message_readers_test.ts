@@ -9,7 +9,7 @@ import {
   withSchedule,
 } from "../../lib/cli/produce/message_readers.ts";
 import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
-import { OPEN_LINE } from "../../lib/queue/client/producer/lines.ts";
+import { OPEN_LINE } from "../../lib/client/producer/lines.ts";
 import { throwsWith } from "../support/refusals.ts";
 
 const common = { headers: [{ key: "source", value: "web" }] };

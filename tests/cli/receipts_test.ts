@@ -6,15 +6,11 @@
 import { sleep } from "../../lib/base/time/clock.ts";
 import type { Packable } from "../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { BatchBuilder } from "../../lib/queue/batch/batch_writer.ts";
-import { Client } from "../../lib/queue/client/client.ts";
-import {
-  fetchMethod,
-  listOffsetsMethod,
-  metadataUpdateMethod,
-} from "../../lib/queue/protocol/mod.ts";
+import { BatchBuilder } from "../../lib/protocol/batch/batch_writer.ts";
+import { Client } from "../../lib/client/client.ts";
+import { fetchMethod, listOffsetsMethod, metadataUpdateMethod } from "../../lib/protocol/mod.ts";
 import { topicsOf } from "../../lib/cli/verify/topics.ts";
-import { topicOf } from "../queue/client/topic_metadata.ts";
+import { topicOf } from "../client/topic_metadata.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 import { assertEquals, assertThrows } from "@std/assert";

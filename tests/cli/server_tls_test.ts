@@ -9,7 +9,7 @@ import { tlsMetrics } from "../../lib/cli/server/deno_tls_reports.ts";
 import { issueCertificate, openAuthority } from "../../lib/cli/tls/certificate_authority.ts";
 import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { tcpSockets } from "../../lib/consensus/net/tcp.ts";
-import { text } from "../../lib/queue/http/message.ts";
+import { text } from "../../lib/gateways/http/message.ts";
 import { HttpService } from "../../lib/server/http_service.ts";
 import { until } from "../consensus/net/helpers.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";

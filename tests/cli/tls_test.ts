@@ -20,8 +20,8 @@ import { newClient, TestNode, until } from "../consensus/net/helpers.ts";
 import { freePort } from "../e2e/ports.ts";
 import { findProgram } from "../support/programs.ts";
 import { systemClock } from "../../lib/base/time/system_clock.ts";
-import { success } from "../../lib/queue/http/message.ts";
-import { HttpServer } from "../../lib/queue/http/server/system_server.ts";
+import { success } from "../../lib/gateways/http/message.ts";
+import { HttpServer } from "../../lib/gateways/http/server/system_server.ts";
 import { type Certificate, TlsSockets } from "../../lib/consensus/net/tls/tls.ts";
 import { stubMethods, temporaryDirectory } from "../support/surroundings.ts";
 

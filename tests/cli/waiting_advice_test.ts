@@ -5,7 +5,7 @@ import { drainAdviceOf, riseAdviceOf } from "../../lib/cli/cluster/waiting_advic
 import { drainRefusalOf } from "../../lib/monitor/explain/remedies/drain_obstacles.ts";
 import { rackToleranceOf } from "../../lib/monitor/explain/reports/rack_tolerance.ts";
 import { replicaProgressOf } from "../../lib/monitor/explain/reports/replica_progress.ts";
-import { broker, cluster, partition } from "../queue/manager/status_fixture.ts";
+import { broker, cluster, partition } from "../manager/status_fixture.ts";
 
 /** `states` has a character for each broker: `x` is dead, `d` dead and draining, and any other its rack. */
 function withFiveReplicas(states: string, holders = "12345") {

@@ -6,10 +6,10 @@ import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import type { CommandExit, CommandLauncher, LaunchRequest } from "../../lib/cli/work/launcher.ts";
 import { runWork, type WorkFlags } from "../../lib/cli/work/work.ts";
-import type { Client } from "../../lib/queue/client/client.ts";
-import type { WorkOptions } from "../../lib/queue/client/workers/work_options.ts";
+import type { Client } from "../../lib/client/client.ts";
+import type { WorkOptions } from "../../lib/client/workers/work_options.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";
-import { HandlerWorld } from "../queue/work_groups/handler_world.ts";
+import { HandlerWorld } from "../coordinator/jobs/handler_world.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 
 /** What a simulated command does. */

@@ -12,7 +12,7 @@ import { retryAfterMs } from "../../lib/cli/work/retry_after.ts";
 import { webhookRequestOf } from "../../lib/cli/work/webhook_request.ts";
 import { runWorker } from "../../lib/cli/work/work.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";
-import { HandlerWorld } from "../queue/work_groups/handler_world.ts";
+import { HandlerWorld } from "../coordinator/jobs/handler_world.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 import { skipOnWindows } from "../runner/skipping.ts";

@@ -20,23 +20,27 @@ import * as replicaFrames from "../../lib/consensus/multiraft/frames.ts";
 import * as nodeMethods from "../../lib/consensus/node/protocol.ts";
 import { openDataDirectory, readIdentity } from "../../lib/consensus/storage/directory/identity.ts";
 import { IDENTITY_FILE } from "../../lib/consensus/storage/directory/layout.ts";
-import { BATCH_HEADER_BYTES, readBatchHeader } from "../../lib/queue/batch/batch_header.ts";
-import { recordsOf, storedRecordsOf, validateBatch } from "../../lib/queue/batch/batch_reader.ts";
-import { compress, compressions, decompress } from "../../lib/queue/batch/compression.ts";
-import { batchOfMessageSet } from "../../lib/queue/batch/message_set.ts";
+import { BATCH_HEADER_BYTES, readBatchHeader } from "../../lib/protocol/batch/batch_header.ts";
+import {
+  recordsOf,
+  storedRecordsOf,
+  validateBatch,
+} from "../../lib/protocol/batch/batch_reader.ts";
+import { compress, compressions, decompress } from "../../lib/protocol/batch/compression.ts";
+import { batchOfMessageSet } from "../../lib/protocol/batch/message_set.ts";
 import {
   apiNameOf,
   isSupported,
   readRequestBody,
   readRequestHeader,
-} from "../../lib/queue/kafka/wire/frames.ts";
-import { WireReader } from "../../lib/queue/kafka/wire/wire.ts";
-import * as partition from "../../lib/queue/partition/commands.ts";
-import * as methods from "../../lib/queue/protocol/mod.ts";
-import * as brokerRegistrations from "../../lib/queue/protocol/registrations/broker_methods.ts";
-import * as managerRegistrations from "../../lib/queue/protocol/registrations/manager_methods.ts";
+} from "../../lib/gateways/kafka/wire/frames.ts";
+import { WireReader } from "../../lib/gateways/kafka/wire/wire.ts";
+import * as partition from "../../lib/partition/commands.ts";
+import * as methods from "../../lib/protocol/mod.ts";
+import * as brokerRegistrations from "../../lib/protocol/registrations/broker_methods.ts";
+import * as managerRegistrations from "../../lib/protocol/registrations/manager_methods.ts";
 import { JournalDisk } from "../consensus/storage/journal_disk.ts";
-import { batchWith } from "../queue/batch/support.ts";
+import { batchWith } from "../protocol/batch/support.ts";
 import type { Target } from "./fuzz.ts";
 
 function ofBytes(name: string, seed: Uint8Array, decode: (bytes: Uint8Array) => unknown): Target {

@@ -22,7 +22,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "commit-ignores-backup",
-    file: "lib/queue/coordinator/transactions/commit_barrier.ts",
+    file: "lib/coordinator/transactions/commit_barrier.ts",
     find: "this.leases.whenResumed(() => this.track(commit))",
     put: "this.track(commit)",
     breaks:
@@ -33,7 +33,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "begun-backup-counts-as-stored",
-    file: "lib/queue/metadata/backup_routine.ts",
+    file: "lib/manager/metadata/backup_routine.ts",
     find: "begunAtMs: dateMs };",
     put: "begunAtMs: dateMs, storedAtMs: dateMs };",
     breaks: "Nothing reports backups that begin, but never reach their repository.",
@@ -50,7 +50,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "cut-before-commits-arrive",
-    file: "lib/queue/coordinator/transactions/commit_barrier.ts",
+    file: "lib/coordinator/transactions/commit_barrier.ts",
     find: "this.isDelivered(id, ended!.decision.index)",
     put: "true",
     breaks: "A committed transaction is still open in one partition at the cut.",
@@ -77,7 +77,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "compaction-ignores-pin",
-    file: "lib/queue/broker/recovery/backup_pins.ts",
+    file: "lib/broker/recovery/backup_pins.ts",
     find: "return backups.isPinned;",
     put: "return false;",
     breaks: "A key that is overwritten during the copy is missing from the backup.",
@@ -86,7 +86,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "expired-pin-unnoticed",
-    file: "lib/queue/broker/recovery/partition_backups.ts",
+    file: "lib/broker/recovery/partition_backups.ts",
     find: "this.needsPin(partition) && !machine.backups.hasPin(backupId)",
     put: "false",
     breaks: "A backup succeeds although compaction has removed messages that it needed.",
@@ -105,7 +105,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "restored-topic-open-early",
-    file: "lib/queue/broker/served_partition.ts",
+    file: "lib/broker/served_partition.ts",
     find: "if (!this.isRestoring()) return;",
     put: "return;",
     breaks: "Clients read and write a topic that is only half restored.",
@@ -114,7 +114,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: "retention-during-restore",
-    file: "lib/queue/broker/maintenance.ts",
+    file: "lib/broker/maintenance.ts",
     find: " || assigned.isRestoring",
     put: "",
     breaks: "Retention deletes the first messages before the restore has finished.",

@@ -6,16 +6,16 @@
 import type { Mutant } from "./mutant.ts";
 import { pytest } from "./pytest.ts";
 
-const COORDINATOR = "lib/queue/coordinator";
-const STEP_TRACKER = `${COORDINATOR}/work_groups/steps/step_tracker.ts`;
+const COORDINATOR = "lib/coordinator";
+const STEP_TRACKER = `${COORDINATOR}/workflows/step_tracker.ts`;
 const PYTHON_WAITS = "python/src/trilog/_steps/wait_calls.py";
-const STEP_LIMITS_TEST = "tests/queue/steps/step_limits_test.ts";
-const CHANGES_TEST = "tests/queue/steps/changes_test.ts";
+const STEP_LIMITS_TEST = "tests/coordinator/workflows/step_limits_test.ts";
+const CHANGES_TEST = "tests/coordinator/workflows/changes_test.ts";
 
 export const betweenFeatureMutants: readonly Mutant[] = [
   {
     name: "awaited-signal-refused-at-limit",
-    file: "lib/queue/coordinator/work_groups/steps/record_growth.ts",
+    file: "lib/coordinator/workflows/record_growth.ts",
     find: "awaited.includes(signal.name) &&",
     put: "false &&",
     breaks: "Jobs that fill the records while they wait for signals can never get them.",
@@ -29,12 +29,12 @@ export const betweenFeatureMutants: readonly Mutant[] = [
     put: "true;\n      const death = wake && this.refusalOf(wake, round);\n" +
       "      if (death !== null) return () => death;",
     breaks: "The wake signal makes a job dead that has no room for another step.",
-    killers: ["tests/queue/steps/wake_test.ts"],
+    killers: ["tests/coordinator/workflows/wake_test.ts"],
     filter: "without room for another step",
   },
   {
     name: "wake-signal-refused-at-limit",
-    file: "lib/queue/coordinator/work_groups/steps/record_growth.ts",
+    file: "lib/coordinator/workflows/record_growth.ts",
     find: "signal.name === WAKE_SIGNAL &&",
     put: "false &&",
     breaks: "Sleeping jobs that fill the records cannot be woken.",
@@ -47,12 +47,12 @@ export const betweenFeatureMutants: readonly Mutant[] = [
     find: "inFlight.then(() => this.ensureImported(topicPartition))",
     put: "inFlight",
     breaks: "During an import, a user changes the offsets of a topic that it may not consume.",
-    killers: ["tests/queue/consumer_groups/coordinator_offsets_test.ts"],
+    killers: ["tests/coordinator/consumer_groups/coordinator_offsets_test.ts"],
     filter: "refused during an import too",
   },
   {
     name: "compaction-unknown-without-quorum",
-    file: "lib/queue/coordinator/work_groups/steps/service/sent_messages.ts",
+    file: "lib/coordinator/workflows/service/sent_messages.ts",
     find: "this.options.topics.including(name, partitions[0].raftGroupId)",
     put:
       "this.options.topics.tryLatest().then((isLatest) => isLatest ? this.options.topics.current : { byName: new Map() })",
@@ -63,7 +63,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "deleted-child-queue-not-created",
-    file: "lib/queue/client/steps/wait_calls.ts",
+    file: "lib/client/workflows/wait_calls.ts",
     find: "for (const { reset } of sources) reset();",
     put: "throw thrown;",
     breaks: "A worker fails every parent after the queue of its children has been deleted.",
@@ -83,7 +83,7 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   },
   {
     name: "wait-follows-recreated-address",
-    file: "lib/queue/client/jobs/job_status_reader.ts",
+    file: "lib/client/jobs/job_status_reader.ts",
     find: "!address?.raftGroupId && wait.timeoutMs > 0",
     put: "address === null && wait.timeoutMs > 0",
     breaks: "A wait turns to the job at the same address in a queue that was created again.",
@@ -107,34 +107,34 @@ export const betweenFeatureMutants: readonly Mutant[] = [
     find: "const state = await this.stateOfEarlierMessages(source, task);",
     put: 'const state = "gone";',
     breaks: "A move task completes with later arrivals, and leaves earlier messages behind.",
-    killers: ["tests/queue/sqs/dead_letters_test.ts"],
+    killers: ["tests/gateways/sqs/dead_letters_test.ts"],
     filter: "later arrivals",
   },
   {
     name: "reader-fails-before-first-message",
-    file: "lib/queue/client/consumer/partition_reader.ts",
+    file: "lib/client/consumer/partition_reader.ts",
     find: "await this.passLostRange(requestedOffset)",
     put: "false",
     breaks: "After a salvage has lost the oldest messages, readers fail instead of continuing.",
-    killers: ["tests/queue/broker/salvage_test.ts"],
+    killers: ["tests/broker/salvage_test.ts"],
     filter: "pass a cut at offset 0",
   },
   {
     name: "recovery-gap-counted-as-unscanned",
-    file: `${COORDINATOR}/work_groups/job_counts.ts`,
+    file: `${COORDINATOR}/jobs/job_counts.ts`,
     find: "if (!lostRanges) return Math.max(1, offsetsWithoutJumps(next, endOffset));",
     put: "if (endOffset > next) return endOffset - next;",
     breaks: "After an unclean recovery, a group reports a trillion unscanned jobs.",
-    killers: ["tests/queue/work_groups/third_level_table_test.ts"],
+    killers: ["tests/coordinator/jobs/third_level_table_test.ts"],
     filter: "not counted as unscanned",
   },
   {
     name: "open-batch-compacted-after-deletion",
-    file: "lib/queue/broker/retention/compaction.ts",
+    file: "lib/broker/retention/compaction.ts",
     find: "if (endOffsetOf(batch) > this.end) break;",
     put: "",
     breaks: "After a deletion into its batch, compaction copies an open transaction as committed.",
-    killers: ["tests/queue/broker/compaction_test.ts"],
+    killers: ["tests/broker/compaction_test.ts"],
     filter: "not compacted after a deletion",
   },
 ];

@@ -2,8 +2,8 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const RELAY = "tests/queue/relay/relay_test.ts";
-const MOVER = "lib/queue/client/relay/row_mover.ts";
+const RELAY = "tests/client/relay/relay_test.ts";
+const MOVER = "lib/client/relay/row_mover.ts";
 
 export const bridgeMutants: readonly Mutant[] = [
   {
@@ -32,7 +32,7 @@ export const bridgeMutants: readonly Mutant[] = [
   },
   {
     name: "relayed-row-has-no-stable-request-id",
-    file: "lib/queue/client/queues/queue.ts",
+    file: "lib/client/queues/queue.ts",
     find: "encoded, rows?.requestIds)",
     put: "encoded)",
     breaks: "A job that is cancelled by its id before its row is deleted comes back.",

@@ -3,7 +3,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const TLS_TEST = "tests/cli/server_tls_test.ts";
-const SESSION_TEST = "tests/queue/http/proxy_test.ts";
+const SESSION_TEST = "tests/gateways/http/proxy_test.ts";
 
 export const certificateMutants: readonly Mutant[] = [
   {
@@ -24,7 +24,7 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     name: "session-outlives-password",
-    file: "lib/queue/http/server/sessions.ts",
+    file: "lib/gateways/http/server/sessions.ts",
     find: "this.mac(`${claims}.${secret}`)",
     put: "this.mac(claims)",
     breaks: "A session stays valid after its user has got a new password.",
@@ -32,7 +32,7 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     name: "stream-outlives-session",
-    file: "lib/queue/http/router.ts",
+    file: "lib/gateways/http/router.ts",
     find: "clock.wallMs() >= expiresAtMs",
     put: "false",
     breaks: "A browser keeps reading an open stream after its session has expired.",

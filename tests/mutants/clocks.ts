@@ -6,7 +6,7 @@ const TIME = "lib/consensus/multiraft/time/cluster_time.ts";
 const PEERS = "lib/consensus/multiraft/time/peer_clocks.ts";
 const TIME_TEST = "tests/consensus/multiraft/cluster_time_test.ts";
 const JUMPS_TEST = "tests/server/clock_jumps_test.ts";
-const CLOCKS_TEST = "tests/queue/job_ids/wrong_clocks_test.ts";
+const CLOCKS_TEST = "tests/broker/job_ids/wrong_clocks_test.ts";
 
 export const clockMutants: readonly Mutant[] = [
   {
@@ -51,7 +51,7 @@ export const clockMutants: readonly Mutant[] = [
   },
   {
     name: "retention-ignores-time-steps",
-    file: "lib/queue/broker/retention/round_boundaries.ts",
+    file: "lib/broker/retention/round_boundaries.ts",
     find: "time.settledSteps.corrected(timeMs)",
     put: "timeMs",
     breaks: "Messages that were written in the hour after a sleep are deleted as old.",
@@ -59,7 +59,7 @@ export const clockMutants: readonly Mutant[] = [
   },
   {
     name: "time-step-ages-job-ids",
-    file: "lib/queue/partition/machine.ts",
+    file: "lib/partition/machine.ts",
     find: "this.ids.postpone(offset > firstUncompactedOffset ? offset : 0, stepMs);",
     put: "",
     breaks: "A job id from the hour after a sleep makes a second job.",

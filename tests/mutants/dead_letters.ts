@@ -2,13 +2,13 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const FAILURES = "lib/queue/coordinator/work_groups/failures";
-const GROUPS = ["tests/queue/work_groups/dead_letters_slow_test.ts"];
+const FAILURES = "lib/coordinator/jobs/failures";
+const GROUPS = ["tests/coordinator/jobs/dead_letters_slow_test.ts"];
 
 export const deadLetterMutants: readonly Mutant[] = [
   {
     name: "group-deleted-before-letters",
-    file: "lib/queue/coordinator/work_groups/removal_guard.ts",
+    file: "lib/coordinator/jobs/removal_guard.ts",
     find: "if (obstacle) throw",
     put: "if (false) throw",
     breaks: "Deleting or resetting a group loses the dead letters in transit.",
@@ -17,7 +17,7 @@ export const deadLetterMutants: readonly Mutant[] = [
   },
   {
     name: "topic-deleted-before-letters",
-    file: "lib/queue/manager/topic_service.ts",
+    file: "lib/manager/topic_service.ts",
     find: "await this.prepareDeletion(request, call);",
     put: "",
     breaks: "Deleting a topic loses the dead letters in transit.",

@@ -2,9 +2,9 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const GROUPS = "lib/queue/coordinator/work_groups";
+const GROUPS = "lib/coordinator/jobs";
 const DEBOUNCER = `${GROUPS}/dispatch/debouncer.ts`;
-const killers = ["tests/queue/work_groups/debounce_test.ts"];
+const killers = ["tests/coordinator/jobs/debounce_test.ts"];
 
 export const debounceMutants: readonly Mutant[] = [
   {

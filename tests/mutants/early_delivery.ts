@@ -2,9 +2,9 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const FOLDER = "lib/queue/coordinator/work_groups";
+const FOLDER = "lib/coordinator/jobs";
 const EARLY = `${FOLDER}/dispatch/early_delivery.ts`;
-const KILLERS = ["tests/queue/work_groups/early_delivery_test.ts"];
+const KILLERS = ["tests/coordinator/jobs/early_delivery_test.ts"];
 
 export const earlyDeliveryMutants: readonly Mutant[] = [
   {
@@ -33,7 +33,7 @@ export const earlyDeliveryMutants: readonly Mutant[] = [
   },
   {
     name: "lost-delivery-is-not-adopted",
-    file: "lib/queue/coordinator/work_groups/requests/request_intake.ts",
+    file: "lib/coordinator/jobs/requests/request_intake.ts",
     find: "if (unrecorded.length > 0) await",
     put: "if (false) await",
     breaks: "The outcome of a job is ignored, and its attempt is not counted.",
@@ -45,7 +45,7 @@ export const earlyDeliveryMutants: readonly Mutant[] = [
     find: "if (this.remainingHoldMs(group) <= MAX_REQUEST_WAIT_MS) return",
     put: "if (true) return",
     breaks: "A cancellation after a failover reports no job, and does not free its id.",
-    killers: ["tests/queue/work_groups/held_group_test.ts"],
+    killers: ["tests/coordinator/jobs/held_group_test.ts"],
   },
   {
     name: "cancelled-job-starts-early",

@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const CLIENT = "lib/queue/client";
+const CLIENT = "lib/client";
 const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 
 export const eventMutants: readonly Mutant[] = [

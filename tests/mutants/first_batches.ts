@@ -2,9 +2,9 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const LEADER = "lib/queue/broker/produce/first_batches.ts";
-const killers = ["tests/queue/kafka/first_batches_test.ts"];
-const gapKillers = ["tests/queue/kafka/sequence_gaps_test.ts"];
+const LEADER = "lib/broker/produce/first_batches.ts";
+const killers = ["tests/gateways/kafka/first_batches_test.ts"];
+const gapKillers = ["tests/gateways/kafka/sequence_gaps_test.ts"];
 
 export const firstBatchMutants: readonly Mutant[] = [
   {
@@ -18,7 +18,7 @@ export const firstBatchMutants: readonly Mutant[] = [
   },
   {
     name: "machine-lets-first-batch-be-overtaken",
-    file: "lib/queue/partition/machine.ts",
+    file: "lib/partition/machine.ts",
     find: "this.senders.producers.requireFirstSequence(header);",
     put: "",
     breaks: "At feature level 4, a refused first batch is reported as delivered.",
@@ -35,7 +35,7 @@ export const firstBatchMutants: readonly Mutant[] = [
   },
   {
     name: "gap-is-reported-at-once",
-    file: "lib/queue/kafka/produce/producing.ts",
+    file: "lib/gateways/kafka/produce/producing.ts",
     find: "gaps.recordRefusal(incoming, previous) ? earlierBatchFirst(header) : thrown",
     put: "thrown",
     breaks: "After a short outage, librdkafka raises its epoch and stores a batch twice.",

@@ -3,10 +3,10 @@
 import type { Mutant } from "./mutant.ts";
 
 const SPARE = "lib/consensus/storage/disks/spare_disk.ts";
-const GROUP = "lib/queue/broker/space/group_space.ts";
-const RETENTION = "lib/queue/broker/retention/retention.ts";
+const GROUP = "lib/broker/space/group_space.ts";
+const RETENTION = "lib/broker/retention/retention.ts";
 const spareKillers = ["tests/consensus/storage/spare_disk_test.ts"];
-const killers = ["tests/queue/broker/disk_space_slow_test.ts"];
+const killers = ["tests/broker/disk_space_slow_test.ts"];
 
 export const fullDiskMutants: readonly Mutant[] = [
   {
@@ -15,7 +15,7 @@ export const fullDiskMutants: readonly Mutant[] = [
     find: "return lacksSpace(this.writes.refusal);",
     put: "return this.writes.blocked;",
     breaks: "A virus scanner makes a broker delete by an outdated retention time.",
-    killers: ["tests/queue/broker/unconfirmed_retention_test.ts"],
+    killers: ["tests/broker/unconfirmed_retention_test.ts"],
   },
   {
     name: "any-write-takes-cleanup-space",
@@ -46,7 +46,7 @@ export const fullDiskMutants: readonly Mutant[] = [
   },
   {
     name: "full-follower-waits-for-confirmation",
-    file: "lib/queue/broker/retention/log_starts.ts",
+    file: "lib/broker/retention/log_starts.ts",
     find: "replica.checkpoints.trimBehindLeader(firstIndex);",
     put: "",
     breaks: "A follower that restarts on a full disk never catches up.",

@@ -2,18 +2,18 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const FOLDER = "lib/queue/coordinator/work_groups";
-const FAILURES = ["tests/queue/work_groups/failures_test.ts"];
-const LIMITS = ["tests/queue/work_groups/limits_test.ts"];
+const FOLDER = "lib/coordinator/jobs";
+const FAILURES = ["tests/coordinator/jobs/failures_test.ts"];
+const LIMITS = ["tests/coordinator/jobs/limits_test.ts"];
 
 export const jobFailureMutants: readonly Mutant[] = [
   {
     name: "failed-cancellation-frees-id",
-    file: "lib/queue/client/jobs/job_changes.ts",
+    file: "lib/client/jobs/job_changes.ts",
     find: "(changed > 0 || options.freeFinishedId)",
     put: "true",
     breaks: "Cancelling a completed job frees its id, so the job can run again.",
-    killers: ["tests/queue/work_groups/job_changes_test.ts"],
+    killers: ["tests/coordinator/jobs/job_changes_test.ts"],
   },
   {
     name: "letter-finishes-a-retried-job",
@@ -29,7 +29,7 @@ export const jobFailureMutants: readonly Mutant[] = [
     find: 'state === "running" && settings.ordered',
     put: "false",
     breaks: "Two jobs with the same key run at the same time.",
-    killers: ["tests/queue/work_groups/job_group_test.ts"],
+    killers: ["tests/coordinator/jobs/job_group_test.ts"],
     filter: "except in an ordered group",
   },
   {

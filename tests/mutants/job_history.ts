@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const GROUPS = "lib/queue/coordinator/work_groups";
+const GROUPS = "lib/coordinator/jobs";
 const PLANS = "tests/verify/sim/mix/plans_slow_test.ts";
 
 export const jobHistoryMutants: readonly Mutant[] = [

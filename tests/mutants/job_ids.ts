@@ -2,10 +2,10 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const TABLE = "lib/queue/partition/id_table.ts";
-const SCHEDULES = "lib/queue/coordinator/schedules";
-const TABLE_TEST = "tests/queue/job_ids/id_table_test.ts";
-const SCHEDULER_TEST = "tests/queue/schedules/scheduler_test.ts";
+const TABLE = "lib/partition/id_table.ts";
+const SCHEDULES = "lib/coordinator/schedules";
+const TABLE_TEST = "tests/broker/job_ids/id_table_test.ts";
+const SCHEDULER_TEST = "tests/coordinator/schedules/scheduler_test.ts";
 
 export const jobIdMutants: readonly Mutant[] = [
   {
@@ -26,7 +26,7 @@ export const jobIdMutants: readonly Mutant[] = [
   },
   {
     name: "own-retry-is-duplicate",
-    file: "lib/queue/partition/machine.ts",
+    file: "lib/partition/machine.ts",
     find: "if (original !== null) return { ...original, duplicate: false };",
     put: "",
     breaks: "After a lost response, the only sender of an id is told that it is a duplicate.",
@@ -34,7 +34,7 @@ export const jobIdMutants: readonly Mutant[] = [
   },
   {
     name: "merged-ids-are-not-checked",
-    file: "lib/queue/partition/machine.ts",
+    file: "lib/partition/machine.ts",
     find: "if (!this.acceptsNewIds(keys, producerIds, timeMs)) {",
     put: "if (keys.length === 0) {",
     breaks: "An id is appended twice if the leader has overlooked a concurrent request.",
@@ -42,16 +42,16 @@ export const jobIdMutants: readonly Mutant[] = [
   },
   {
     name: "all-following-batches-searched",
-    file: "lib/queue/broker/produce/job_ids.ts",
+    file: "lib/broker/produce/job_ids.ts",
     find: "request.following.slice(0, MAX_UNIQUE_MESSAGES - 1),",
     put: "request.following,",
     breaks: "The search for reruns inflates any number of batches, and holds the event loop.",
-    killers: ["tests/queue/access/rerun_copies_test.ts"],
+    killers: ["tests/protocol/access/rerun_copies_test.ts"],
     filter: "one request can append",
   },
   {
     name: "tick-repeats",
-    file: "lib/queue/partition/tick_history.ts",
+    file: "lib/partition/tick_history.ts",
     find: "fromMs < tickMs && tickMs < toMs",
     put: "fromMs <= tickMs && tickMs < toMs",
     breaks: "A crash between sending a tick and recording it adds the job twice.",

@@ -2,9 +2,9 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const CODE = "lib/queue/coordinator/work_groups";
+const CODE = "lib/coordinator/jobs";
 const killers = ["model_test.ts", "model_slow_test.ts"].map((name) =>
-  `tests/queue/job_model/${name}`
+  `tests/coordinator/jobs/model/${name}`
 );
 
 export const jobModelMutants: readonly Mutant[] = [
@@ -19,7 +19,7 @@ export const jobModelMutants: readonly Mutant[] = [
   },
   {
     name: "leaving-worker-keeps-jobs-in-flight",
-    file: "lib/queue/client/workers/job_prefetcher.ts",
+    file: "lib/client/workers/job_prefetcher.ts",
     find: "if (!this.isConnected && !this.isFetching) return;",
     put: "if (!this.isConnected) return;",
     breaks: "A job that is on its way to a stopping worker loses an attempt without running.",
@@ -32,7 +32,7 @@ export const jobModelMutants: readonly Mutant[] = [
     find: "details?.wasDelivered ?? false",
     put: "false",
     breaks: "After a restore, a job that was running counts as never delivered, and loses its key.",
-    killers: ["tests/queue/work_groups/work_table_test.ts"],
+    killers: ["tests/coordinator/jobs/work_table_test.ts"],
   },
   {
     name: "third-level-forgets-released-jobs",

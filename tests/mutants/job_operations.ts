@@ -2,21 +2,21 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const ROUNDS_TEST = "tests/queue/broker/open_job_compaction_test.ts";
+const ROUNDS_TEST = "tests/broker/open_job_compaction_test.ts";
 const FINDINGS_TEST = "tests/monitor/explain/jobs_cluster_test.ts";
 
 export const jobOperationMutants: readonly Mutant[] = [
   {
     name: "dead-job-counts-as-finished",
-    file: "lib/queue/coordinator/work_groups/service/finished_ranges.ts",
+    file: "lib/coordinator/jobs/service/finished_ranges.ts",
     find: 'jobs.state === "finished"',
     put: 'jobs.state !== "waiting"',
     breaks: "The message of a dead job is removed, so the job cannot be retried.",
-    killers: ["tests/queue/work_groups/finished_ranges_test.ts"],
+    killers: ["tests/coordinator/jobs/finished_ranges_test.ts"],
   },
   {
     name: "one-coordinator-decides-what-is-finished",
-    file: "lib/queue/broker/retention/finished_offsets.ts",
+    file: "lib/broker/retention/finished_offsets.ts",
     find: "common.intersection(next)",
     put: "next",
     breaks: "A message is removed although a group of another coordinator still needs it.",
@@ -25,7 +25,7 @@ export const jobOperationMutants: readonly Mutant[] = [
   },
   {
     name: "silent-coordinator-means-no-group",
-    file: "lib/queue/broker/monitoring/job_gauges.ts",
+    file: "lib/broker/monitoring/job_gauges.ts",
     find: " || !isComplete",
     put: "",
     breaks: "Every queue is reported to have no group while a coordinator is unavailable.",

@@ -2,21 +2,21 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const GROUPS = "lib/queue/coordinator/work_groups";
+const GROUPS = "lib/coordinator/jobs";
 const RESULTS = `${GROUPS}/results`;
 const MODEL = {
-  killers: ["tests/queue/job_model/model_test.ts"],
+  killers: ["tests/coordinator/jobs/model/model_test.ts"],
   filter: "results, progress and waits",
 };
 
 function killedBy(file: string, filter: string) {
-  return { killers: [`tests/queue/results/${file}_test.ts`], filter };
+  return { killers: [`tests/coordinator/jobs/results/${file}_test.ts`], filter };
 }
 
 export const jobResultMutants: readonly Mutant[] = [
   {
     name: "add-many-hides-an-unknown-outcome",
-    file: "lib/queue/client/queues/queue_batches.ts",
+    file: "lib/client/queues/queue_batches.ts",
     find: "error === null || outcome.outcomeUnknown",
     put: "error === null",
     breaks: "A caller is told that stored jobs were not stored, and adds them again.",
@@ -24,7 +24,7 @@ export const jobResultMutants: readonly Mutant[] = [
   },
   {
     name: "refusal-hides-a-lost-response",
-    file: "lib/queue/client/connection/leader_requests.ts",
+    file: "lib/client/connection/leader_requests.ts",
     find: "failureOf(result, method, isLost || retry.mayHaveHappened)",
     put: 'failureOf(result, method, result.kind === "expired" && retry.mayHaveHappened)',
     breaks: "A stored job is reported as refused if a permission ends before the repetition.",
@@ -44,7 +44,7 @@ export const jobResultMutants: readonly Mutant[] = [
     find: "if (table !== undefined && isOpen(table, one.offset)) results.addId(one);",
     put: "",
     breaks: "After a restore, an id no longer finds its unfinished job.",
-    killers: ["tests/queue/results/backup_test.ts"],
+    killers: ["tests/coordinator/jobs/results/backup_test.ts"],
     filter: "saved as unfinished",
   },
   {

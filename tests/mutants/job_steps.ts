@@ -2,12 +2,12 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const GROUPS = "lib/queue/coordinator/work_groups";
-const WRITES = `${GROUPS}/steps/step_writes.ts`;
-const SERVICE = "lib/queue/coordinator/work_groups/steps/service";
+const GROUPS = "lib/coordinator/jobs";
+const WRITES = "lib/coordinator/workflows/step_writes.ts";
+const SERVICE = "lib/coordinator/workflows/service";
 
 function killedBy(file: string, filter: string) {
-  return { killers: [`tests/queue/steps/${file}_test.ts`], filter };
+  return { killers: [`tests/coordinator/workflows/${file}_test.ts`], filter };
 }
 
 const MODEL = killedBy("model", "across a crash of all servers");
@@ -16,7 +16,7 @@ const RELEASES = killedBy("generated_releases", "generated releases");
 export const jobStepMutants: readonly Mutant[] = [
   {
     name: "signals-of-finished-jobs-forgotten",
-    file: `${GROUPS}/steps/endings.ts`,
+    file: "lib/coordinator/workflows/endings.ts",
     find: "state.records.finish(record);",
     put: "state.records.delete(owner.number, record.offset);",
     breaks: "The retry of a signal that has finished its job is refused, as if it had no effect.",
@@ -32,7 +32,7 @@ export const jobStepMutants: readonly Mutant[] = [
   },
   {
     name: "delivery-lacks-its-stored-steps",
-    file: "lib/queue/protocol/jobs/delivered_steps.ts",
+    file: "lib/protocol/jobs/delivered_steps.ts",
     find: "({ endedAtMs }) => endedAtMs !== null",
     put: '({ endedAtMs, kind }) => endedAtMs !== null && kind !== "step"',
     breaks: "A stored step runs again in the next delivery.",
@@ -64,7 +64,7 @@ export const jobStepMutants: readonly Mutant[] = [
   },
   {
     name: "partition-forgets-the-mark-of-an-outbox",
-    file: "lib/queue/partition/outbox_marks.ts",
+    file: "lib/partition/outbox_marks.ts",
     find: "isCoveredBy(last, batch) ? last : null;",
     put: "false ? last : null;",
     breaks: "The messages of jobs are appended twice after a failover of their coordinator.",
@@ -80,7 +80,7 @@ export const jobStepMutants: readonly Mutant[] = [
   },
   {
     name: "failed-step-may-be-skipped",
-    file: "lib/queue/client/steps/run_state.ts",
+    file: "lib/client/workflows/run_state.ts",
     find: "!this.isWorkflow || !this.uncalled.holdsCallsBack",
     put: "true",
     breaks: "After a rollback that removes its failed step, a refunded order is shipped.",
@@ -88,7 +88,7 @@ export const jobStepMutants: readonly Mutant[] = [
   },
   {
     name: "open-wait-may-be-skipped",
-    file: "lib/queue/client/steps/uncalled_steps.ts",
+    file: "lib/client/workflows/uncalled_steps.ts",
     find: "...host.versioned!.openWaits",
     put: "",
     breaks: "A step that a release has added before a wait runs for every job in that wait.",
@@ -96,7 +96,7 @@ export const jobStepMutants: readonly Mutant[] = [
   },
   {
     name: "lower-version-receives-a-job",
-    file: `${GROUPS}/steps/postponed_jobs.ts`,
+    file: "lib/coordinator/workflows/postponed_jobs.ts",
     find: "worker.version >= highestVersion",
     put: "true",
     breaks: "After a rollback, old code continues a job in which newer code has had an effect.",
@@ -104,7 +104,7 @@ export const jobStepMutants: readonly Mutant[] = [
   },
   {
     name: "replay-misses-a-hold",
-    file: "lib/queue/testing/replay.ts",
+    file: "lib/client/testing/replay.ts",
     find: 'outcome: "held"',
     put: 'outcome: "continues"',
     breaks: "replayJobs passes a release that holds jobs.",

@@ -2,8 +2,8 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const CODE = "lib/queue/coordinator/work_groups";
-const TESTS = "tests/queue/work_groups";
+const CODE = "lib/coordinator/jobs";
+const TESTS = "tests/coordinator/jobs";
 
 export const jobSupplyMutants: readonly Mutant[] = [
   {
@@ -20,15 +20,15 @@ export const jobSupplyMutants: readonly Mutant[] = [
     find: "offset < Math.min(to, readTo)",
     put: "offset < to",
     breaks: "A job whose message did not fit into a response is finished without running.",
-    killers: ["tests/queue/broker/range_fetching_test.ts"],
+    killers: ["tests/broker/range_fetching_test.ts"],
   },
   {
     name: "unrequested-range-is-passed",
-    file: "lib/queue/coordinator/work_groups/service/queue_messages.ts",
+    file: "lib/coordinator/jobs/service/queue_messages.ts",
     find: "Math.min(readTo, ranges.at(-1)!.to)",
     put: "readTo",
     breaks: "A job whose offset did not fit into a request is finished without running.",
-    killers: ["tests/queue/broker/range_fetching_test.ts"],
+    killers: ["tests/broker/range_fetching_test.ts"],
   },
   {
     name: "retried-jobs-share-a-key",

@@ -5,7 +5,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const FOLDER = "lib/queue/coordinator/work_groups";
+const FOLDER = "lib/coordinator/jobs";
 const KEYS = `${FOLDER}/keys/group_keys.ts`;
 const DEBOUNCER = `${FOLDER}/dispatch/debouncer.ts`;
 
@@ -38,7 +38,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "line.turn = this.lastTurn;",
     put: "line.turn = 0;",
     breaks: "A key with a backlog is served again and again, while other keys wait.",
-    killers: ["tests/queue/work_groups/lines_test.ts"],
+    killers: ["tests/coordinator/jobs/lines_test.ts"],
     filter: "keys take turns",
   },
   {
@@ -47,7 +47,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "this.concurrency - running - this.unknownRunning",
     put: "Math.min(this.concurrency, 1) - running - this.unknownRunning",
     breaks: "A worker waits beside the jobs of a key that has free slots.",
-    killers: ["tests/queue/work_groups/lines_test.ts"],
+    killers: ["tests/coordinator/jobs/lines_test.ts"],
     filter: "the concurrency limit spans",
   },
   {

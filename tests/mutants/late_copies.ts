@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const killers = ["tests/queue/late_copies/generated_slow_test.ts"];
+const killers = ["tests/protocol/late_copies/generated_slow_test.ts"];
 
 export const lateCopyMutants: readonly Mutant[] = [
   {
@@ -25,7 +25,7 @@ export const lateCopyMutants: readonly Mutant[] = [
   },
   {
     name: "outcomes-lost-in-snapshot",
-    file: "lib/queue/coordinator/machine.ts",
+    file: "lib/coordinator/machine.ts",
     find: "new OutcomeTable(stored.outcomes)",
     put: "new OutcomeTable()",
     breaks: "A coordinator that starts from a snapshot recognises no copy.",
@@ -34,7 +34,7 @@ export const lateCopyMutants: readonly Mutant[] = [
   },
   {
     name: "young-outcome-evicted",
-    file: "lib/queue/coordinator/outcomes/outcome_table.ts",
+    file: "lib/coordinator/outcomes/outcome_table.ts",
     find: "added.timeMs - oldest.timeMs <= limits.minRequestMemoryMs",
     put: "false",
     breaks: "An outcome is evicted before its copies have expired.",
@@ -43,7 +43,7 @@ export const lateCopyMutants: readonly Mutant[] = [
   },
   {
     name: "route-response-not-stored",
-    file: "lib/queue/http/routes/stored_responses.ts",
+    file: "lib/gateways/http/routes/stored_responses.ts",
     find: "if (!route.effect.isRecorded) return route;",
     put: "return route;",
     breaks: "The copy of a cancellation that has found no job cancels a newer one.",
@@ -52,7 +52,7 @@ export const lateCopyMutants: readonly Mutant[] = [
   },
   {
     name: "abandoned-worker-configures",
-    file: "lib/queue/coordinator/service/work_group_service.ts",
+    file: "lib/coordinator/service/work_group_service.ts",
     find: "call.received.admitChange()",
     put: "null",
     breaks: "The abandoned request of a worker reverts settings, or creates a deleted group.",

@@ -27,10 +27,10 @@ export const leaderFitnessMutants: readonly Mutant[] = [
   },
   {
     name: "full-coordinator-ignores-other-disks",
-    file: "lib/queue/broker/space/group_space.ts",
+    file: "lib/broker/space/group_space.ts",
     find: "return hasMoreRoom ? roomBytes",
     put: "return false ? roomBytes",
     breaks: "A coordinator with a full disk discards results until its leadership has moved.",
-    killers: ["tests/queue/broker/full_coordinator_test.ts"],
+    killers: ["tests/broker/full_coordinator_test.ts"],
   },
 ];

@@ -5,7 +5,7 @@ import type { Mutant } from "./mutant.ts";
 export const leakMutants: readonly Mutant[] = [
   {
     name: "expired-ids-stay-in-memory",
-    file: "lib/queue/partition/id_table.ts",
+    file: "lib/partition/id_table.ts",
     find: "    this.ids.delete(id.key);\n",
     put: "",
     breaks: "A partition keeps every job id that it has ever seen.",

@@ -3,8 +3,8 @@
 import type { Mutant } from "./mutant.ts";
 
 const CLIENT = {
-  file: "lib/queue/client/connection/congestion.ts",
-  killers: ["tests/queue/client/congestion_test.ts"],
+  file: "lib/client/connection/congestion.ts",
+  killers: ["tests/client/congestion_test.ts"],
 };
 const SERVER = {
   file: "lib/base/load/append_queue.ts",

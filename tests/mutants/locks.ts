@@ -2,9 +2,9 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const HELD = "lib/queue/client/store/held_lock.ts";
-const ACQUISITION = "lib/queue/client/store/lock_acquisition.ts";
-const killers = ["tests/queue/client/locks_test.ts"];
+const HELD = "lib/client/store/held_lock.ts";
+const ACQUISITION = "lib/client/store/lock_acquisition.ts";
+const killers = ["tests/client/locks_test.ts"];
 
 export const lockMutants: readonly Mutant[] = [
   {

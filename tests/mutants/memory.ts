@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const GROUP = "lib/queue/broker/memory/raft_group_memory.ts";
+const GROUP = "lib/broker/memory/raft_group_memory.ts";
 
 export const memoryMutants: readonly Mutant[] = [
   {

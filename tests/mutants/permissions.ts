@@ -2,14 +2,14 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const TABLE = "tests/queue/access/permissions_test.ts";
-const GROUPS = "tests/queue/access/group_permissions_test.ts";
-const WAITING = "tests/queue/access/waiting_requests_test.ts";
-const OWNERS = "tests/queue/access/transaction_owners_test.ts";
-const SHARED = "tests/queue/access/shared_groups_test.ts";
-const CONCURRENT = "tests/queue/access/concurrent_requests_test.ts";
-const ACCOUNTS = "tests/queue/access/changed_accounts_test.ts";
-const STREAM = "tests/queue/http/stream_reconnect_test.ts";
+const TABLE = "tests/protocol/access/permissions_test.ts";
+const GROUPS = "tests/protocol/access/group_permissions_test.ts";
+const WAITING = "tests/protocol/access/waiting_requests_test.ts";
+const OWNERS = "tests/protocol/access/transaction_owners_test.ts";
+const SHARED = "tests/protocol/access/shared_groups_test.ts";
+const CONCURRENT = "tests/protocol/access/concurrent_requests_test.ts";
+const ACCOUNTS = "tests/protocol/access/changed_accounts_test.ts";
+const STREAM = "tests/gateways/http/stream_reconnect_test.ts";
 
 export const permissionMutants: readonly Mutant[] = [
   {
@@ -22,15 +22,15 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "kafka-login-challenged-before-users-is-final",
-    file: "lib/queue/kafka/security/login.ts",
+    file: "lib/gateways/kafka/security/login.ts",
     find: "this.wasUpToDate &&=",
     put: "this.wasUpToDate =",
     breaks: "A broker that receives the users during a valid SCRAM login calls its password wrong.",
-    killers: ["tests/queue/kafka/sasl_test.ts"],
+    killers: ["tests/gateways/kafka/sasl_test.ts"],
   },
   {
     name: "worker-id-spans-groups",
-    file: "lib/queue/coordinator/work_groups/worker_ids.ts",
+    file: "lib/coordinator/jobs/worker_ids.ts",
     find: "return `${group} ${id}`;",
     put: "return id;",
     breaks: "A user releases the running jobs of another user's group, which then run twice.",
@@ -38,7 +38,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "group-checked-before-its-creation",
-    file: "lib/queue/coordinator/work_groups/group_changes.ts",
+    file: "lib/coordinator/jobs/group_changes.ts",
     find: "      authorize();\n",
     put: "",
     breaks: "A user that creates a group together with another one receives its dead letters.",
@@ -46,7 +46,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "manager-trusts-ended-login",
-    file: "lib/queue/manager/gate.ts",
+    file: "lib/manager/gate.ts",
     find: "    requireLogin(call);\n",
     put: "",
     breaks: "A manager that was disconnected lets an old password administer the cluster.",
@@ -54,7 +54,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "unowned-id-initialized-twice",
-    file: "lib/queue/coordinator/transactions/transaction_owners.ts",
+    file: "lib/coordinator/transactions/transaction_owners.ts",
     find: "isFirstUse ? this.firstUses.run(id, run) : run()",
     put: "run()",
     breaks: "A user fences the producer of another user that has just taken a transactional id.",
@@ -62,7 +62,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "deletion-ignores-reservations",
-    file: "lib/queue/coordinator/consumer_groups/native_group_coordinator.ts",
+    file: "lib/coordinator/consumer_groups/native_group_coordinator.ts",
     find: "[...topics, ...gained]",
     put: "topics",
     breaks: "A user deletes a consumer group that another user is creating.",
@@ -70,7 +70,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "worker-adopts-job-of-other-topic",
-    file: "lib/queue/coordinator/work_groups/requests/responses.ts",
+    file: "lib/coordinator/jobs/requests/responses.ts",
     find: " && request.topics.includes(sharePartition!.topic);",
     put: ";",
     breaks: "After a failover, a user releases a running job of a topic that it may not consume.",
@@ -78,7 +78,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "revoked-poll-keeps-waiting",
-    file: "lib/queue/sqs/actions/receiving.ts",
+    file: "lib/gateways/sqs/actions/receiving.ts",
     find: "const { signal } = poll;",
     put: "const { signal } = context;",
     breaks: "The poll of a revoked user takes a message's last receive, which makes it dead.",
@@ -86,7 +86,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "revoked-topic-stays-leased",
-    file: "lib/queue/kafka/share_groups/share.ts",
+    file: "lib/gateways/kafka/share_groups/share.ts",
     find: "if (topics.length < names.size && work.results.length > 0) session.needsResync = true;",
     put: "",
     breaks: "A share consumer keeps the messages of a revoked topic for as long as it runs.",
@@ -94,7 +94,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "gateway-acts-as-server",
-    file: "lib/queue/access/delegation.ts",
+    file: "lib/protocol/access/delegation.ts",
     find: "return await send(wrapForDelegation(method, requester));",
     put: "return await send(method);",
     breaks:
@@ -103,7 +103,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "stranger-adds-topic",
-    file: "lib/queue/coordinator/work_groups/service/work_permissions.ts",
+    file: "lib/coordinator/jobs/service/work_permissions.ts",
     find: "this.requireConsume(current);",
     put: "",
     breaks: "A user adds its own topic to a work group, and the group's owner is locked out.",
@@ -111,7 +111,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "no-topics-need-no-grant",
-    file: "lib/queue/access/group_visibility.ts",
+    file: "lib/protocol/access/group_visibility.ts",
     find: "topics.length > 0 ? topics : [ANY_TOPIC]",
     put: "topics",
     breaks: "A user without any grant occupies the name of a group.",
@@ -119,7 +119,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "stream-outlives-grant",
-    file: "lib/queue/http/router.ts",
+    file: "lib/gateways/http/router.ts",
     find: "whileAuthorized(reauthorize, result.parts)",
     put: "whileAuthorized(() => {}, result.parts)",
     breaks: "A revoked user keeps reading an open stream.",
@@ -127,7 +127,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "waiting-worker-outlives-grant",
-    file: "lib/queue/access/access.ts",
+    file: "lib/protocol/access/access.ts",
     find: "for (const { poll } of [...this.polls]) poll?.check();",
     put: "",
     breaks: "A worker that waits gets a job that was produced after its grant was revoked.",
@@ -135,7 +135,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "namesake-inherits-transaction",
-    file: "lib/queue/access/stored_owners.ts",
+    file: "lib/protocol/access/stored_owners.ts",
     find: "owner === user.name || owner === storedOwnerOf(user)",
     put: 'owner.split(":")[0] === user.name',
     breaks: "A new user commits the open transaction of a removed user of the same name.",
@@ -143,15 +143,15 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "inspector-changes-jobs",
-    file: "lib/queue/coordinator/work_groups/service/group_call.ts",
+    file: "lib/coordinator/jobs/service/group_call.ts",
     find: "noSuchWorkGroup(this.name);\n    this.permissions.requireAllTopics();",
     put: "noSuchWorkGroup(this.name);\n    this.current();",
     breaks: "A user who may only inspect jobs cancels them.",
-    killers: ["tests/queue/access/inspect_test.ts"],
+    killers: ["tests/protocol/access/inspect_test.ts"],
   },
   {
     name: "inspect-reaches-earlier-release",
-    file: "lib/queue/protocol/users.ts",
+    file: "lib/protocol/users.ts",
     find: "isKnownAt(level, values[at])",
     put: "at >= 0",
     breaks: "An earlier release cannot list users or take a backup once a user may inspect jobs.",
@@ -159,7 +159,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "delegated-login-unchecked",
-    file: "lib/queue/access/delegation.ts",
+    file: "lib/protocol/access/delegation.ts",
     find: 'if (fingerprint === "") return true;',
     put: "if (fingerprint !== null) return true;",
     breaks: "An old password sets a new one through a gateway that was cut off.",
@@ -167,7 +167,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "command-outlasts-account",
-    file: "lib/queue/metadata/machine.ts",
+    file: "lib/manager/metadata/machine.ts",
     find: "if (account !== null) requireUnchangedAccount(state, actor.who, account);",
     put: "",
     breaks: "A user adds an administrator just after its own permission was revoked.",
@@ -175,7 +175,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "offsets-of-foreign-producer",
-    file: "lib/queue/coordinator/transactions/transaction_service.ts",
+    file: "lib/coordinator/transactions/transaction_service.ts",
     find: "owners.needsCheck(principal, request)",
     put: "false",
     breaks: "A user adds offsets to another user's transaction.",
@@ -183,7 +183,7 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "concurrent-joins-unchecked",
-    file: "lib/queue/coordinator/consumer_groups/classic_group_coordinator.ts",
+    file: "lib/coordinator/consumer_groups/classic_group_coordinator.ts",
     find: 'if (user === "") return true;',
     put: "if (user !== null) return true;",
     breaks: "A user joins a new group beside members whose topics it may not consume.",
@@ -191,15 +191,15 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "metadata-omits-revoked-topic",
-    file: "lib/queue/kafka/cluster/metadata.ts",
+    file: "lib/gateways/kafka/cluster/metadata.ts",
     find: "results.getOrInsertComputed(name, () => !isVisible(peer, name))",
     put: "!isVisible(peer, name)",
     breaks: "A Metadata response omits a topic whose permission is revoked during the request.",
-    killers: ["tests/queue/kafka/metadata_test.ts"],
+    killers: ["tests/gateways/kafka/metadata_test.ts"],
   },
   {
     name: "stream-begins-without-id",
-    file: "lib/queue/http/routes/streaming.ts",
+    file: "lib/gateways/http/routes/streaming.ts",
     find: "${idField(cursor)}`, parts",
     put: "\\n`, parts",
     breaks: "A stream that reconnects before its first event loses messages.",
@@ -207,55 +207,55 @@ export const permissionMutants: readonly Mutant[] = [
   },
   {
     name: "refused-worker-is-not-audited",
-    file: "lib/queue/access/denial_reporter.ts",
+    file: "lib/protocol/access/denial_reporter.ts",
     find: 'code !== "not_authorized"',
     put: "true",
     breaks: "The audit log does not show that a user has tried to take the jobs of others.",
-    killers: ["tests/queue/access/broker_refusals_test.ts"],
+    killers: ["tests/protocol/access/broker_refusals_test.ts"],
   },
   {
     name: "batch-of-foreign-producer",
-    file: "lib/queue/broker/produce/producer_owners.ts",
+    file: "lib/broker/produce/producer_owners.ts",
     find: "mayActAs(access, sender, owner)",
     put: "true",
     breaks: "A user adds messages to another user's transaction.",
-    killers: ["tests/queue/access/transaction_owners_test.ts"],
+    killers: ["tests/protocol/access/transaction_owners_test.ts"],
     filter: "under the producer id",
   },
   {
     name: "cut-off-broker-keeps-old-password",
-    file: "lib/queue/broker/links/user_offers.ts",
+    file: "lib/broker/links/user_offers.ts",
     find: "access.version <= FIRST_VERSION",
     put: "true",
     breaks: "A broker that is cut off from the managers accepts an old password.",
-    killers: ["tests/queue/access/changed_accounts_test.ts"],
+    killers: ["tests/protocol/access/changed_accounts_test.ts"],
     filter: "from another broker",
   },
   {
     name: "restarted-manager-keeps-old-password",
-    file: "lib/queue/broker/links/user_offers.ts",
+    file: "lib/broker/links/user_offers.ts",
     find: "nowMs + RECHECK_MS",
     put: "Infinity",
     breaks: "A manager that restarts while it is cut off accepts an old password again.",
-    killers: ["tests/queue/access/changed_accounts_test.ts"],
+    killers: ["tests/protocol/access/changed_accounts_test.ts"],
     filter: "restarts while it is cut off",
   },
   {
     name: "removed-user-keeps-producer-id",
-    file: "lib/queue/broker/produce/producer_owners.ts",
+    file: "lib/broker/produce/producer_owners.ts",
     find: '!access.allows({ kind: "user", name }, "produce", this.partition.topic)',
     put: "false",
     breaks: "A Kafka producer is refused for good after its application has switched users.",
-    killers: ["tests/queue/access/transaction_owners_test.ts"],
+    killers: ["tests/protocol/access/transaction_owners_test.ts"],
     filter: "continues as another user",
   },
   {
     name: "lost-attempt-stops-producer-of-queue",
-    file: "lib/queue/client/queues/queue_setup.ts",
+    file: "lib/client/queues/queue_setup.ts",
     find: "underlyingRefusal(error).code",
     put: "error.code",
     breaks: "A user who may only produce cannot add its first job during a failover.",
-    killers: ["tests/queue/access/changed_accounts_test.ts"],
+    killers: ["tests/protocol/access/changed_accounts_test.ts"],
     filter: "may only produce adds a job",
   },
   {

@@ -2,8 +2,8 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const LIBRARY = "tests/clients/python/python_test.ts";
-const FRAMEWORKS = "tests/clients/python/python_frameworks_test.ts";
+const LIBRARY = "tests/integration/python/python_test.ts";
+const FRAMEWORKS = "tests/integration/python/python_frameworks_test.ts";
 
 /** The test files that run a pytest suite. */
 export const PYTEST_KILLERS: readonly string[] = [LIBRARY, FRAMEWORKS];

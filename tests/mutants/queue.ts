@@ -5,22 +5,22 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const PARTITION = "tests/queue/partition/machine_test.ts";
-const MODEL = "tests/queue/partition/model_test.ts";
-const PRODUCERS = "tests/queue/partition/producers_test.ts";
-const RETENTION = "tests/queue/partition/retention_plan_test.ts";
-const RECONCILE = "tests/queue/broker/reconcile_test.ts";
-const QUARANTINE = "tests/queue/broker/quarantine_test.ts";
-const GROUPS = "tests/queue/consumer_groups/commands_test.ts";
-const POSITIONS = "tests/queue/consumer_groups/offset_summaries_test.ts";
-const COMPACTION = "tests/queue/broker/compaction_test.ts";
-const TRANSACTIONS = "tests/queue/transactions/coordinator_test.ts";
-const PARTICIPATION = "tests/queue/broker/transaction_participant_test.ts";
+const PARTITION = "tests/partition/machine_test.ts";
+const MODEL = "tests/partition/model_test.ts";
+const PRODUCERS = "tests/partition/producers_test.ts";
+const RETENTION = "tests/partition/retention_plan_test.ts";
+const RECONCILE = "tests/broker/reconcile_test.ts";
+const QUARANTINE = "tests/broker/quarantine_test.ts";
+const GROUPS = "tests/coordinator/consumer_groups/commands_test.ts";
+const POSITIONS = "tests/coordinator/consumer_groups/offset_summaries_test.ts";
+const COMPACTION = "tests/broker/compaction_test.ts";
+const TRANSACTIONS = "tests/coordinator/transactions/coordinator_test.ts";
+const PARTICIPATION = "tests/broker/transaction_participant_test.ts";
 
 export const queueMutants: readonly Mutant[] = [
   {
     name: "aborted-offset-counts",
-    file: "lib/queue/coordinator/transactions/pending_offsets.ts",
+    file: "lib/coordinator/transactions/pending_offsets.ts",
     find: "if (commit) committed.push",
     put: "committed.push",
     breaks:
@@ -30,7 +30,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "old-decision-taken",
-    file: "lib/queue/coordinator/transactions/pending_offsets.ts",
+    file: "lib/coordinator/transactions/pending_offsets.ts",
     find: "if (!isNewer(decision, this.decisionOf(producerId))) continue;",
     put: "",
     breaks: "A decision that a coordinator resends commits the producer's next transaction.",
@@ -38,7 +38,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "transaction-begins-too-early",
-    file: "lib/queue/coordinator/transactions/coordinator.ts",
+    file: "lib/coordinator/transactions/coordinator.ts",
     find: "    if (!isClosed()) throw notClosedError(id);\n",
     put: "",
     breaks: "A delayed end of one transaction ends the next transaction of the same epoch.",
@@ -46,17 +46,17 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "undecided-offset-told",
-    file: "lib/queue/coordinator/service/committed_offset_service.ts",
+    file: "lib/coordinator/service/committed_offset_service.ts",
     find:
       "undecided = kept !== null && pendingOffsets.has(partitionRef.raftGroupId, owners.group!)",
     put: "undecided = kept !== null && !pendingOffsets",
     breaks: "A member starts at an offset that an open transaction will advance, so messages are " +
       "duplicated.",
-    killers: ["tests/queue/kafka/coordinator_test.ts"],
+    killers: ["tests/gateways/kafka/coordinator_test.ts"],
   },
   {
     name: "compaction-of-the-first-partition-only",
-    file: "lib/queue/broker/retention/compaction.ts",
+    file: "lib/broker/retention/compaction.ts",
     find: "    this.queue.set(partition, { retentionMs, nowMs });",
     put: "    if (this.running === null) this.queue.set(partition, { retentionMs, nowMs });",
     breaks: "Only the first partition that is due is compacted.",
@@ -64,7 +64,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "tombstone-removed-early",
-    file: "lib/queue/broker/retention/compaction_schedule.ts",
+    file: "lib/broker/retention/compaction_schedule.ts",
     find: "nowMs - replica.time.settledSteps.corrected(round.timeMs) >= tombstoneMs;",
     put: "nowMs >= round.timeMs;",
     breaks: "A tombstone is removed before `delete.retention.ms` has elapsed.",
@@ -72,19 +72,19 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "epoch-of-the-entry",
-    file: "lib/queue/kafka/fetch/fetching.ts",
+    file: "lib/gateways/kafka/fetch/fetching.ts",
     find: " && reportsCurrentTerm(host, outcome.partition)) {",
     put: " && !reportsCurrentTerm(host, outcome.partition)) {",
     breaks: "Leader epochs decrease as offsets increase in a compacted partition.",
-    killers: ["tests/queue/kafka/leader_epochs_test.ts"],
+    killers: ["tests/gateways/kafka/leader_epochs_test.ts"],
   },
   {
     name: "current-epoch-ignored",
-    file: "lib/queue/kafka/cluster/leader_epochs.ts",
+    file: "lib/gateways/kafka/cluster/leader_epochs.ts",
     find: "epoch === term) return null;",
     put: "epoch >= term) return null;",
     breaks: "A deposed leader serves a client that already has a newer leader epoch.",
-    killers: ["tests/queue/kafka/leader_epochs_test.ts"],
+    killers: ["tests/gateways/kafka/leader_epochs_test.ts"],
   },
   {
     name: "no-checkpoint-by-age",
@@ -92,7 +92,7 @@ export const queueMutants: readonly Mutant[] = [
     find: "(this.maxIntervalMs > 0 &&",
     put: "(this.maxIntervalMs < 0 &&",
     breaks: "The last messages of an idle topic never expire.",
-    killers: ["tests/queue/broker/retention_test.ts"],
+    killers: ["tests/broker/retention_test.ts"],
   },
   {
     name: "level-rises-over-a-user-topic",
@@ -100,11 +100,11 @@ export const queueMutants: readonly Mutant[] = [
     find: "    if (obstacle !== null) {",
     put: '    if (obstacle === "") {',
     breaks: "A user's topic that has the internal name is mistaken for the internal topic.",
-    killers: ["tests/queue/manager/internal_topic_test.ts"],
+    killers: ["tests/manager/internal_topic_test.ts"],
   },
   {
     name: "aborted-message-supersedes",
-    file: "lib/queue/broker/retention/compaction.ts",
+    file: "lib/broker/retention/compaction.ts",
     find: "const records = wasAborted ? [] : recordsAsStored(batch);",
     put: "const records = recordsAsStored(batch);",
     breaks: "Compaction drops the last committed message of a key in favour of an aborted message.",
@@ -112,7 +112,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "late-batch-opens-a-transaction",
-    file: "lib/queue/broker/produce/transaction_participant.ts",
+    file: "lib/broker/produce/transaction_participant.ts",
     find: "} while (response.open && verification.isOutdated);",
     put: "} while (response.open && !verification);",
     breaks: "A batch whose transaction ends while it is being verified blocks all readers forever.",
@@ -120,15 +120,15 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "fetch-without-a-barrier",
-    file: "lib/queue/broker/fetch/fetching.ts",
+    file: "lib/broker/fetch/fetching.ts",
     find: '    if (needsBarrier || request.isolation === "linearizable") {',
     put: "    if (needsBarrier) {",
     breaks: "A linearizable fetch is served by a leader that has not noticed that it was deposed.",
-    killers: ["tests/queue/broker/fetching_test.ts"],
+    killers: ["tests/broker/fetching_test.ts"],
   },
   {
     name: "repeated-batch-appended",
-    file: "lib/queue/partition/producers.ts",
+    file: "lib/partition/producers.ts",
     find: "if (batch.baseSequence === baseSequence && batch.count === count) return batch;",
     put: "if (batch.baseSequence === baseSequence && batch.count === count) return null;",
     breaks: "A retried batch is stored twice.",
@@ -136,7 +136,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "sequence-gap-accepted",
-    file: "lib/queue/partition/producers.ts",
+    file: "lib/partition/producers.ts",
     find: "    throw outOfOrder(producerId, baseSequence, expected);\n",
     put: "    return null;\n",
     breaks: "A batch that follows a lost batch is stored, which breaks the producer's order.",
@@ -144,7 +144,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "old-producer-epoch-accepted",
-    file: "lib/queue/partition/producers.ts",
+    file: "lib/partition/producers.ts",
     find: "if (producer !== undefined && producerEpoch < producer.epoch) {",
     put: "if (producer === null) {",
     breaks: "A producer continues with an epoch that has been superseded.",
@@ -152,7 +152,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "producers-not-in-the-snapshot",
-    file: "lib/queue/partition/machine.ts",
+    file: "lib/partition/machine.ts",
     find: "ProducerTable.restore(producers, this.limits)",
     put: "new ProducerTable()",
     breaks: "A restored partition stores retried batches again.",
@@ -160,7 +160,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "older-generation-claims",
-    file: "lib/queue/partition/offsets/committed_offsets.ts",
+    file: "lib/partition/offsets/committed_offsets.ts",
     find: "      generation < fence.generation ||\n",
     put: "",
     breaks: "A member of an older generation claims a partition back.",
@@ -168,7 +168,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "two-members-of-one-generation-claim",
-    file: "lib/queue/partition/offsets/committed_offsets.ts",
+    file: "lib/partition/offsets/committed_offsets.ts",
     find: "(generation === fence.generation && member !== fence.member)",
     put: "(generation === fence.generation && member === null)",
     breaks: "Two members claim a partition in the same generation.",
@@ -176,7 +176,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "fenced-member-commits",
-    file: "lib/queue/partition/offsets/committed_offsets.ts",
+    file: "lib/partition/offsets/committed_offsets.ts",
     find:
       "if (fence === undefined || fence.generation !== generation || fence.member !== member) {",
     put: "if (fence === undefined) {",
@@ -185,7 +185,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "commit-goes-back",
-    file: "lib/queue/partition/offsets/committed_offsets.ts",
+    file: "lib/partition/offsets/committed_offsets.ts",
     find: "if (fence.isCommittedInGeneration && fence.offset !== null && offset < fence.offset) {",
     put: "if (fence.offset === Infinity) {",
     breaks: "A retried commit that arrives late moves the offset back.",
@@ -193,7 +193,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "deleted-group-is-remembered",
-    file: "lib/queue/partition/offsets/committed_offsets.ts",
+    file: "lib/partition/offsets/committed_offsets.ts",
     find:
       "if (fence !== undefined && fence.generation < born && generation >= born) fence = undefined;",
     put: "",
@@ -202,7 +202,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "owned-partition-granted-at-once",
-    file: "lib/queue/metadata/groups/groups.ts",
+    file: "lib/manager/metadata/groups/groups.ts",
     find: "if (!isDeleted) partitions.push({ ...current, target });",
     put: "if (!isDeleted) partitions.push({ ...current, owner: target ?? current.owner, " +
       "generation, target });",
@@ -211,7 +211,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "release-of-an-older-grant",
-    file: "lib/queue/metadata/groups/groups.ts",
+    file: "lib/manager/metadata/groups/groups.ts",
     find: "partition?.owner === member && partition.generation === generation",
     put: "partition?.owner === member",
     breaks: "A delayed release frees a partition that has since been granted again.",
@@ -219,7 +219,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "expelled-by-a-former-leader",
-    file: "lib/queue/metadata/command.ts",
+    file: "lib/manager/metadata/command.ts",
     find: "      if (term !== context.term) return otherwise(state);\n",
     put: "",
     breaks: "A decision of a former leading manager expels live members.",
@@ -227,7 +227,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "takeover-without-a-fence",
-    file: "lib/queue/metadata/groups/groups.ts",
+    file: "lib/manager/metadata/groups/groups.ts",
     find: "return { ...partition, owner: id, generation, target };",
     put: "return { ...partition, owner: id, target };",
     breaks: "A member that replaces a static member does not fence its predecessor.",
@@ -235,7 +235,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "size-retention-drops-too-much",
-    file: "lib/queue/partition/retention_plan.ts",
+    file: "lib/partition/retention_plan.ts",
     find: "const bySize = retentionBytes > 0 && bytesLeft >= retentionBytes;",
     put: "const bySize = retentionBytes > 0;",
     breaks: "Retention by size drops messages that still fit.",
@@ -243,7 +243,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "age-retention-drops-too-much",
-    file: "lib/queue/partition/retention_plan.ts",
+    file: "lib/partition/retention_plan.ts",
     find: "wallMs) > retentionMs",
     put: "wallMs) > 0",
     breaks: "Retention by age drops messages that have not expired.",
@@ -251,7 +251,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "quiet-partition-keeps-old-messages",
-    file: "lib/queue/partition/retention_plan.ts",
+    file: "lib/partition/retention_plan.ts",
     find: "return retentionMs > 0 && holdsMessages && nowMs !== null &&",
     put: "return retentionMs < 0 && holdsMessages && nowMs !== null &&",
     breaks: "A partition that receives no more writes never deletes its old messages.",
@@ -259,7 +259,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "jumping-clock-deletes",
-    file: "lib/queue/partition/retention_plan.ts",
+    file: "lib/partition/retention_plan.ts",
     find:
       "if (jumpMs > settings.largestJumpMs) distrustUntilMs = monotonicMs + settings.distrustMs;\n  else if",
     put: "if",
@@ -268,7 +268,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "log-begins-without-a-checkpoint",
-    file: "lib/queue/partition/retention_plan.ts",
+    file: "lib/partition/retention_plan.ts",
     find: "    if (previousAppendMs === null) continue;\n",
     put: "",
     breaks: "The log is trimmed to an index that has no checkpoint.",
@@ -276,16 +276,16 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "trim-drops-what-is-kept",
-    file: "lib/queue/broker/retention/retention.ts",
+    file: "lib/broker/retention/retention.ts",
     find: "findLast(({ last }) => last.index < index);",
     put: "findLast(() => true);",
     breaks: "A trim drops the log up to the newest checkpoint.",
-    killers: ["tests/queue/broker/retention_test.ts"],
+    killers: ["tests/broker/retention_test.ts"],
     seeds: [{ system: "queue", first: 1, count: 100 }],
   },
   {
     name: "replica-deleted-without-its-tombstone",
-    file: "lib/queue/broker/replicas/reconcile.ts",
+    file: "lib/broker/replicas/reconcile.ts",
     find: "return !desired?.replicas.includes(self) && tombstoneEpoch === epoch;",
     put: "return !desired?.replicas.includes(self);",
     breaks: "A replica that is not assigned is deleted while its group may need its vote.",
@@ -293,7 +293,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "voters-swapped-before-they-caught-up",
-    file: "lib/queue/broker/replicas/reconcile.ts",
+    file: "lib/broker/replicas/reconcile.ts",
     find: "mustCatchUp.every((id) => leaderView.caughtUp.includes(id))",
     put: "mustCatchUp.length >= 0",
     breaks: "A partition is moved to replicas that do not have its messages yet.",
@@ -301,7 +301,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "leadership-moved-during-a-change",
-    file: "lib/queue/broker/replicas/reconcile.ts",
+    file: "lib/broker/replicas/reconcile.ts",
     find: "if (preferred === self || !isMembershipStable || ",
     put: "if (preferred === self || ",
     breaks: "Leadership is transferred in the middle of a membership change.",
@@ -309,7 +309,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "partition-founded-twice",
-    file: "lib/queue/broker/replicas/reconciler.ts",
+    file: "lib/broker/replicas/reconciler.ts",
     find: "if (assigned.hadDurableFiles) return",
     put: "if (assigned.hadDurableFiles === null) return",
     breaks: "An initial replica whose directory is lost bootstraps its partition again with an " +
@@ -319,16 +319,16 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "founding-not-recorded",
-    file: "lib/queue/metadata/views.ts",
+    file: "lib/manager/metadata/views.ts",
     find: "initialMembers.includes(replicaId) && !retired.includes(replicaId) &&\n" +
       "        !hadDurableFiles,",
     put: "initialMembers.includes(replicaId) && !retired.includes(replicaId),",
     breaks: "The managers let an initial replica bootstrap its partition a second time.",
-    killers: ["tests/queue/metadata/heartbeats_test.ts"],
+    killers: ["tests/manager/metadata/heartbeats_test.ts"],
   },
   {
     name: "fresh-replica-without-a-fence",
-    file: "lib/queue/broker/replicas/reconciler.ts",
+    file: "lib/broker/replicas/reconciler.ts",
     find: ": { index: assigned.membershipIndex, term: assigned.leaderTerm },",
     put: ": { index: 0, term: 0 },",
     breaks:
@@ -339,80 +339,80 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "lost-replica-opened-again",
-    file: "lib/queue/broker/replicas/hosting.ts",
+    file: "lib/broker/replicas/hosting.ts",
     find: 'if (stored?.state !== "quarantined") this.quarantine(hosted, fault);',
     put: "",
     breaks: "A replica whose files are lost starts empty under its old identity.",
-    killers: ["tests/queue/broker/hosting_crash_test.ts"],
+    killers: ["tests/broker/hosting_crash_test.ts"],
   },
   {
     name: "replica-starts-before-it-is-named",
-    file: "lib/queue/broker/replicas/hosting.ts",
+    file: "lib/broker/replicas/hosting.ts",
     find: "      this.writeGroupList(starting);\n",
     put: "",
     breaks: "A replica runs before the identity file lists it, so its loss would go unnoticed.",
-    killers: ["tests/queue/broker/hosting_crash_test.ts"],
+    killers: ["tests/broker/hosting_crash_test.ts"],
   },
   {
     name: "quarantine-forgotten-by-a-restart",
-    file: "lib/queue/broker/replicas/hosting.ts",
+    file: "lib/broker/replicas/hosting.ts",
     find: '    this.close(hosted);\n    this.files.setState(hosted, "quarantined");',
     put: "    this.close(hosted);",
     breaks: "A quarantined replica rejoins its group after the next start.",
-    killers: ["tests/queue/broker/hosting_crash_test.ts"],
+    killers: ["tests/broker/hosting_crash_test.ts"],
   },
   {
     name: "recovery-with-a-living-majority",
-    file: "lib/queue/metadata/recoveries.ts",
+    file: "lib/manager/metadata/recoveries.ts",
     find: "  if (!hasLostAnyQuorum(state, partition, fields.quorums)) {",
     put: "  if (state === null) {",
     breaks: "An unclean recovery abandons a partition whose majority is alive.",
-    killers: ["tests/queue/manager/drain_and_recovery_test.ts"],
+    killers: ["tests/manager/drain_and_recovery_test.ts"],
   },
   {
     name: "quarantined-replica-counts-as-living",
-    file: "lib/queue/metadata/recoveries.ts",
+    file: "lib/manager/metadata/recoveries.ts",
     find: "state.brokerOf(id)?.alive === true && !quarantined.includes(id)",
     put: "state.brokerOf(id)?.alive === true",
     breaks: "A partition whose majority is quarantined can neither continue nor be recovered.",
-    killers: ["tests/queue/manager/drain_and_recovery_test.ts"],
+    killers: ["tests/manager/drain_and_recovery_test.ts"],
   },
   {
     name: "recovery-judged-by-the-last-report",
-    file: "lib/queue/metadata/recoveries.ts",
+    file: "lib/manager/metadata/recoveries.ts",
     find: "return quorums.length === 0\n",
     put: "return quorums.length >= 0\n",
     breaks: "A partition that lost two replicas at the end of a move can never be recovered.",
-    killers: ["tests/queue/metadata/recoveries_test.ts"],
+    killers: ["tests/manager/metadata/recoveries_test.ts"],
   },
   {
     name: "recovered-partition-founded-empty",
-    file: "lib/queue/metadata/recoveries.ts",
+    file: "lib/manager/metadata/recoveries.ts",
     find: "      initialMembers: [],\n",
     put: "",
     breaks: "After a recovery, an empty log may replace the survivor's log.",
-    killers: ["tests/queue/manager/drain_and_recovery_test.ts"],
+    killers: ["tests/manager/drain_and_recovery_test.ts"],
   },
   {
     name: "sleeping-manager-declares-dead",
-    file: "lib/queue/manager/liveness.ts",
+    file: "lib/manager/liveness.ts",
     find: "if (this.lastCheckMs !== null && nowMs - this.lastCheckMs >= " +
       "this.settings.timeToDeadMs / 2) {",
     put: "if (this.lastCheckMs === Infinity) {",
     breaks: "A manager that was suspended declares all brokers dead.",
-    killers: ["tests/queue/manager/liveness_test.ts"],
+    killers: ["tests/manager/liveness_test.ts"],
   },
   {
     name: "broker-name-taken-at-once",
-    file: "lib/queue/manager/liveness.ts",
+    file: "lib/manager/liveness.ts",
     find: "(sameAddress ? sameAddressWaitMs : otherAddressWaitMs) - unresponsiveMs",
     put: "sameAddressWaitMs - unresponsiveMs",
     breaks: "Another process takes the name of a broker that paused for seconds.",
-    killers: ["tests/queue/manager/liveness_test.ts"],
+    killers: ["tests/manager/liveness_test.ts"],
   },
   {
     name: "overtaken-summary-counts",
-    file: "lib/queue/partition/compat/stored_offsets.ts",
+    file: "lib/partition/compat/stored_offsets.ts",
     find: "if (this.lastCommandIndex > asOf || earlierParts.length !== part) return false;",
     put: "if (earlierParts.length !== part) return false;",
     breaks: "An offset summary that misses an earlier commit reverts that commit.",
@@ -420,7 +420,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "emptied-command-leaves-no-place",
-    file: "lib/queue/partition/compat/stored_offsets.ts",
+    file: "lib/partition/compat/stored_offsets.ts",
     find: "    this.recordCommand(index);\n    this.isExact = false;\n",
     put: "    this.isExact = false;\n",
     breaks: "Replicas disagree on whether an offset summary is outdated.",
@@ -428,162 +428,162 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "refusal-of-repeated-move-is-final",
-    file: "lib/queue/client/connection/managers.ts",
+    file: "lib/client/connection/managers.ts",
     find: "method, retry.mayHaveHappened)",
     put: 'method, result.kind === "expired" && retry.mayHaveHappened)',
     breaks: "A move is reported as refused, and its delayed first attempt then takes effect.",
-    killers: ["tests/queue/client/managers_test.ts"],
+    killers: ["tests/client/managers_test.ts"],
   },
   {
     name: "abandoned-hedge-counts-as-unsent",
-    file: "lib/queue/client/connection/managers.ts",
+    file: "lib/client/connection/managers.ts",
     find: "retry.recordFailure(abandoned(next).error);",
     put: "",
     breaks: "A command is reported as failed, and its copy for a second manager then takes effect.",
-    killers: ["tests/queue/client/managers_test.ts"],
+    killers: ["tests/client/managers_test.ts"],
   },
   {
     name: "unsent-hedge-counts-as-lost",
-    file: "lib/queue/client/connection/managers.ts",
+    file: "lib/client/connection/managers.ts",
     find: "!unsent.has(address)",
     put: "true",
     breaks: "While one manager cannot be reached, commands report refusals as unknown outcomes.",
-    killers: ["tests/queue/client/topic_admin_test.ts"],
+    killers: ["tests/client/topic_admin_test.ts"],
     filter: "a new client gets a refusal",
   },
   {
     name: "late-retry-takes-a-job-back",
-    file: "lib/queue/coordinator/work_groups/table/transitions.ts",
+    file: "lib/coordinator/jobs/table/transitions.ts",
     find: 'const isCurrentDelivery = state === "leased" && deliveryId === delivery;',
     put: 'const isCurrentDelivery = state === "leased";',
     breaks:
       "A late retry from a worker that has lost a job requeues it while another worker holds " +
       "it.",
-    killers: ["tests/queue/work_groups/work_table_test.ts"],
+    killers: ["tests/coordinator/jobs/work_table_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
   {
     name: "released-job-counts-as-a-try",
-    file: "lib/queue/coordinator/work_groups/table/transitions.ts",
+    file: "lib/coordinator/jobs/table/transitions.ts",
     find: 'moved(job, "waiting", attempts - 1, newDueTime)',
     put: 'moved(job, "waiting", attempts, newDueTime)',
     breaks: "Releasing an unprocessed job uses up one of its attempts.",
-    killers: ["tests/queue/work_groups/work_table_test.ts"],
+    killers: ["tests/coordinator/jobs/work_table_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
   {
     name: "new-leader-ends-leases",
-    file: "lib/queue/coordinator/work_groups/failures/lease_expiry.ts",
+    file: "lib/coordinator/jobs/failures/lease_expiry.ts",
     find: "recorded === undefined ? this.startedMs :",
     put: "recorded === undefined ? -Infinity :",
     breaks: "A new leader redelivers running jobs before their workers can report them.",
-    killers: ["tests/queue/work_groups/coordinator_test.ts"],
+    killers: ["tests/coordinator/jobs/coordinator_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
   {
     name: "added-partition-starts-at-its-end",
-    file: "lib/queue/coordinator/work_groups/group_registration.ts",
+    file: "lib/coordinator/jobs/group_registration.ts",
     find: 'hasStarted ? "earliest"',
     put: 'false ? "earliest"',
     breaks: "A share group skips the first messages of an added partition.",
-    killers: ["tests/queue/work_groups/added_partitions_test.ts"],
+    killers: ["tests/coordinator/jobs/added_partitions_test.ts"],
   },
   {
     name: "consumer-skips-an-added-partition",
-    file: "lib/queue/client/consumer/consumer.ts",
+    file: "lib/client/consumer/consumer.ts",
     find: "assignedPartition.isAdded ?",
     put: "false ?",
     breaks: "A consumer group skips the first messages of an added partition.",
-    killers: ["tests/queue/consumer_groups/added_partitions_test.ts"],
+    killers: ["tests/coordinator/consumer_groups/added_partitions_test.ts"],
   },
   {
     name: "any-response-shortens-leases",
-    file: "lib/queue/coordinator/work_groups/requests/responses.ts",
+    file: "lib/coordinator/jobs/requests/responses.ts",
     find: "sequence === 0 ? leased ?? [] : []",
     put: "[...worker.jobs.values()]",
     breaks: "A job's lease expires earlier than the time that its worker was given.",
-    killers: ["tests/queue/work_groups/leases_test.ts"],
+    killers: ["tests/coordinator/jobs/leases_test.ts"],
   },
   {
     name: "former-lease-forgotten-by-a-new-leader",
-    file: "lib/queue/coordinator/machine.ts",
+    file: "lib/coordinator/machine.ts",
     find: "tracksFormerLease ? longestLeaseMs(before) : 0",
     put: "0",
     breaks: "After a failover a shortened lease takes jobs from live workers.",
-    killers: ["tests/queue/work_groups/leases_test.ts"],
+    killers: ["tests/coordinator/jobs/leases_test.ts"],
   },
   {
     name: "late-done-frees-a-key",
-    file: "lib/queue/coordinator/work_groups/failures/retries.ts",
+    file: "lib/coordinator/jobs/failures/retries.ts",
     find: "isRunElsewhere ? null :",
     put: "false ? null :",
     breaks: "The next job of a key starts while the previous one runs.",
-    killers: ["tests/queue/work_groups/leases_test.ts"],
+    killers: ["tests/coordinator/jobs/leases_test.ts"],
   },
   {
     name: "running-job-loses-its-key",
-    file: "lib/queue/coordinator/work_groups/compat/ready_jobs.ts",
+    file: "lib/coordinator/jobs/compat/ready_jobs.ts",
     find: `this.keys!.enterDelivered(offset, key, "running")`,
     put: "this.keys!.enter(offset, key)",
     breaks: "After a failover, a revived job runs concurrently with a later job of its key.",
-    killers: ["tests/queue/work_groups/leases_test.ts"],
+    killers: ["tests/coordinator/jobs/leases_test.ts"],
   },
   {
     name: "lost-assignment-is-not-sent-again",
-    file: "lib/queue/kafka/groups/consumers.ts",
+    file: "lib/gateways/kafka/groups/consumers.ts",
     find: " && previous.epoch === memberEpoch",
     put: "",
     breaks: "One lost heartbeat response leaves a partition unread.",
-    killers: ["tests/queue/kafka/groups/heartbeats_test.ts"],
+    killers: ["tests/gateways/kafka/groups/heartbeats_test.ts"],
   },
   {
     name: "unheard-grant-is-never-released",
-    file: "lib/queue/kafka/groups/consumers.ts",
+    file: "lib/gateways/kafka/groups/consumers.ts",
     find: "? generation > heartbeatRequest.memberEpoch",
     put: "? false",
     breaks:
       "A partition that is revoked before its owner has received the assignment stays unread.",
-    killers: ["tests/queue/kafka/groups/heartbeats_test.ts"],
+    killers: ["tests/gateways/kafka/groups/heartbeats_test.ts"],
   },
   {
     name: "late-heartbeat-releases-partitions",
-    file: "lib/queue/coordinator/consumer_groups/native_group_coordinator.ts",
+    file: "lib/coordinator/consumer_groups/native_group_coordinator.ts",
     find: "this.isNewestHeartbeat(group, member, generation)",
     put: "true",
     breaks: "A delayed heartbeat releases a partition that its member still reads.",
-    killers: ["tests/queue/kafka/groups/heartbeats_test.ts"],
+    killers: ["tests/gateways/kafka/groups/heartbeats_test.ts"],
   },
   {
     name: "instance-id-taken-from-a-running-member",
-    file: "lib/queue/metadata/groups/groups.ts",
+    file: "lib/manager/metadata/groups/groups.ts",
     find: "exclusive && replaced?.isSuspended === false",
     put: "false",
     breaks: "Two processes with one instance id both own a partition.",
-    killers: ["tests/queue/kafka/groups/heartbeats_test.ts"],
+    killers: ["tests/gateways/kafka/groups/heartbeats_test.ts"],
   },
   {
     name: "keys-forgotten-by-a-new-leader",
-    file: "lib/queue/coordinator/work_groups/compat/ready_jobs.ts",
+    file: "lib/coordinator/jobs/compat/ready_jobs.ts",
     find: "this.keysRecoveredTo = ordered ? table.first : this.keyRecoveryEnd;",
     put: "this.keysRecoveredTo = this.keyRecoveryEnd;",
     breaks:
       "At feature level 2, after a change of leader a job overtakes an earlier one of its key.",
-    killers: ["tests/queue/work_groups/coordinator_test.ts"],
+    killers: ["tests/coordinator/jobs/coordinator_test.ts"],
   },
   {
     name: "answer-released-before-it-is-written",
-    file: "lib/queue/kafka/connection.ts",
+    file: "lib/gateways/kafka/connection.ts",
     find: "this.setUnreadBytes(bytes.buffer.byteLength);",
     put: "this.setUnreadBytes(bytes.length); releaseFrameBytes(bytes);",
     breaks: "A slow Kafka consumer receives bytes of another consumer's response.",
-    killers: ["tests/queue/kafka/fetching_test.ts"],
+    killers: ["tests/gateways/kafka/fetching_test.ts"],
   },
   {
     name: "stop-commits-thrown-message-silently",
-    file: "lib/queue/client/consumer/consumer.ts",
+    file: "lib/client/consumer/consumer.ts",
     find: "this.stopping === null && options.failed === undefined",
     put: "false",
     breaks: "A stop in a `finally` commits the message that has thrown, and nothing says so.",
-    killers: ["tests/queue/consumer_groups/left_loops_test.ts"],
+    killers: ["tests/coordinator/consumer_groups/left_loops_test.ts"],
   },
 ];

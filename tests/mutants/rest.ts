@@ -2,13 +2,13 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const IDENTIFIED = "tests/queue/http/identified_workers_test.ts";
-const SENDING = "tests/queue/http/sending_test.ts";
+const IDENTIFIED = "tests/gateways/http/identified_workers_test.ts";
+const SENDING = "tests/gateways/http/sending_test.ts";
 
 export const restMutants: readonly Mutant[] = [
   {
     name: "lost-take-keeps-its-jobs",
-    file: "lib/queue/http/routes/work_routes.ts",
+    file: "lib/gateways/http/routes/work_routes.ts",
     find: "{ worker, sequence: sequence!, held }",
     put: "{ worker, sequence: sequence!, held: undefined }",
     breaks: "The jobs of a lost response stay leased to an HTTP worker that never received them.",
@@ -16,7 +16,7 @@ export const restMutants: readonly Mutant[] = [
   },
   {
     name: "request-id-ignores-content",
-    file: "lib/queue/http/routes/message_routes.ts",
+    file: "lib/gateways/http/routes/message_routes.ts",
     find: "request_id, contentOf(given))",
     put: "request_id)",
     breaks: "A message is dropped because another program has used the same request id.",
@@ -24,7 +24,7 @@ export const restMutants: readonly Mutant[] = [
   },
   {
     name: "failed-batch-succeeds",
-    file: "lib/queue/http/routes/batches.ts",
+    file: "lib/gateways/http/routes/batches.ts",
     find: "errors.length === 0",
     put: "errors.length < items.length",
     breaks: "A client that checks only the status believes that all its messages are stored.",
@@ -32,10 +32,10 @@ export const restMutants: readonly Mutant[] = [
   },
   {
     name: "job-routes-act-as-server",
-    file: "lib/queue/http/routes/caller_client.ts",
+    file: "lib/gateways/http/routes/caller_client.ts",
     find: "await partitions.partitionRequest(",
     put: "await queue.partitionRequest(",
     breaks: "Any user reads and cancels the jobs of any group.",
-    killers: ["tests/queue/access/permissions_test.ts"],
+    killers: ["tests/protocol/access/permissions_test.ts"],
   },
 ];

@@ -16,6 +16,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { parseShard, positiveNumber, refuse } from "../runner/arguments.ts";
 import { Progress } from "../runner/progress.ts";
 import { CORES } from "../runner/schedule.ts";
+import { libFolder } from "../tidy/imports.ts";
 import { allTestFiles, hasSweep } from "../runner/test_files.ts";
 import { enterWorkspace } from "../runner/workspace.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
@@ -34,9 +35,9 @@ const AREAS: Readonly<Record<string, readonly string[]>> = {
   "consensus/raft": ["tests/consensus/raft", "tests/consensus/embedded"],
   "consensus/storage": ["tests/consensus/storage", "tests/consensus/multiraft"],
   "consensus/multiraft": ["tests/consensus/multiraft", "tests/verify/sim"],
-  "queue/broker": ["tests/queue/broker", "tests/verify/sim"],
-  "queue/manager": ["tests/queue/manager", "tests/queue/broker"],
-  "queue/client": ["tests/queue/client", "tests/queue/broker"],
+  "broker": ["tests/broker", "tests/verify/sim"],
+  "manager": ["tests/manager", "tests/broker"],
+  "client": ["tests/client", "tests/broker"],
 };
 
 const DEFAULT_SEEDS: readonly Seeds[] = [
@@ -58,7 +59,7 @@ function checksOf(mutant: Mutant): Check[] {
     ...(seeds ?? []).map(seedsCheck),
   ];
   if (options.named) return named;
-  const area = AREAS[file.split("/").slice(1, 3).join("/")] ?? [];
+  const area = AREAS[libFolder(file)] ?? [];
   const others = testFiles.filter(({ path, kind }) =>
     kind === "fast" && area.some((folder) => path.startsWith(`${folder}/`))
   );

@@ -13,18 +13,18 @@ export const salvageMutants: readonly Mutant[] = [
   },
   {
     name: "salvage-leaves-transactions-open",
-    file: "lib/queue/broker/recovery/salvage.ts",
+    file: "lib/broker/recovery/salvage.ts",
     find: "if (outcome.isCut) machine.abortOpenTransactions();",
     put: "",
     breaks: "The next commit of a producer delivers its aborted messages.",
-    killers: ["tests/queue/broker/salvage_history_test.ts"],
+    killers: ["tests/broker/salvage_history_test.ts"],
   },
   {
     name: "salvage-at-a-released-level",
-    file: "lib/queue/metadata/recoveries.ts",
+    file: "lib/manager/metadata/recoveries.ts",
     find: "level >= SALVAGE_LEVEL ||",
     put: "true ||",
     breaks: "Managers of two releases disagree about a recovery.",
-    killers: ["tests/queue/metadata/recoveries_test.ts"],
+    killers: ["tests/manager/metadata/recoveries_test.ts"],
   },
 ];

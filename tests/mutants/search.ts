@@ -2,12 +2,12 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const SEARCH = "tests/queue/search/search_test.ts";
+const SEARCH = "tests/coordinator/jobs/search/search_test.ts";
 
 export const searchMutants: readonly Mutant[] = [
   {
     name: "search-skips-jobs-that-finish-meanwhile",
-    file: "lib/queue/coordinator/search/unfinished_search.ts",
+    file: "lib/coordinator/jobs/search/unfinished_search.ts",
     find: "if (results === undefined || !mayMatchFinished(matcher))",
     put: "if (true)",
     breaks: "A search misses the jobs that finish between two of its pages.",
@@ -16,7 +16,7 @@ export const searchMutants: readonly Mutant[] = [
   },
   {
     name: "search-lists-first-ending-twice",
-    file: "lib/queue/coordinator/search/search_service.ts",
+    file: "lib/coordinator/jobs/search/search_service.ts",
     find: "(cursor ? appliedTimeMs(call) : 0)",
     put: "Math.floor(nowMs)",
     breaks: "A job whose ending is being committed when a search begins is listed twice.",

@@ -2,12 +2,12 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const KILLERS = ["tests/queue/steps/step_limits_test.ts"];
+const KILLERS = ["tests/coordinator/workflows/step_limits_test.ts"];
 
 export const stepLimitMutants: readonly Mutant[] = [
   {
     name: "early-signals-withhold-their-jobs",
-    file: "lib/queue/coordinator/work_groups/steps/step_limits.ts",
+    file: "lib/coordinator/workflows/step_limits.ts",
     find: "bytes - earlyBytes",
     put: "bytes",
     breaks: "Signals for jobs that have not started keep those jobs from ever starting.",
@@ -15,7 +15,7 @@ export const stepLimitMutants: readonly Mutant[] = [
   },
   {
     name: "revived-jobs-wait-for-withheld-ones",
-    file: "lib/queue/coordinator/work_groups/dispatch/ordered_jobs.ts",
+    file: "lib/coordinator/jobs/dispatch/ordered_jobs.ts",
     find: "this.locks.hasReturning && this.options.startsOnlyChildren()",
     put: "false",
     breaks: "At the limit on records, an ordered group never runs the dead jobs that are retried.",
@@ -24,10 +24,10 @@ export const stepLimitMutants: readonly Mutant[] = [
   },
   {
     name: "delayed-save-overwrites-cursor",
-    file: "lib/queue/coordinator/work_groups/steps/step_writes.ts",
+    file: "lib/coordinator/workflows/step_writes.ts",
     find: "lastSave.sequence >= sequence",
     put: "lastSave.sequence === sequence",
     breaks: "A delayed save moves a cursor back, so that saved work is repeated.",
-    killers: ["tests/queue/steps/changes_test.ts"],
+    killers: ["tests/coordinator/workflows/changes_test.ts"],
   },
 ];

@@ -204,7 +204,7 @@ export const storageMutants: readonly Mutant[] = [
     find: 'if (found === undefined) return lost("the directory is missing");',
     put: "if (found === undefined) return null;",
     breaks: "A group whose directory is missing is not reported as lost.",
-    killers: ["tests/queue/broker/hosting_crash_test.ts"],
+    killers: ["tests/broker/hosting_crash_test.ts"],
   },
   {
     name: "foreign-group-accepted",
@@ -232,11 +232,11 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "notes-not-synced-at-opening",
-    file: "lib/queue/broker/replicas/hosting.ts",
+    file: "lib/broker/replicas/hosting.ts",
     find: "if (isQuarantined) disk.syncDirectory(directory);",
     put: "",
     breaks: "A quarantined replica rejoins its group after a kill and a power loss.",
-    killers: ["tests/queue/broker/hosting_crash_test.ts"],
+    killers: ["tests/broker/hosting_crash_test.ts"],
   },
   {
     name: "fencing-not-finished",
@@ -284,20 +284,20 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "sole-voter-stays-quarantined",
-    file: "lib/queue/broker/replicas/replica_files.ts",
+    file: "lib/broker/replicas/replica_files.ts",
     find: "return voters.length > 0 &&",
     put: "return voters.length < 0 &&",
     breaks: "One failed read makes a partition of a single server unavailable for good.",
-    killers: ["tests/queue/broker/quarantine_test.ts"],
+    killers: ["tests/broker/quarantine_test.ts"],
     filter: "quarantined sole voter",
   },
   {
     name: "open-transaction-compacted",
-    file: "lib/queue/broker/retention/compaction.ts",
+    file: "lib/broker/retention/compaction.ts",
     find: "if (endOffsetOf(batch) > this.end) break;",
     put: "",
     breaks: "Compaction makes the messages of an aborted transaction visible.",
-    killers: ["tests/queue/broker/compaction_test.ts"],
+    killers: ["tests/broker/compaction_test.ts"],
     filter: "middle of its batch",
   },
 ];

@@ -43,7 +43,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     name: "key-grant-covers-prefix",
-    file: "lib/queue/access/access.ts",
+    file: "lib/protocol/access/access.ts",
     find: "!isPrefix && name === topics",
     put: "name === topics",
     breaks: "A grant for one key allows listing all keys that start with it.",
@@ -52,7 +52,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     name: "key-grant-ignores-right",
-    file: "lib/queue/access/access.ts",
+    file: "lib/protocol/access/access.ts",
     find: '(right === permission || right === "admin") && isKeyGrant({ topics })',
     put: "isKeyGrant({ topics })",
     breaks: "A user who may read a key may also write it.",

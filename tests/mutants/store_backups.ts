@@ -20,7 +20,7 @@ export const storeBackupMutants: readonly Mutant[] = [
   },
   {
     name: "store-recovery-without-skip",
-    file: "lib/queue/broker/replicas/hosting.ts",
+    file: "lib/broker/replicas/hosting.ts",
     find: "[keyValueStore!.recoveryEntry(clock.wallMs())]",
     put: "[]",
     breaks: "The tokens of the lost history are granted again after an unclean recovery.",

@@ -2,12 +2,12 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const ROUTES = "tests/queue/http/store_routes_test.ts";
+const ROUTES = "tests/gateways/http/store_routes_test.ts";
 
 export const storeHttpMutants: readonly Mutant[] = [
   {
     name: "http-fence-needs-no-grant",
-    file: "lib/queue/http/routes/store_routes.ts",
+    file: "lib/gateways/http/routes/store_routes.ts",
     find: "if (fence !== undefined)",
     put: "if (false)",
     breaks: "A user learns the revision of a key that it may not read.",
@@ -15,10 +15,10 @@ export const storeHttpMutants: readonly Mutant[] = [
   },
   {
     name: "watch-outlives-grant",
-    file: "lib/queue/http/routes/store_watch.ts",
+    file: "lib/gateways/http/routes/store_watch.ts",
     find: "        authorize();",
     put: "",
     breaks: "A watcher receives changes after its grant was revoked.",
-    killers: ["tests/queue/http/store_watch_test.ts"],
+    killers: ["tests/gateways/http/store_watch_test.ts"],
   },
 ];

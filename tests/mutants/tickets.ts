@@ -4,14 +4,14 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const TICKETS = "tests/queue/transactions/tickets_test.ts";
-const ABORTS = "tests/queue/transactions/aborts_test.ts";
-const OFFSETS = "tests/queue/transactions/offsets_test.ts";
+const TICKETS = "tests/coordinator/transactions/tickets_test.ts";
+const ABORTS = "tests/coordinator/transactions/aborts_test.ts";
+const OFFSETS = "tests/coordinator/transactions/offsets_test.ts";
 
 export const ticketMutants: readonly Mutant[] = [
   {
     name: "late-end-accepted",
-    file: "lib/queue/coordinator/transactions/machine.ts",
+    file: "lib/coordinator/transactions/machine.ts",
     find: "if (ticket !== null && ticket !== ticketOf(existing)) throw staleTicket(id);",
     put: "",
     breaks: "A delayed EndTxn commits or aborts the first half of the next transaction.",
@@ -19,7 +19,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "late-add-accepted",
-    file: "lib/queue/coordinator/transactions/machine.ts",
+    file: "lib/coordinator/transactions/machine.ts",
     find: "if (ticket !== null && !mayJoin(existing, ticket)) throw staleTicket(id);",
     put: "",
     breaks: "A delayed AddPartitionsToTxn opens a transaction whose timeout fences the producer.",
@@ -27,7 +27,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "late-offsets-accepted",
-    file: "lib/queue/coordinator/machine.ts",
+    file: "lib/coordinator/machine.ts",
     find: "if (ticket !== null) this.pendingOffsets.requireTicket(producer, ticket);",
     put: "",
     breaks: "A delayed TxnOffsetCommit replaces the offsets of the next transaction.",
@@ -35,7 +35,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "late-batch-accepted",
-    file: "lib/queue/broker/produce/batch_tickets.ts",
+    file: "lib/broker/produce/batch_tickets.ts",
     find: "if (!isProven && (!isExempt || reusesSequence || connection.aborted)) {",
     put: "if (false) {",
     breaks: "A delayed batch of an aborted transaction is committed with the next one.",
@@ -43,7 +43,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "batch-of-librdkafka-rejected",
-    file: "lib/queue/kafka/produce/producing.ts",
+    file: "lib/gateways/kafka/produce/producing.ts",
     find: '? "stalled_abort" : "none"',
     put: '? "none" : "none"',
     breaks: "librdkafka's batch is rejected for its ticket, which can make an abort hang.",
@@ -51,7 +51,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "new-connection-inherits-no-ticket",
-    file: "lib/queue/kafka/transactions/transactions.ts",
+    file: "lib/gateways/kafka/transactions/transactions.ts",
     find: "starts.inheritedTicket(id, context) ?? ticket",
     put: "ticket",
     breaks: "librdkafka's abort is fatal after two reconnects.",
@@ -59,7 +59,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "abort-after-commit-succeeds",
-    file: "lib/queue/kafka/transactions/transactions.ts",
+    file: "lib/gateways/kafka/transactions/transactions.ts",
     find: " || !await starts.wasRejected(id, context)",
     put: "",
     breaks: "A client is told that a committed transaction was aborted.",
@@ -67,7 +67,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "retried-offsets-reordered",
-    file: "lib/queue/kafka/groups/offset_forwarding.ts",
+    file: "lib/gateways/kafka/groups/offset_forwarding.ts",
     find: "order?.withLatest(attempt) ?? offsets",
     put: "offsets",
     breaks: "The retry of an earlier TxnOffsetCommit replaces a later offset.",
@@ -75,7 +75,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "late-init-fences-its-producer",
-    file: "lib/queue/coordinator/transactions/coordinator.ts",
+    file: "lib/coordinator/transactions/coordinator.ts",
     find: "former !== null && isSame(existing.former, former)",
     put: "false",
     breaks: "A delayed copy of InitProducerId fences the only producer.",
@@ -83,7 +83,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "duplicate-of-earlier-transaction-acknowledged",
-    file: "lib/queue/broker/produce/batch_tickets.ts",
+    file: "lib/broker/produce/batch_tickets.ts",
     find: "if (originalOffset < firstOffset) throw sequenceInUse(label, header);",
     put: "",
     breaks: "A batch is acknowledged and lost, because an earlier one had its sequence numbers.",
@@ -91,7 +91,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "offsets-apply-in-commit-order",
-    file: "lib/queue/partition/offsets/committed_offsets.ts",
+    file: "lib/partition/offsets/committed_offsets.ts",
     find: "if (storedOffset.index !== 0 && storedOffset.index < fence.index) return;",
     put: "",
     breaks: "A slow commit moves a group's offset back, so messages are processed twice.",
@@ -99,7 +99,7 @@ export const ticketMutants: readonly Mutant[] = [
   },
   {
     name: "stale-member-epoch-accepted",
-    file: "lib/queue/kafka/groups/consumer_commits.ts",
+    file: "lib/gateways/kafka/groups/consumer_commits.ts",
     find: "member !== undefined && epoch < generation",
     put: "false",
     breaks: "A consumer commits the offsets of an assignment that it has lost meanwhile.",

@@ -2,9 +2,9 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const CODE = "lib/queue/coordinator/work_groups";
+const CODE = "lib/coordinator/jobs";
 const RULE = `${CODE}/failures/unreported.ts`;
-const TEST = "tests/queue/work_groups/unreported_test.ts";
+const TEST = "tests/coordinator/jobs/unreported_test.ts";
 
 export const unreportedMutants: readonly Mutant[] = [
   {

@@ -2,12 +2,12 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const HANDLERS = "tests/queue/work_groups/handlers_test.ts";
+const HANDLERS = "tests/coordinator/jobs/handlers_test.ts";
 
 export const workerMutants: readonly Mutant[] = [
   {
     name: "aborted-handler-finishes-its-job",
-    file: "lib/queue/client/workers/job.ts",
+    file: "lib/client/workers/job.ts",
     find: "this.controller?.signal.aborted ? this.release() : this.done({ result })",
     put: "this.done({ result })",
     breaks: "A handler that returns early because its lease was lost finishes the job.",
@@ -15,7 +15,7 @@ export const workerMutants: readonly Mutant[] = [
   },
   {
     name: "lost-lease-not-signalled",
-    file: "lib/queue/client/workers/job_prefetcher.ts",
+    file: "lib/client/workers/job_prefetcher.ts",
     find: "        this.runningJobs.abortLost(job);\n",
     put: "",
     breaks: "The handler of a cancelled job is never told to stop.",

@@ -5,7 +5,7 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const STEPS = "lib/queue/coordinator/work_groups/steps";
+const STEPS = "lib/coordinator/workflows";
 
 const FAULTS: readonly Omit<Mutant, "killers">[] = [
   {

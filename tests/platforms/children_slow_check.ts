@@ -60,7 +60,7 @@ processes.test("chaos --app kills the user's program together with its shell", a
   const program = harness.temporaryPath("app.js");
   Deno.writeTextFileSync(
     program,
-    `import { Client } from "${import.meta.resolve("../../lib/queue/client/mod.ts")}";
+    `import { Client } from "${import.meta.resolve("../../lib/client/mod.ts")}";
     const client = await Client.connect({ bootstrap: Deno.env.get("TRILOG_BOOTSTRAP").split(",") });
     client.process("orders", { group: "app", leaseMs: 2000, concurrency: 1 }, async ({ value }) => {
       console.log("charged", new TextDecoder().decode(value));

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { spawnServer } from "../../lib/queue/testing/system_process.ts";
+import { spawnServer } from "../../lib/client/testing/system_process.ts";
 import { buildModules } from "../../tools/build/modules.ts";
 import { makeNpmWindowsCommand, pipBatchFile } from "../../tools/package/windows_commands.ts";
 import { eventually, skippedIf } from "../e2e/harness.ts";

@@ -4,9 +4,9 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { assertAccessible, launch, openPage } from "../clients/browser.ts";
-import { withoutDuplicates } from "../clients/kafka/client.ts";
-import { kafkaClients } from "../clients/kafka/present.ts";
+import { assertAccessible, launch, openPage } from "../integration/browser.ts";
+import { withoutDuplicates } from "../integration/kafka/client.ts";
+import { kafkaClients } from "../integration/kafka/present.ts";
 import { eventually } from "../e2e/harness.ts";
 import { RetryingClient } from "../e2e/http_client.ts";
 import { asText, numberedLines } from "../e2e/queue_cluster.ts";

@@ -1,11 +1,11 @@
 /**
  * These tests check the alert rules and the dashboard against the declared metrics.
- * tests/clients/packaging/prometheus_test.ts evaluates them.
+ * tests/integration/packaging/prometheus_test.ts evaluates them.
  */
 
 import { assertEquals } from "@std/assert";
 import { labelledMetric } from "../../lib/base/metric_catalog.ts";
-import { metricsMethod } from "../../lib/queue/protocol/mod.ts";
+import { metricsMethod } from "../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { ALERT_CASES } from "./alert_cases.ts";
 import { allAlerts } from "../../tools/reference/alerts.ts";

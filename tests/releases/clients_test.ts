@@ -4,8 +4,7 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { existsSync } from "@std/fs";
-import { join, toFileUrl } from "@std/path";
+import { toFileUrl } from "@std/path";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import type { Codec } from "../../lib/base/encoding/codec.ts";
 import {
@@ -18,9 +17,9 @@ import {
   SIXTH_LEVEL,
   THIRD_LEVEL,
 } from "../../lib/base/levels.ts";
-import * as present from "../../lib/queue/protocol/mod.ts";
-import * as brokerRegistrations from "../../lib/queue/protocol/registrations/broker_methods.ts";
-import * as managerRegistrations from "../../lib/queue/protocol/registrations/manager_methods.ts";
+import * as present from "../../lib/protocol/mod.ts";
+import * as brokerRegistrations from "../../lib/protocol/registrations/broker_methods.ts";
+import * as managerRegistrations from "../../lib/protocol/registrations/manager_methods.ts";
 import { eventually, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import {
@@ -37,6 +36,7 @@ import {
   LEVEL_8_RELEASE,
   sourcesOf,
 } from "./builds.ts";
+import { findInCheckout } from "./layouts.ts";
 import { Program } from "./program.ts";
 
 const ignore = !hasSources(LEVEL_1_RELEASE);
@@ -102,10 +102,8 @@ for (const [release, level] of LEVELS) {
   Deno.test(`methods and fields that ${release} does not have are declared with their level`, {
     ignore: !hasSources(release),
   }, async () => {
-    const folder = join(await sourcesOf(release), "lib/queue");
-    const paths = PROTOCOL_MODULES.map((file) => join(folder, file)).filter((path) =>
-      existsSync(path)
-    );
+    const checkout = await sourcesOf(release);
+    const paths = PROTOCOL_MODULES.flatMap((file) => findInCheckout(checkout, file) ?? []);
     const modules = await Promise.all(paths.map((path) => import(toFileUrl(path).href)));
     const former = methodsOf(Object.assign({}, ...modules));
     assertEquals(former.size > 40, true);

@@ -2,12 +2,12 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { findModernPython, pythonWithTools } from "../clients/python/tools.ts";
-import { problemOf } from "../queue/steps/generated/judge.ts";
-import { MemoryJob } from "../queue/steps/generated/memory_job.ts";
-import { mistakesOf } from "../queue/steps/generated/mistakes.ts";
-import { flattened, generateProgram, isRace } from "../queue/steps/generated/programs.ts";
-import { inPython, judgeCases } from "../queue/steps/generated/sweep.ts";
+import { findModernPython, pythonWithTools } from "../integration/python/tools.ts";
+import { problemOf } from "../coordinator/workflows/generated/judge.ts";
+import { MemoryJob } from "../coordinator/workflows/generated/memory_job.ts";
+import { mistakesOf } from "../coordinator/workflows/generated/mistakes.ts";
+import { flattened, generateProgram, isRace } from "../coordinator/workflows/generated/programs.ts";
+import { inPython, judgeCases } from "../coordinator/workflows/generated/sweep.ts";
 import { sweepSize } from "../runner/sweeps.ts";
 import { hasSources, LEVEL_4_RELEASE, sourcesOf } from "./builds.ts";
 

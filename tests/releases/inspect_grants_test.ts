@@ -6,7 +6,7 @@ import { FOURTH_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
 import { levelOfBackup, readBackup } from "../../lib/cli/backup/backup_file.ts";
 import { MIN_ITERATIONS } from "../../lib/consensus/net/handshake/credentials.ts";
 import { verifiersOf } from "../../lib/consensus/net/handshake/scram.ts";
-import * as protocol from "../../lib/queue/protocol/mod.ts";
+import * as protocol from "../../lib/protocol/mod.ts";
 import { PASSWORD, World } from "../support/backup_world.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { hasSources, LEVEL_3_RELEASE, sourcesOf } from "./builds.ts";

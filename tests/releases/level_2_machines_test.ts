@@ -6,10 +6,10 @@
 
 import { assertEquals } from "@std/assert";
 import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
-import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
-import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
-import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { runSeed } from "../queue/job_model/random_run.ts";
+import { GroupMachine } from "../../lib/coordinator/machine.ts";
+import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
+import { PartitionMachine } from "../../lib/partition/machine.ts";
+import { runSeed } from "../coordinator/jobs/model/random_run.ts";
 import { sweepSize } from "../runner/sweeps.ts";
 import { seedsFrom } from "../verify/sim/clean_run.ts";
 import { hasSources, LEVEL_2_RELEASE } from "./builds.ts";

@@ -5,11 +5,11 @@
 
 import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
 import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
-import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
-import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
-import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { runQueueSeed, runSeed } from "../queue/job_model/random_run.ts";
-import { runScenario, SCENARIOS } from "../queue/job_model/scenarios.ts";
+import { GroupMachine } from "../../lib/coordinator/machine.ts";
+import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
+import { PartitionMachine } from "../../lib/partition/machine.ts";
+import { runQueueSeed, runSeed } from "../coordinator/jobs/model/random_run.ts";
+import { runScenario, SCENARIOS } from "../coordinator/jobs/model/scenarios.ts";
 import { cleanRuns } from "../verify/sim/clean_run.ts";
 import { LEVEL_3_RELEASE } from "./builds.ts";
 import { declareComparisons, simulateCluster } from "./twins.ts";

@@ -10,19 +10,19 @@ import {
   type CoordinatorCommand,
   encodeCommand,
   type EntryBounds,
-} from "../../lib/queue/coordinator/commands.ts";
-import { GroupMachine, type SharePartition } from "../../lib/queue/coordinator/machine.ts";
-import type { StepWrite } from "../../lib/queue/coordinator/work_groups/steps/step_batch.ts";
+} from "../../lib/coordinator/commands.ts";
+import { GroupMachine, type SharePartition } from "../../lib/coordinator/machine.ts";
+import type { StepWrite } from "../../lib/coordinator/workflows/step_batch.ts";
 import {
   type Change,
   type ChangeKind,
   JobChanges,
-} from "../../lib/queue/coordinator/work_groups/table/changes.ts";
-import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { encodeCommand as encodeGroupCommand } from "../../lib/queue/metadata/command.ts";
-import { reserveGeneration } from "../../lib/queue/metadata/groups/groups.ts";
-import { GAP_REASONS } from "../../lib/queue/protocol/jobs/job_history.ts";
-import { childTokenOf } from "../../lib/queue/protocol/jobs/parent_link.ts";
+} from "../../lib/coordinator/jobs/table/changes.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../lib/coordinator/jobs/work_rules.ts";
+import { encodeCommand as encodeGroupCommand } from "../../lib/manager/metadata/command.ts";
+import { reserveGeneration } from "../../lib/manager/metadata/groups/groups.ts";
+import { GAP_REASONS } from "../../lib/protocol/jobs/job_history.ts";
+import { childTokenOf } from "../../lib/protocol/jobs/parent_link.ts";
 import type { Action, DrawnCommand, LogGenerator } from "./generated_logs.ts";
 
 export type CoordinatorAction = Action<GroupMachine>;

@@ -9,27 +9,27 @@ import {
   beginBackup,
   confirmBackup,
   setBackupRoutine,
-} from "../../lib/queue/metadata/backup_routine.ts";
-import { registerBroker } from "../../lib/queue/metadata/brokers.ts";
-import { type AnyCommand, encodeCommand } from "../../lib/queue/metadata/command.ts";
-import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
+} from "../../lib/manager/metadata/backup_routine.ts";
+import { registerBroker } from "../../lib/manager/metadata/brokers.ts";
+import { type AnyCommand, encodeCommand } from "../../lib/manager/metadata/command.ts";
+import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
 import {
   createClosedTopic,
   endRestore,
   openRestore,
   recordOrigin,
-} from "../../lib/queue/metadata/restores.ts";
-import { applyTimeStep } from "../../lib/queue/metadata/time_steps.ts";
-import { deleteTopic } from "../../lib/queue/metadata/topics.ts";
+} from "../../lib/manager/metadata/restores.ts";
+import { applyTimeStep } from "../../lib/manager/metadata/time_steps.ts";
+import { deleteTopic } from "../../lib/manager/metadata/topics.ts";
 import {
   encodeCommand as encodePartitionCommand,
   type PartitionCommand,
-} from "../../lib/queue/partition/commands.ts";
-import { ID_HASH_BYTES } from "../../lib/queue/partition/id_table.ts";
-import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../lib/queue/batch/batch_header.ts";
-import { unlimited } from "../queue/metadata/fixture.ts";
-import { batchOf, sentBy } from "../queue/partition/support.ts";
+} from "../../lib/partition/commands.ts";
+import { ID_HASH_BYTES } from "../../lib/partition/id_table.ts";
+import { PartitionMachine } from "../../lib/partition/machine.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../lib/protocol/batch/batch_header.ts";
+import { unlimited } from "../manager/metadata/fixture.ts";
+import { batchOf, sentBy } from "../partition/support.ts";
 import type { DrawnCommand, LogGenerator } from "./generated_logs.ts";
 import { COORDINATOR_LOGS } from "./level_5_coordinator_logs.ts";
 

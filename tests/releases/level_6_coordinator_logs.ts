@@ -2,9 +2,9 @@
 
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { SIXTH_LEVEL } from "../../lib/base/levels.ts";
-import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
-import type { ChangeKind } from "../../lib/queue/coordinator/work_groups/table/changes.ts";
-import { workerKeyOf } from "../../lib/queue/coordinator/work_groups/worker_ids.ts";
+import { GroupMachine } from "../../lib/coordinator/machine.ts";
+import type { ChangeKind } from "../../lib/coordinator/jobs/table/changes.ts";
+import { workerKeyOf } from "../../lib/coordinator/jobs/worker_ids.ts";
 import type { LogGenerator } from "./generated_logs.ts";
 import {
   changeOf,

@@ -2,9 +2,9 @@
 
 import { SEVENTH_LEVEL } from "../../lib/base/levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
-import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
-import { emptyRecord } from "../../lib/queue/coordinator/work_groups/steps/job_record.ts";
-import { EMPTY_STEPS } from "../../lib/queue/protocol/backups/step_backups.ts";
+import { GroupMachine } from "../../lib/coordinator/machine.ts";
+import { emptyRecord } from "../../lib/coordinator/workflows/job_record.ts";
+import { EMPTY_STEPS } from "../../lib/protocol/backups/step_backups.ts";
 import type { LogGenerator } from "./generated_logs.ts";
 import {
   type CoordinatorAction,

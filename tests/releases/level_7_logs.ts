@@ -6,11 +6,11 @@
 import { concatBytes } from "../../lib/base/encoding/bytes.ts";
 import { SEVENTH_LEVEL } from "../../lib/base/levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
-import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../lib/queue/batch/batch_header.ts";
-import { encodeCommand, type PartitionCommand } from "../../lib/queue/partition/commands.ts";
-import { encodeIds, encodeOffsets, heldExpiry, keyOf } from "../../lib/queue/partition/id_table.ts";
-import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { batchOf } from "../queue/partition/support.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../lib/protocol/batch/batch_header.ts";
+import { encodeCommand, type PartitionCommand } from "../../lib/partition/commands.ts";
+import { encodeIds, encodeOffsets, heldExpiry, keyOf } from "../../lib/partition/id_table.ts";
+import { PartitionMachine } from "../../lib/partition/machine.ts";
+import { batchOf } from "../partition/support.ts";
 import type { Action, DrawnCommand, LogGenerator } from "./generated_logs.ts";
 import { afterRestore, drawIdHash, PARTITION_LOGS as SIXTH_LOGS } from "./level_6_logs.ts";
 import { COORDINATOR_LOGS } from "./level_7_coordinator_logs.ts";

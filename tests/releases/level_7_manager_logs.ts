@@ -5,18 +5,18 @@
 
 import { SEVENTH_LEVEL } from "../../lib/base/levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
-import { declareLiveness, registerBroker } from "../../lib/queue/metadata/brokers.ts";
-import { encodeCommand } from "../../lib/queue/metadata/command.ts";
-import { drain, removeBroker } from "../../lib/queue/metadata/drains.ts";
-import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
-import { applyPlannedMoves, movePartition } from "../../lib/queue/metadata/moves.ts";
-import { setReplicaCount } from "../../lib/queue/metadata/replica_count.ts";
-import { report } from "../../lib/queue/metadata/reports.ts";
-import type { MetadataView, Partition } from "../../lib/queue/metadata/state.ts";
-import { createConfiguredTopic } from "../../lib/queue/metadata/topic_options.ts";
-import { alterTopic, deleteTopic } from "../../lib/queue/metadata/topics.ts";
-import { HOLD_IDS } from "../../lib/queue/protocol/topics/topic_options.ts";
-import { unlimited } from "../queue/metadata/fixture.ts";
+import { declareLiveness, registerBroker } from "../../lib/manager/metadata/brokers.ts";
+import { encodeCommand } from "../../lib/manager/metadata/command.ts";
+import { drain, removeBroker } from "../../lib/manager/metadata/drains.ts";
+import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
+import { applyPlannedMoves, movePartition } from "../../lib/manager/metadata/moves.ts";
+import { setReplicaCount } from "../../lib/manager/metadata/replica_count.ts";
+import { report } from "../../lib/manager/metadata/reports.ts";
+import type { MetadataView, Partition } from "../../lib/manager/metadata/state.ts";
+import { createConfiguredTopic } from "../../lib/manager/metadata/topic_options.ts";
+import { alterTopic, deleteTopic } from "../../lib/manager/metadata/topics.ts";
+import { HOLD_IDS } from "../../lib/protocol/topics/topic_options.ts";
+import { unlimited } from "../manager/metadata/fixture.ts";
 import type { Action, DrawnCommand, LogGenerator } from "./generated_logs.ts";
 import { TOPICS } from "./level_5_logs.ts";
 

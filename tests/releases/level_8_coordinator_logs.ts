@@ -2,14 +2,11 @@
 
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { EIGHTH_LEVEL } from "../../lib/base/levels.ts";
-import type { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
-import {
-  emptyRecord,
-  lifetimeOf,
-} from "../../lib/queue/coordinator/work_groups/steps/job_record.ts";
-import { encodeCommand as encodeGroupCommand } from "../../lib/queue/metadata/command.ts";
-import { deleteGroup } from "../../lib/queue/metadata/groups/group_removal.ts";
-import { EMPTY_STEPS } from "../../lib/queue/protocol/backups/step_backups.ts";
+import type { GroupMachine } from "../../lib/coordinator/machine.ts";
+import { emptyRecord, lifetimeOf } from "../../lib/coordinator/workflows/job_record.ts";
+import { encodeCommand as encodeGroupCommand } from "../../lib/manager/metadata/command.ts";
+import { deleteGroup } from "../../lib/manager/metadata/groups/group_removal.ts";
+import { EMPTY_STEPS } from "../../lib/protocol/backups/step_backups.ts";
 import type { LogGenerator } from "./generated_logs.ts";
 import {
   type CoordinatorAction,

@@ -4,15 +4,15 @@
  */
 
 import { EIGHTH_LEVEL } from "../../lib/base/levels.ts";
-import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../lib/queue/batch/batch_header.ts";
-import { registerBroker } from "../../lib/queue/metadata/brokers.ts";
-import { encodeCommand } from "../../lib/queue/metadata/command.ts";
-import { relaxProbation, setLeaderRack } from "../../lib/queue/metadata/leader_rack.ts";
-import type { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
-import { deleteTopic } from "../../lib/queue/metadata/topics.ts";
-import { encodeCommand as encodePartitionCommand } from "../../lib/queue/partition/commands.ts";
-import type { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { batchOf } from "../queue/partition/support.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../lib/protocol/batch/batch_header.ts";
+import { registerBroker } from "../../lib/manager/metadata/brokers.ts";
+import { encodeCommand } from "../../lib/manager/metadata/command.ts";
+import { relaxProbation, setLeaderRack } from "../../lib/manager/metadata/leader_rack.ts";
+import type { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
+import { deleteTopic } from "../../lib/manager/metadata/topics.ts";
+import { encodeCommand as encodePartitionCommand } from "../../lib/partition/commands.ts";
+import type { PartitionMachine } from "../../lib/partition/machine.ts";
+import { batchOf } from "../partition/support.ts";
 import type { Action, LogGenerator } from "./generated_logs.ts";
 import { afterRestore, drawIdHash } from "./level_6_logs.ts";
 import { PARTITION_LOGS as SEVENTH_PARTITION_LOGS } from "./level_7_logs.ts";

@@ -4,7 +4,7 @@
  */
 
 import { EIGHTH_LEVEL } from "../../lib/base/levels.ts";
-import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
+import { GroupMachine } from "../../lib/coordinator/machine.ts";
 import { sweepCases, sweepSize } from "../runner/sweeps.ts";
 import { seedsFrom } from "../verify/sim/clean_run.ts";
 import { LEVEL_8_RELEASE, PREVIOUS_RELEASE } from "./builds.ts";

@@ -1,14 +1,14 @@
-/** This module lists the state machines, each with the file below `lib` in which releases have it. */
+/** This module lists the state machines, each with its file below `lib`. */
 
 import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
-import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
-import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
-import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
+import { GroupMachine } from "../../lib/coordinator/machine.ts";
+import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
+import { PartitionMachine } from "../../lib/partition/machine.ts";
 
 /** The state machines of the releases from feature level 3 on. */
 export const MACHINES = [
-  [GroupMachine, "queue/coordinator/machine.ts"],
-  [MetadataMachine, "queue/metadata/machine.ts"],
-  [PartitionMachine, "queue/partition/machine.ts"],
+  [GroupMachine, "coordinator/machine.ts"],
+  [MetadataMachine, "manager/metadata/machine.ts"],
+  [PartitionMachine, "partition/machine.ts"],
   [StorePartitionMachine, "apps/kv/partition_machine.ts"],
 ] as const;

@@ -16,16 +16,16 @@ import {
   SessionMachine,
 } from "../../lib/consensus/node/sessions.ts";
 import type { StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
-import { encodeCommand as encodeMetadata } from "../../lib/queue/metadata/command.ts";
-import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
-import { createConfiguredTopic } from "../../lib/queue/metadata/topic_options.ts";
-import { encodeCommand, type PartitionCommand } from "../../lib/queue/partition/commands.ts";
-import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
+import { encodeCommand as encodeMetadata } from "../../lib/manager/metadata/command.ts";
+import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
+import { createConfiguredTopic } from "../../lib/manager/metadata/topic_options.ts";
+import { encodeCommand, type PartitionCommand } from "../../lib/partition/commands.ts";
+import { PartitionMachine } from "../../lib/partition/machine.ts";
 import { bankWorkload } from "../../lib/verify/sim/groups/bank.ts";
 import { kvWorkload } from "../../lib/verify/sim/groups/kv.ts";
-import { commandGenerators } from "../queue/metadata/random_commands.ts";
-import { unlimited } from "../queue/metadata/fixture.ts";
-import { sentBy } from "../queue/partition/support.ts";
+import { commandGenerators } from "../manager/metadata/random_commands.ts";
+import { unlimited } from "../manager/metadata/fixture.ts";
+import { sentBy } from "../partition/support.ts";
 import { hasSources, LEVEL_1_RELEASE, sourcesOf } from "./builds.ts";
 
 const ignore = !hasSources(LEVEL_1_RELEASE);

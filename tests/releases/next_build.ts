@@ -10,8 +10,8 @@ import type { Patch } from "./builds.ts";
 export const NEXT_LEVEL = HIGHEST_LEVEL + 1;
 
 const LEVELS = "lib/base/levels.ts";
-const TOPICS = "lib/queue/metadata/topics.ts";
-const COMMANDS = "lib/queue/partition/commands.ts";
+const TOPICS = "lib/manager/metadata/topics.ts";
+const COMMANDS = "lib/partition/commands.ts";
 const OWNER_FIELD = `  owner: t.since(${NEXT_LEVEL}, t.text, ""),\n`;
 
 export const nextRelease: readonly Patch[] = [
@@ -22,12 +22,12 @@ export const nextRelease: readonly Patch[] = [
   },
   // Topics get an owner field.
   {
-    file: "lib/queue/protocol/metadata.ts",
+    file: "lib/protocol/metadata.ts",
     find: "    settings: topicSettings,\n  }, changed),",
     put: `  settings: topicSettings,\n${OWNER_FIELD}  }, changed),`,
   },
   {
-    file: "lib/queue/metadata/state.ts",
+    file: "lib/manager/metadata/state.ts",
     find: "  partitions: t.list(partitionCodec),\n",
     put: "  partitions: t.list(partitionCodec),\n" + OWNER_FIELD,
   },
@@ -63,12 +63,12 @@ export const nextRelease: readonly Patch[] = [
   },
   { file: COMMANDS, find: '  "commit",\n', put: '  "commit",\n  "commit_again",\n' },
   {
-    file: "lib/queue/partition/offsets/offset_tables.ts",
+    file: "lib/partition/offsets/offset_tables.ts",
     find: '    case "commit":\n',
     put: '    case "commit_again":\n    case "commit":\n',
   },
   {
-    file: "lib/queue/coordinator/service/committed_offset_service.ts",
+    file: "lib/coordinator/service/committed_offset_service.ts",
     find: "changeOffset(leadership.offsetManager, partitionRef, command)",
     put:
       "changeOffset(leadership.offsetManager, partitionRef, coordinatorPartition.replica.level >= " +

@@ -15,7 +15,7 @@ import {
   tryBinary,
   writeChecksums,
 } from "../../tools/release.ts";
-import { partsOf, readPage } from "../clients/docs/page.ts";
+import { partsOf, readPage } from "../integration/docs/page.ts";
 import { type Harness, onLinux, processes, ROOT } from "../e2e/harness.ts";
 import { execute } from "../support/programs.ts";
 

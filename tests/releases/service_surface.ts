@@ -4,8 +4,8 @@
  * their labels.
  */
 
-import { existsSync } from "@std/fs";
-import { join, toFileUrl } from "@std/path";
+import { toFileUrl } from "@std/path";
+import { findInCheckout } from "./layouts.ts";
 
 interface Route {
   readonly method: string;
@@ -74,12 +74,9 @@ async function parametersOf(route: Route): Promise<string[]> {
 }
 
 export async function httpLines(source: string): Promise<string[]> {
-  const folders = ["lib/queue/http", "lib/http"].map((path) => join(source, path));
-  const folder = folders.find((path) => existsSync(path))!;
-  const { HttpApi } = await import(`${toFileUrl(join(folder, "api.ts"))}`);
+  const { HttpApi } = await exportsOf(source, "gateways/http/api.ts");
   // Releases up to 0.5.0 import these handlers themselves.
-  const registrations = join(source, "lib/queue/registrations/routes.ts");
-  const passedIn = existsSync(registrations) ? await import(`${toFileUrl(registrations)}`) : {};
+  const passedIn = await exportsOf(source, "gateways/registrations/routes.ts");
   // Releases up to 0.7.0 call the client `queue`.
   const options = { client: anything, queue: anything, observation: anything, admission: anything };
   const api = new HttpApi({ ...options, ...passedIn });
@@ -95,15 +92,15 @@ export async function httpLines(source: string): Promise<string[]> {
 
 /** Imports a module of a checkout. A module that the checkout lacks has no exports. */
 async function exportsOf(source: string, file: string) {
-  const path = join(source, file);
-  return existsSync(path) ? await import(`${toFileUrl(path)}`) : {};
+  const path = findInCheckout(source, file);
+  return path === null ? {} : await import(`${toFileUrl(path)}`);
 }
 
 /**
  * Returns the supported Kafka requests, or an empty list if the checkout lacks Kafka's protocol.
  */
 export async function kafkaLines(source: string): Promise<string[]> {
-  const { apis = {} } = await exportsOf(source, "lib/queue/kafka/messages/mod.ts");
+  const { apis = {} } = await exportsOf(source, "gateways/kafka/messages/mod.ts");
   const ranges = Object.entries<{ versions: readonly [number, number] }>(apis);
   return ranges.flatMap(([name, { versions: [from, to] }]) =>
     Array.from({ length: to - from + 1 }, (_, at) => `kafka ${name} ${from + at}`)
@@ -111,13 +108,13 @@ export async function kafkaLines(source: string): Promise<string[]> {
 }
 
 export async function sqsLines(source: string): Promise<string[]> {
-  const { ACTIONS = {} } = await exportsOf(source, "lib/queue/sqs/actions/mod.ts");
+  const { ACTIONS = {} } = await exportsOf(source, "gateways/sqs/actions/mod.ts");
   return Object.keys(ACTIONS).map((action) => `sqs ${action}`);
 }
 
 /** Returns all declared metrics, including those that only some states of a cluster show. */
 export async function declaredMetricLines(source: string): Promise<string[]> {
-  const { METRICS = {} } = await exportsOf(source, "lib/base/metric_catalog.ts");
+  const { METRICS = {} } = await exportsOf(source, "base/metric_catalog.ts");
   return Object.entries<{ type: string; labels: string[] }>(METRICS).flatMap((
     [name, { type, labels }],
   ) => [`${type} ${name}`, ...labels.map((label) => `${type} ${name} ${label}`)]);

@@ -1,10 +1,10 @@
 /** This module lists the simulations under which the state machines are compared from level 4 on. */
 
 import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
-import { GroupMachine } from "../../lib/queue/coordinator/machine.ts";
-import { MetadataMachine } from "../../lib/queue/metadata/machine.ts";
-import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
-import { runQueueSeed, runResultSeed, runSeed } from "../queue/job_model/random_run.ts";
+import { GroupMachine } from "../../lib/coordinator/machine.ts";
+import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
+import { PartitionMachine } from "../../lib/partition/machine.ts";
+import { runQueueSeed, runResultSeed, runSeed } from "../coordinator/jobs/model/random_run.ts";
 import { cleanRuns } from "../verify/sim/clean_run.ts";
 import { type Load, simulateCluster } from "./twins.ts";
 

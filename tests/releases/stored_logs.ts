@@ -4,10 +4,11 @@
  */
 
 import { assert } from "@std/assert";
-import { join, toFileUrl } from "@std/path";
+import { toFileUrl } from "@std/path";
 import { equalBytes } from "../../lib/base/encoding/bytes.ts";
 import { pack, unpack } from "../../lib/base/encoding/msgpack.ts";
 import { contextOf, generateLog, type LogEntry, type LogGenerator } from "./generated_logs.ts";
+import { findInCheckout } from "./layouts.ts";
 import { MACHINES } from "./machine_sources.ts";
 
 type StoredLog = readonly [machine: string, level: number, LogEntry[], snapshot: Uint8Array];
@@ -23,7 +24,7 @@ export async function recordLogs(
   for (const generator of generators) {
     const { level, machine: { name }, features } = generator;
     const { [name]: machine } = await import(
-      toFileUrl(join(source, "lib", sourceOf(name)[1])).href
+      toFileUrl(findInCheckout(source, sourceOf(name)[1])!).href
     );
     const covered = new Set<string>();
     for (let seed = 1; features.some((feature) => !covered.has(feature)); seed += 1) {

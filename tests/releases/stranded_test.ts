@@ -9,7 +9,7 @@ import * as present from "trilog/client";
 import { UPGRADE_TERM_OFFSET } from "../../lib/consensus/storage/directory/first_terms.ts";
 import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { inspectDirectory } from "../../lib/consensus/storage/recovery/inspect.ts";
-import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
+import { PartitionMachine } from "../../lib/partition/machine.ts";
 import { replay } from "../../lib/cli/inspect/replay.ts";
 import { eventually, freePort, skippedIf } from "../e2e/harness.ts";
 import { buildReleased, hasSources, LEVEL_1_RELEASE } from "./builds.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { join, toFileUrl } from "@std/path";
+import { toFileUrl } from "@std/path";
 import { pack } from "../../lib/base/encoding/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
 import { restoreState } from "../../lib/consensus/multiraft/snapshots/state_stream.ts";
@@ -13,9 +13,10 @@ import { PRESETS } from "../../lib/verify/sim/mix/presets.ts";
 import { simulate } from "../../lib/verify/sim/simulate.ts";
 import { hasSources, sourcesOf } from "./builds.ts";
 import { type LogGenerator, uncoveredFeatures } from "./generated_logs.ts";
+import { findInCheckout } from "./layouts.ts";
 import { MACHINES } from "./machine_sources.ts";
 
-/** A class of this build, and the file below `lib` in which the release has it. */
+/** A class of this build, and its file below `lib`. */
 type MachineSource = readonly [{ readonly name: string; readonly prototype: StateMachine }, string];
 
 /** The release of level 2 calls `applyEmptied` by another name. */
@@ -32,9 +33,9 @@ export class Twins {
 
   static async start(release: string, machines: readonly MachineSource[]): Promise<Twins> {
     const twins = new Twins();
-    const lib = toFileUrl(join(await sourcesOf(release), "lib")).href;
+    const checkout = await sourcesOf(release);
     for (const [{ name, prototype }, file] of machines) {
-      const { [name]: Released } = await import(`${lib}/${file}`);
+      const { [name]: Released } = await import(toFileUrl(findInCheckout(checkout, file)!).href);
       twins.attachTwin(name, prototype, () => new Released());
     }
     return twins;

@@ -11,7 +11,7 @@ import { LEVEL_4_RELEASE, type Patch, patchedSources } from "./builds.ts";
 import { readRecord, releasesWith } from "./records.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
-const CLIENT = "lib/queue/client";
+const CLIENT = "lib/client";
 
 /**
  * Passes each function that has one parameter to `map`, which also gives it an index. Such a function

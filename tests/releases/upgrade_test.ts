@@ -11,7 +11,7 @@ import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
 import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { Magic, readLevel, versionOfLevel } from "../../lib/consensus/storage/file_format.ts";
 import { IDENTITY_FILE } from "../../lib/consensus/storage/directory/layout.ts";
-import { kafkaOf, withAdmin } from "../clients/kafka/kafkajs_client.ts";
+import { kafkaOf, withAdmin } from "../integration/kafka/kafkajs_client.ts";
 import {
   eventually,
   freePort,

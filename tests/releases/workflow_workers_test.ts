@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { skippedIf } from "../e2e/harness.ts";
-import { Shop } from "../clients/workflows/shop.ts";
+import { Shop } from "../integration/workflows/shop.ts";
 import { skipUnlessLinux } from "../runner/skipping.ts";
 import { hasSources, LEVEL_6_RELEASE, sourcesOf } from "./builds.ts";
 

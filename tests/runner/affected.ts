@@ -10,7 +10,7 @@ import { startsServers, type TestFile } from "./test_files.ts";
 
 /** The entry points that tests import by the name of the package. */
 const PACKAGE_IMPORTS: Readonly<Record<string, string>> = {
-  "trilog/client": "lib/queue/client/mod.ts",
+  "trilog/client": "lib/client/mod.ts",
   "trilog/raft": "lib/apps/library/mod.ts",
   "trilog/raft/testing": "lib/verify/machines/mod.ts",
 };

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { allPages, readPage, ROOT } from "../clients/docs/page.ts";
+import { allPages, readPage, ROOT } from "../integration/docs/page.ts";
 import { runDeno } from "../support/programs.ts";
 
 Deno.test("the command loads its files, and the course's filter finds the two basic tests", async () => {

@@ -1,11 +1,11 @@
 /** This module lets the runner treat each page of the manual as a test file of its own. */
 
 import { resolve, toFileUrl } from "@std/path";
-import { allPages, readPage } from "../clients/docs/page.ts";
-import { scriptOf } from "../clients/docs/script.ts";
+import { allPages, readPage } from "../integration/docs/page.ts";
+import { scriptOf } from "../integration/docs/script.ts";
 import { ROOT } from "./durations.ts";
 
-export const PAGES_TEST = "tests/clients/docs/pages_test.ts";
+export const PAGES_TEST = "tests/integration/docs/pages_test.ts";
 
 export function pagesWithSteps(): string[] {
   return allPages().filter((page) => scriptOf(readPage(page)) !== "");

@@ -41,7 +41,7 @@ const FIRST_DEPLOYMENT_SEED = 10_001;
 /** This is more than the mix runs in an hour. */
 const MIX_SEEDS = 100_000;
 const CRASH_POINTS = "tests/crashpoints/run.ts";
-const JOB_MODEL = "tests/queue/job_model/sweep.ts";
+const JOB_MODEL = "tests/coordinator/jobs/model/sweep.ts";
 const JOB_MODEL_SEEDS = 100;
 
 /** The scripts of the searches that have flags of their own. */

@@ -44,7 +44,7 @@ Deno.test("the longest fast files become slow when all together exceed the budge
 Deno.test("a main test stays fast, however long it takes and however full the budget is", () => {
   const filling = Array.from({ length: FAST_BUDGET_SECONDS }, (_, at) => [`tests/${at}`, 1]);
   const files = filesOf({
-    "tests/queue/broker/broker_test.ts": 20,
+    "tests/broker/broker_test.ts": 20,
     ...Object.fromEntries(filling),
   });
   assertEquals(pathsOf(files.filter(({ kind }) => kind === "slow")), []);
@@ -60,7 +60,7 @@ Deno.test("the README's command runs the main tests of the partition, broker, ma
     "manager/manager",
     "consumer_groups/consumer",
   ]
-    .map((name) => `tests/queue/${name}_test.ts`);
+    .map((name) => `tests/broker/${name}_test.ts`);
   assertEquals([...required, ...MAIN_TESTS].filter((path) => !run.includes(path)), []);
 });
 

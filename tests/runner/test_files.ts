@@ -40,7 +40,7 @@ export interface TestFile extends Duration {
 
 /** The slow files of these folders run on virtual time, unless their text shows otherwise. */
 const VIRTUAL_FOLDERS =
-  /^tests\/(apps|cli\/backup|consensus|crashpoints|monitor|queue|scenarios|server|verify)\//;
+  /^tests\/(apps|broker|cli\/backup|client|consensus|coordinator|crashpoints|gateways|manager|monitor|partition|protocol|scenarios|server|verify)\//;
 const REAL_TIME =
   /real_time\.ts|programs\.ts|Deno\.Command|\bREAL\b|systemClock|setTimeout|performance\.now/;
 
@@ -50,7 +50,7 @@ function usesVirtualTime(path: string): boolean {
 
 function kindByFolder(path: string): Kind | null {
   if (path.startsWith("tests/promises/")) return "promises";
-  return /^tests\/(chaos|clients|e2e|releases)\//.test(moduleOfTest(path)) ? "processes" : null;
+  return /^tests\/(chaos|e2e|integration|releases)\//.test(moduleOfTest(path)) ? "processes" : null;
 }
 
 /** A file that has moved keeps its duration, if no other file without a successor had its name. */

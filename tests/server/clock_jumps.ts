@@ -8,10 +8,10 @@
 import { assert } from "@std/assert";
 import { BACKDATED_STATE_LEVEL, HIGHEST_LEVEL, TIME_STEPS_LEVEL } from "../../lib/base/levels.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { Client } from "../../lib/queue/client/client.ts";
-import { coordinatorPartitionOf } from "../../lib/queue/client/connection/coordinators.ts";
-import { SqsQueue } from "../../lib/queue/client/jobs/sqs_queue.ts";
-import { COORDINATOR_TOPIC, createConfiguredTopicMethod } from "../../lib/queue/protocol/mod.ts";
+import { Client } from "../../lib/client/client.ts";
+import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";
+import { SqsQueue } from "../../lib/client/jobs/sqs_queue.ts";
+import { COORDINATOR_TOPIC, createConfiguredTopicMethod } from "../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 export const MINUTE_MS = 60_000;

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { clusterStatusMethod, createCoordinatorTopicMethod } from "../../lib/queue/protocol/mod.ts";
+import { clusterStatusMethod, createCoordinatorTopicMethod } from "../../lib/protocol/mod.ts";
 import { statusLines } from "../../lib/cli/shared/cluster_view.ts";
 import { waitForFaultTolerance } from "../../lib/cli/cluster/status_wait.ts";
 import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";

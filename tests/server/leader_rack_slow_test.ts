@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { statusLines } from "../../lib/cli/shared/cluster_view.ts";
 import { explainCluster } from "../../lib/monitor/explain/cluster.ts";
-import { setLeaderRackMethod } from "../../lib/queue/protocol/mod.ts";
+import { setLeaderRackMethod } from "../../lib/protocol/mod.ts";
 import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { readEvidence, serversOptions } from "./virtual_servers.ts";

@@ -11,7 +11,7 @@ import { startServer } from "../../lib/server/server.ts";
 import { eventually, serverOptions } from "../support/real_time.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { limits } from "../../lib/base/limits.ts";
-import { Access } from "../../lib/queue/access/access.ts";
+import { Access } from "../../lib/protocol/access/access.ts";
 
 const OUTER = "outer.invalid:19001";
 const MAX_ATTEMPTS = 5;

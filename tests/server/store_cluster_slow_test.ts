@@ -9,9 +9,9 @@ import { clusterLevel } from "../../lib/cli/shared/managers_client.ts";
 import type { Replica } from "../../lib/consensus/multiraft/replica.ts";
 import { MIN_ITERATIONS } from "../../lib/consensus/net/handshake/credentials.ts";
 import { verifiersOf } from "../../lib/consensus/net/handshake/scram.ts";
-import * as protocol from "../../lib/queue/protocol/mod.ts";
+import * as protocol from "../../lib/protocol/mod.ts";
 import type { BrokerMachine } from "../../lib/verify/sim/deployment/servers.ts";
-import { RawKafkaClient } from "../queue/kafka/client.ts";
+import { RawKafkaClient } from "../gateways/kafka/client.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions, startServer } from "./virtual_servers.ts";
 

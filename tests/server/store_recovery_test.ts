@@ -1,7 +1,7 @@
 /** This test recovers a cluster's key-value store from a replica that lacks acknowledged writes. */
 
 import { assert, assertEquals } from "@std/assert";
-import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../lib/queue/protocol/mod.ts";
+import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../lib/protocol/mod.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { destroyReplicas, recoverWithLoss } from "../support/unclean_recovery.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";

@@ -13,7 +13,7 @@ import { openDataDirectory } from "../../lib/consensus/storage/directory/identit
 import { startBroker } from "../../lib/server/broker.ts";
 import { opening, openLog, storeSnapshot } from "../consensus/storage/fixtures.ts";
 import { JournalDisk } from "../consensus/storage/journal_disk.ts";
-import { SecuredCluster } from "../queue/access/secured_cluster.ts";
+import { SecuredCluster } from "../protocol/access/secured_cluster.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 const codeOf = async (work: Promise<unknown>) =>

@@ -4,10 +4,10 @@ import { assert, assertEquals } from "@std/assert";
 import { Host } from "../../lib/consensus/multiraft/host.ts";
 import { Replica } from "../../lib/consensus/multiraft/replica.ts";
 import { Node } from "../../lib/consensus/node/node.ts";
-import { Reconciler } from "../../lib/queue/broker/replicas/reconciler.ts";
-import { FetchService } from "../../lib/queue/broker/fetch/fetching.ts";
-import { LeaderWatch } from "../../lib/queue/client/connection/leader_watch.ts";
-import { WorkGroupCoordinator } from "../../lib/queue/coordinator/work_groups/coordinator.ts";
+import { Reconciler } from "../../lib/broker/replicas/reconciler.ts";
+import { FetchService } from "../../lib/broker/fetch/fetching.ts";
+import { LeaderWatch } from "../../lib/client/connection/leader_watch.ts";
+import { WorkGroupCoordinator } from "../../lib/coordinator/jobs/coordinator.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions } from "./virtual_servers.ts";
 

@@ -5,8 +5,8 @@
 
 import { textOf } from "../../lib/base/encoding/bytes.ts";
 import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
-import { Client } from "../../lib/queue/client/client.ts";
-import * as protocol from "../../lib/queue/protocol/mod.ts";
+import { Client } from "../../lib/client/client.ts";
+import * as protocol from "../../lib/protocol/mod.ts";
 import { backUp, type BackupOptions } from "../../lib/cli/backup/backup.ts";
 import { BackupWriter } from "../../lib/cli/backup/backup_file.ts";
 import { BACKUP_LIMITS, type BackupLimits } from "../../lib/cli/backup/backup_source.ts";
@@ -22,7 +22,7 @@ import { identityFrom } from "../../lib/verify/sim/deployment/machine.ts";
 import type { DeploymentOptions } from "../../lib/verify/sim/deployment/options.ts";
 import { temporaryFile } from "./surroundings.ts";
 import { VirtualCluster } from "./virtual_cluster.ts";
-import { ServedPartition } from "../../lib/queue/broker/served_partition.ts";
+import { ServedPartition } from "../../lib/broker/served_partition.ts";
 import { selectForCluster } from "../../lib/cli/backup/restore_only.ts";
 import { readSummary, type RestoreScope } from "../../lib/cli/backup/restore_summary.ts";
 import { TrilogError } from "../../lib/base/errors.ts";

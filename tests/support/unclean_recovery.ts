@@ -3,8 +3,8 @@
 import { sleep } from "../../lib/base/time/clock.ts";
 import { assessPartition, requestRecovery } from "../../lib/cli/cluster/partition_recovery.ts";
 import { managerCaller } from "../../lib/cli/shared/managers_client.ts";
-import { raftGroupName } from "../../lib/queue/broker/replicas/replica_manifest.ts";
-import type { TopicPartition } from "../../lib/queue/client/consumer/consumer_options.ts";
+import { raftGroupName } from "../../lib/broker/replicas/replica_manifest.ts";
+import type { TopicPartition } from "../../lib/client/consumer/consumer_options.ts";
 import type { ClientProcess } from "../../lib/verify/sim/deployment/clients.ts";
 import type { Deployment } from "../../lib/verify/sim/deployment/deployment.ts";
 import type { Machine } from "../../lib/verify/sim/deployment/machine.ts";

@@ -4,7 +4,7 @@
  */
 
 import { Prng } from "../../lib/base/prng.ts";
-import { createTopicMethod } from "../../lib/queue/protocol/mod.ts";
+import { createTopicMethod } from "../../lib/protocol/mod.ts";
 import { ClientProcess } from "../../lib/verify/sim/deployment/clients.ts";
 import { Deployment, MICROTASK_TURNS } from "../../lib/verify/sim/deployment/deployment.ts";
 import {

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../lib/base/limits.ts";
 import { serverLog } from "../../lib/cli/server/server_log.ts";
-import { logUnrecorded } from "../../lib/queue/access/unrecorded_audit.ts";
+import { logUnrecorded } from "../../lib/protocol/access/unrecorded_audit.ts";
 import { LogQueue } from "../../lib/terminal/log_queue.ts";
 
 const LARGE = "x".repeat(limits.logQueueBytes / 8);

@@ -8,30 +8,49 @@ export interface SourceFile {
   readonly text: string;
 }
 
+/** The top-level folders of lib that make up the queue, from the bottom up. */
+export const QUEUE_FOLDERS: readonly string[] = [
+  "protocol",
+  "client",
+  "partition",
+  "manager",
+  "coordinator",
+  "broker",
+  "gateways",
+];
+
 /** The top-level folders of lib, from the bottom up. No folder may import from a later one. */
 export const LAYER_ORDER: readonly string[] = [
   "types",
   "base",
   "terminal",
   "consensus",
-  "queue",
+  ...QUEUE_FOLDERS,
   "monitor",
   "apps",
   "server",
   "cli",
   "verify",
   "course",
-  "client",
+  "queue",
   "module",
 ];
 
 const STATE_MACHINE = "consensus/multiraft/state_machine.ts";
 const RPC = "consensus/net/rpc.ts";
+const QUEUE = [
+  ...QUEUE_FOLDERS,
+  "protocol/batch",
+  "protocol/access",
+  "client/testing",
+  "partition/replica",
+  "manager/metadata",
+];
 
 /**
  * The folders and single files that each folder of lib may import, besides its own files. A file
- * belongs to the deepest folder that is named here. A folder may import only folders that are listed
- * before it.
+ * belongs to the deepest folder that is named here, so `protocol` does not include `protocol/access`.
+ * A folder may import only folders that are listed before it.
  */
 export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   "types": [],
@@ -51,126 +70,126 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "consensus/embedded": ["base", "consensus/raft"],
   "consensus/diagnosis": ["base", "terminal/width.ts"],
-  "queue/batch": ["base"],
-  "queue/protocol": ["base"],
-  "queue/access": ["base", "queue/protocol", "consensus/net/handshake/credentials.ts", RPC],
-  "queue/partition": [
+  "protocol/batch": ["base"],
+  "protocol": ["base", "protocol/batch"],
+  "protocol/access": ["base", "protocol", "consensus/net/handshake/credentials.ts", RPC],
+  "partition": [
     "base",
-    "queue/batch",
-    "queue/protocol/compat/released_refusals.ts",
+    "protocol/batch",
+    "protocol/compat/released_refusals.ts",
     STATE_MACHINE,
   ],
-  "queue/metadata": [
+  "manager/metadata": [
     "base",
-    "queue/protocol",
+    "protocol",
     STATE_MACHINE,
   ],
-  "queue/client": [
+  "client": [
     "base",
-    "queue/batch",
-    "queue/protocol",
+    "protocol/batch",
+    "protocol",
     "consensus/net",
     // The client of `trilog kv` calls the nodes as the terminal does.
     "consensus/node/backends.ts",
     "consensus/node/turn_batches.ts",
   ],
-  "queue/testing": ["base", "queue/protocol", "queue/client"],
-  "queue/replica": ["base", "consensus", "queue/protocol"],
-  "queue/coordinator": [
-    "queue/replica",
+  "client/testing": ["base", "protocol", "client"],
+  "partition/replica": ["base", "consensus", "protocol"],
+  "coordinator": [
+    "partition/replica",
     "base",
-    "queue/batch",
-    "queue/protocol",
-    "queue/access",
-    "queue/partition",
-    "queue/metadata",
-    "queue/client",
+    "protocol/batch",
+    "protocol",
+    "protocol/access",
+    "partition",
+    "manager/metadata",
+    "client",
     "consensus/multiraft",
     RPC,
   ],
-  "queue/broker": [
-    "queue/replica",
+  "broker": [
+    "partition/replica",
     "base",
-    "queue/batch",
-    "queue/protocol",
-    "queue/access",
-    "queue/partition",
-    "queue/client",
-    "queue/coordinator",
+    "protocol/batch",
+    "protocol",
+    "protocol/access",
+    "partition",
+    "client",
+    "coordinator",
     "consensus",
   ],
-  "queue/manager": [
+  "manager": [
     "base",
-    "queue/protocol",
-    "queue/access",
-    "queue/metadata",
-    "queue/client",
+    "protocol",
+    "protocol/access",
+    "manager/metadata",
+    "client",
     "consensus",
   ],
-  "queue/http": [
+  "gateways/http": [
     "base",
-    "queue/protocol",
-    "queue/access",
-    "queue/client",
+    "protocol",
+    "protocol/access",
+    "client",
     "consensus/net",
   ],
-  "queue/sqs": [
+  "gateways/sqs": [
     "base",
-    "queue/batch",
-    "queue/protocol",
-    "queue/access",
-    "queue/client",
-    "queue/http",
+    "protocol/batch",
+    "protocol",
+    "protocol/access",
+    "client",
+    "gateways/http",
     "consensus/net",
   ],
-  "queue/kafka": [
-    "queue/replica",
+  "gateways/kafka": [
+    "partition/replica",
     "base",
-    "queue/batch",
-    "queue/protocol",
-    "queue/access",
-    "queue/client",
-    "queue/broker",
+    "protocol/batch",
+    "protocol",
+    "protocol/access",
+    "client",
+    "broker",
     "consensus/net",
   ],
   // The assembly in `server` passes these two to the managers, the brokers and the HTTP API.
-  "queue/registrations": [
+  "gateways/registrations": [
     "base",
     "consensus/net",
-    "queue/batch",
-    "queue/protocol",
-    "queue/access",
-    "queue/partition",
-    "queue/metadata",
-    "queue/client",
-    "queue/broker",
-    "queue/manager",
-    "queue/http",
+    "protocol/batch",
+    "protocol",
+    "protocol/access",
+    "partition",
+    "manager/metadata",
+    "client",
+    "broker",
+    "manager",
+    "gateways/http",
   ],
-  "queue/compat": [
+  "server/compat": [
     "base",
     RPC,
-    "queue/protocol",
-    "queue/access",
-    "queue/metadata",
-    "queue/client",
-    "queue/coordinator",
-    "queue/manager",
+    "protocol",
+    "protocol/access",
+    "manager/metadata",
+    "client",
+    "coordinator",
+    "manager",
   ],
   "monitor/web": [],
   "monitor/explain": [
     "base",
     "terminal",
     "consensus/diagnosis",
-    "queue/protocol",
-    "queue/metadata/recovery_skip.ts",
-    "queue/metadata/survivors.ts",
+    "protocol",
+    "manager/metadata/recovery_skip.ts",
+    "manager/metadata/survivors.ts",
   ],
   "monitor/dashboard": [
     "base",
     "consensus/node",
     "consensus/diagnosis",
-    "queue",
+    ...QUEUE,
     "monitor/explain",
     "monitor/web",
   ],
@@ -182,20 +201,20 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "base",
     "terminal",
     "consensus",
-    "queue/protocol/store_format.ts",
-    "queue/protocol/backups/store_backups.ts",
-    "queue/client/store/kv_listing.ts",
+    "protocol/store_format.ts",
+    "protocol/backups/store_backups.ts",
+    "client/store/kv_listing.ts",
     "apps/replicated_app",
   ],
-  "server": ["base", "terminal", "consensus", "queue", "monitor", "apps"],
-  "cli": ["base", "terminal", "consensus", "queue", "monitor", "apps", "server"],
+  "server": ["base", "terminal", "consensus", ...QUEUE, "server/compat", "monitor", "apps"],
+  "cli": ["base", "terminal", "consensus", ...QUEUE, "monitor", "apps", "server"],
   "verify/failure": ["base"],
   "verify/check": ["base", "terminal", "monitor/web", "apps/history", "verify/failure"],
-  "verify/waits": ["base", "queue"],
+  "verify/waits": ["base", ...QUEUE],
   "verify/sim": [
     "base",
     "consensus",
-    "queue",
+    ...QUEUE,
     "monitor/explain",
     "apps",
     "server",
@@ -212,7 +231,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "base",
     "terminal",
     "consensus",
-    "queue",
+    ...QUEUE,
     "monitor",
     "apps",
     "cli/credentials",
@@ -221,7 +240,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "verify/failure",
     "verify/waits",
   ],
-  "course/lab": ["base", "terminal", "consensus", "queue", "monitor/web", "apps", "verify"],
+  "course/lab": ["base", "terminal", "consensus", ...QUEUE, "monitor/web", "apps", "verify"],
   "course/languages": ["base", "consensus/embedded"],
   "course/grade": [
     "base",
@@ -240,7 +259,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "course/languages",
     "course/grade",
   ],
-  "client": ["queue/client"],
+  "queue": ["client", "client/testing"],
   "module": ["apps/library"],
 };
 
@@ -297,14 +316,18 @@ export function importDirection(files: readonly SourceFile[]): string[] {
   );
 }
 
+/** Returns whether an entry of {@link LAYERS} allows the import of a file. */
+export function isCoveredBy(entry: string, target: string): boolean {
+  if (Object.hasOwn(LAYERS, entry)) return target.startsWith("lib/") && libFolder(target) === entry;
+  return target === `lib/${entry}` || target.startsWith(`lib/${entry}/`);
+}
+
 function mayImport(from: string, target: string): boolean {
   if (from === "lib/base/version.ts" && target === "deno.json") return true;
   if (from.startsWith("lib/")) {
     const folder = libFolder(from);
     const allowed = LAYERS[folder] ?? [];
-    return [folder, ...allowed].some((allowedPath) =>
-      target === `lib/${allowedPath}` || target.startsWith(`lib/${allowedPath}/`)
-    );
+    return [folder, ...allowed].some((entry) => isCoveredBy(entry, target));
   }
   if (/^tests\/(e2e|chaos)\//.test(from)) {
     // Black-box tests may import only the build and the fault injectors, which know nothing about

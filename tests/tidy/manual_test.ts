@@ -6,10 +6,10 @@
 import { assertEquals } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { basename, join } from "node:path/posix";
-import { patternOfOutput } from "../clients/docs/expected_output.ts";
-import { isBroken, linksOf } from "../clients/docs/links.ts";
-import { allPages, isExempt, partsOf, proseOf, readPage, ROOT } from "../clients/docs/page.ts";
-import { PROGRAMS } from "../clients/docs/script.ts";
+import { patternOfOutput } from "../integration/docs/expected_output.ts";
+import { isBroken, linksOf } from "../integration/docs/links.ts";
+import { allPages, isExempt, partsOf, proseOf, readPage, ROOT } from "../integration/docs/page.ts";
+import { PROGRAMS } from "../integration/docs/script.ts";
 import { repositoryPath } from "../runner/durations.ts";
 
 const SHELL = ["sh", "console"];

@@ -35,8 +35,8 @@ const EXEMPT = [
   "lib/apps/replicated_app/repl.ts",
   "lib/consensus/node/member_service.ts",
   "lib/consensus/diagnosis/member_contacts.ts",
-  "lib/queue/client/connection/partition_errors.ts",
-  "lib/queue/coordinator/work_groups/steps/service/sent_messages.ts",
+  "lib/client/connection/partition_errors.ts",
+  "lib/coordinator/workflows/service/sent_messages.ts",
   "lib/verify/chaos/picture.ts",
   "lib/verify/failure/view.ts",
   // Like tests, the workloads check what users are told.

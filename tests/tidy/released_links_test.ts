@@ -1,8 +1,8 @@
 /** This test checks that the pages and sections that the last release names are still there. */
 
 import { assertEquals, assertGreater } from "@std/assert";
-import { isBroken, type Link, linksOf } from "../clients/docs/links.ts";
-import { ROOT } from "../clients/docs/page.ts";
+import { isBroken, type Link, linksOf } from "../integration/docs/links.ts";
+import { ROOT } from "../integration/docs/page.ts";
 import { outputOf } from "../support/programs.ts";
 import { hasSources, RELEASES } from "../releases/builds.ts";
 

@@ -1,9 +1,9 @@
 /** This test compares the manual's table of retries with the backoff that the coordinator computes. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { backoffAfter } from "../../lib/queue/coordinator/work_groups/failures/retries.ts";
-import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { readPage } from "../clients/docs/page.ts";
+import { backoffAfter } from "../../lib/coordinator/jobs/failures/retries.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../lib/coordinator/jobs/work_rules.ts";
+import { readPage } from "../integration/docs/page.ts";
 
 /** The jitter of the job at this offset is zero. */
 const OFFSET = 0;

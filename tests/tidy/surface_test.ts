@@ -43,6 +43,8 @@ Deno.test("a script without a deno.json or any package imports every released mo
       .flatMap((line) => /^module (.+)$/.exec(line)?.[1] ?? []),
   );
   assertEquals(paths.has("./lib/client/mod.ts"), true);
+  // The manual of 0.9.0 tells users to import this file, which no record lists.
+  paths.add("./lib/queue/client/examples.ts");
   const cwd = temporaryDirectory();
   const imports = [...paths].map((path) => `import "${toFileUrl(join(ROOT, path))}";\n`);
   Deno.writeTextFileSync(join(cwd, "script.ts"), `${imports.join("")}console.log("loaded");`);

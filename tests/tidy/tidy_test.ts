@@ -15,6 +15,7 @@ import {
   importDirection,
   importsOf,
   isCode,
+  isCoveredBy,
   knownFolders,
   LAYER_ORDER,
   LAYERS,
@@ -37,13 +38,13 @@ const ROOT = join(import.meta.dirname!, "../..");
  */
 const PURE_PATHS = [
   "lib/consensus/raft/",
-  "lib/queue/batch/",
+  "lib/protocol/batch/",
   "lib/consensus/net/frame.ts",
   "lib/apps/bank/machine.ts",
 ];
 const PURE_IMPORTS = [
   "lib/base/",
-  "lib/queue/batch/",
+  "lib/protocol/batch/",
   "lib/consensus/multiraft/state_machine.ts",
   "lib/consensus/multiraft/snapshots/state_stream.ts",
   "lib/apps/replicated_app/application.ts",
@@ -99,7 +100,7 @@ const BANS: readonly Ban[] = [
     what: "console (take a Logger or a Terminal)",
     pattern: /\bconsole\./,
     scope: /^(lib|cmd)\/|^main\.ts$/,
-    allowed: /^lib\/queue\/client\/system_stderr\.ts$/,
+    allowed: /^lib\/client\/system_stderr\.ts$/,
   },
 ];
 
@@ -134,7 +135,7 @@ function isMarkedPure(file: SourceFile): boolean {
  * purity.
  */
 const CHECKED_WITH_PURE =
-  /^lib\/(queue\/(metadata|partition|protocol|coordinator|http\/message)|monitor\/explain|consensus\/diagnosis|terminal\/(common_flags|width)|apps\/history)/;
+  /^lib\/(manager\/metadata|partition\/(?!replica\/)|protocol\/(?!access\/)|coordinator|gateways\/http\/message|monitor\/explain|consensus\/diagnosis|terminal\/(common_flags|width)|apps\/history)/;
 
 /** Reports impure imports of pure files. Imports from a file's own folder must be pure too. */
 function pureImports(files: readonly SourceFile[]): string[] {
@@ -216,7 +217,7 @@ const SPAWNED = /\b(?:Deno\.Command|startCommand)\(\s*"(?!(?:\/bin\/sh|sh|bash|e
  * of being skipped.
  */
 function foreignPrograms(files: readonly SourceFile[]): string[] {
-  const tests = /^tests\/(.*_test|(chaos|clients|e2e|promises|releases)\/.*)\.ts$/;
+  const tests = /^tests\/(.*_test|(chaos|e2e|integration|promises|releases)\/.*)\.ts$/;
   return files.filter(({ path }) => tests.test(path)).flatMap(({ path, text }) =>
     [...text.matchAll(SPAWNED)]
       .map(([, name]) => `${path} starts ${name} without findProgram of tests/support/programs.ts`)
@@ -252,9 +253,12 @@ const RULES: readonly {
     bad: {
       "lib/base/x.ts": `import { a } from "../consensus/raft/types.ts";`,
       "lib/consensus/storage/x.ts": `import type {\n  A,\n} from "../raft/core.ts";`,
-      "lib/queue/client/x.ts": `export * from "../../../tests/helper.ts";`,
-      "lib/queue/manager/x.ts": `import { a } from "../compat/manager/a.ts";`,
-      "lib/queue/http/x.ts": `import { a } from "../registrations/a.ts";`,
+      "lib/client/x.ts": `export * from "../../tests/helper.ts";`,
+      "lib/client/y.ts": `import { a } from "../protocol/access/access.ts";`,
+      "lib/protocol/x.ts": `import { a } from "./access/access.ts";`,
+      "lib/coordinator/x.ts": `import { a } from "../manager/manager.ts";`,
+      "lib/manager/x.ts": `import { a } from "../server/compat/manager/a.ts";`,
+      "lib/gateways/http/x.ts": `import { a } from "../registrations/a.ts";`,
       "lib/terminal/x.ts": `const a = await import("../../cmd/atm.ts");`,
       "tests/e2e/x_test.ts": `import "../../lib/base/encoding/bytes.ts";`,
       "cmd/x.ts": `import { a } from "../tests/a.ts";`,
@@ -262,6 +266,7 @@ const RULES: readonly {
     },
     good: {
       "lib/consensus/storage/x.ts": `import type { Entry } from "../raft/types.ts";`,
+      "lib/coordinator/x.ts": `import { a } from "../manager/metadata/state.ts";`,
       "lib/base/x.ts": `// import { a } from "../consensus/raft/types.ts";`,
       "tests/base/x_test.ts": `import { a } from "../../lib/base/encoding/bytes.ts";`,
     },
@@ -329,13 +334,14 @@ const RULES: readonly {
     description: "PURE and MACHINE files import base, batch and the state machine's interface only",
     rule: pureImports,
     bad: {
-      "lib/queue/metadata/a.ts": `/** PURE. */\nimport { a } from "../../consensus/net/rpc.ts";`,
+      "lib/manager/metadata/a.ts": `/** PURE. */\nimport { a } from "../../consensus/net/rpc.ts";`,
       "lib/consensus/raft/d.ts": `import { a } from "../storage/disk.ts";`,
-      "lib/queue/metadata/e.ts": `// PURE\nconst now = Date.now();`,
+      "lib/manager/metadata/e.ts": `// PURE\nconst now = Date.now();`,
     },
     good: {
-      "lib/queue/metadata/a.ts": `/** PURE. */\nimport { a } from "../../base/encoding/bytes.ts";`,
-      "lib/queue/metadata/c.ts": `import { rpc } from "../../queue/client/routing.ts";`,
+      "lib/manager/metadata/a.ts":
+        `/** PURE. */\nimport { a } from "../../base/encoding/bytes.ts";`,
+      "lib/manager/metadata/c.ts": `import { rpc } from "../../client/routing.ts";`,
     },
   },
   {
@@ -449,14 +455,14 @@ for (const { description, rule, bad, good } of RULES) {
 
 Deno.test("the rule can fail: files that a PURE file imports from its own folder must be pure too", () => {
   const files = [
-    { path: "lib/queue/metadata/b.ts", text: `/**\n * MACHINE: b.\n */\nimport "./c.ts";` },
+    { path: "lib/manager/metadata/b.ts", text: `/**\n * MACHINE: b.\n */\nimport "./c.ts";` },
     {
-      path: "lib/queue/metadata/c.ts",
-      text: `import { rpc } from "../client/connection/routing.ts";`,
+      path: "lib/manager/metadata/c.ts",
+      text: `import { rpc } from "../../client/connection/routing.ts";`,
     },
   ];
   assertEquals(pureImports(files), [
-    "lib/queue/metadata/c.ts is pure and must not import lib/queue/client/connection/routing.ts",
+    "lib/manager/metadata/c.ts is pure and must not import lib/client/connection/routing.ts",
   ]);
 });
 
@@ -581,7 +587,8 @@ Deno.test("no folder may import from one that is listed after it", () => {
   const upwards = folders.flatMap((folder, height) =>
     folders.slice(height + 1).filter((later) =>
       LAYERS[folder].some((target) =>
-        `${later}/`.startsWith(`${target}/`) || target.startsWith(`${later}/`)
+        isCoveredBy(target, `lib/${later}/x.ts`) ||
+        libFolder(`lib/${target}`) === later && target.endsWith(".ts")
       )
     ).map((later) => `${folder} may import ${later}`)
   );

@@ -7,6 +7,8 @@
  * servers and in the examples. For the examples, it also prints the errors of the compiler.
  */
 
+import { QUEUE_FOLDERS } from "./imports.ts";
+
 /** The name is not a literal import, so that the compiler stays out of the dependencies of trilog. */
 const TYPESCRIPT = "npm:typescript@5.9.3";
 const { default: ts } = await import(TYPESCRIPT);
@@ -26,7 +28,7 @@ const OPTIONS = {
 const PUBLIC_TIMES = {
   "lib/base/time/clock.ts monotonicMs": "monotonic",
   "lib/base/time/clock.ts wallMs": "wall",
-  "lib/queue/batch/batch_reader.ts timestampMs": "date",
+  "lib/protocol/batch/batch_reader.ts timestampMs": "date",
 };
 /** These modules compute one kind of time from the others. */
 const CONVERTERS =
@@ -142,7 +144,9 @@ class TimeKinds {
 
 /** Returns the source files of servers, which are the only code that has several kinds of time. */
 function serverSources(): string[] {
-  const folders = ["consensus", "queue", "apps", "server"].map((name) => `${ROOT}lib/${name}`);
+  const folders = ["consensus", ...QUEUE_FOLDERS, "apps", "server"].map((name) =>
+    `${ROOT}lib/${name}`
+  );
   return folders.flatMap((folder) => ts.sys.readDirectory(folder, [".ts"]));
 }
 

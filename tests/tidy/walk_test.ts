@@ -60,7 +60,7 @@ for (const [title, stages] of Object.entries(STAGES)) {
     const guide = Deno.readTextFileSync(join(LIB, "README.md"));
     const [walk] = guide.split(`\n## ${title}\n`)[1].split("\n## ");
     assertEquals<unknown>(walk.match(/(?<=^\d\. \*\*)[\w ]+/gm), stages);
-    const steps = stepsOf(walk.replaceAll("`…/", "`queue/coordinator/work_groups/"));
+    const steps = stepsOf(walk.replaceAll("`…/", "`coordinator/jobs/"));
     assert(steps.length >= stages.length && steps.length <= MAX_FUNCTIONS, `${steps.length} steps`);
     assertEquals(
       steps.filter(({ name, file }) => !declares(Deno.readTextFileSync(join(LIB, file)), name)),

@@ -15,7 +15,7 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { basename, join, resolve, toFileUrl } from "@std/path";
-import type { Client } from "../../lib/queue/client/mod.ts";
+import type { Client } from "../../lib/client/mod.ts";
 import { freeAddress, type Harness, ROOT, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { median } from "./figures.ts";
 import { spentMicros } from "./processor_time.ts";

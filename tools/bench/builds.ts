@@ -28,7 +28,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import type { Client } from "../../lib/queue/client/mod.ts";
+import type { Client } from "../../lib/client/mod.ts";
 import { Harness } from "../../tests/e2e/harness.ts";
 import { type Build, comparedBuilds } from "./checkouts.ts";
 import {

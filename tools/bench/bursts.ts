@@ -1,6 +1,6 @@
 /** This module sends bursts of requests of 1 MB for `deno task bench small-machine --bursts`. */
 
-import { Client, type Queue } from "../../lib/queue/client/mod.ts";
+import { Client, type Queue } from "../../lib/client/mod.ts";
 import { eventually, type Harness, sleep } from "../../tests/e2e/harness.ts";
 
 const SENDERS = 100;

@@ -7,7 +7,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { Client } from "../../lib/queue/client/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
 import { type RunningProcess, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { Servers } from "../../tests/e2e/servers.ts";
 import { formatInteger, report } from "./figures.ts";

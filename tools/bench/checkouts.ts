@@ -2,7 +2,7 @@
 
 import { existsSync } from "@std/fs";
 import { basename, resolve, toFileUrl } from "@std/path";
-import { Client } from "../../lib/queue/client/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
 import { binary, type Harness } from "../../tests/e2e/harness.ts";
 import { outputOf } from "../../tests/support/programs.ts";
 import { refuse } from "./figures.ts";

@@ -2,8 +2,8 @@
 
 import { walkSync } from "@std/fs";
 import { parseSnapshotName } from "../../lib/consensus/storage/directory/layout.ts";
-import type { Client } from "../../lib/queue/client/mod.ts";
-import { clusterStatusMethod, isStorePartition } from "../../lib/queue/protocol/mod.ts";
+import type { Client } from "../../lib/client/mod.ts";
+import { clusterStatusMethod, isStorePartition } from "../../lib/protocol/mod.ts";
 import { sleep } from "../../tests/e2e/harness.ts";
 
 /** The managers learn of a new term with the next heartbeat. */

@@ -7,8 +7,8 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { Samples } from "../../lib/cli/bench/measurement.ts";
-import { Client } from "../../lib/queue/client/mod.ts";
-import { configureTopicMethod } from "../../lib/queue/protocol/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
+import { configureTopicMethod } from "../../lib/protocol/mod.ts";
 import {
   eventually,
   type RunningProcess,

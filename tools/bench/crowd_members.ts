@@ -3,7 +3,7 @@
  * the timers of that many clients keep it so busy that responses stay unread until they time out.
  */
 
-import { Client, type Consumer } from "../../lib/queue/client/mod.ts";
+import { Client, type Consumer } from "../../lib/client/mod.ts";
 
 /** The group that a new member joins. */
 export interface MemberOptions {

@@ -4,7 +4,7 @@
  * loops.
  */
 
-import { Client } from "../../lib/queue/client/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
 import { nowMs, sleep } from "../../tests/e2e/harness.ts";
 
 /**

@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { Client, type Queue } from "../../lib/queue/client/mod.ts";
+import { Client, type Queue } from "../../lib/client/mod.ts";
 import { type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
 import { Checkpoints, terms } from "./checkpoints.ts";
 import { formatInteger, spread } from "./figures.ts";

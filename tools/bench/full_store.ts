@@ -8,7 +8,7 @@
 import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
 import { measure } from "../../lib/cli/bench/measurement.ts";
-import { Client } from "../../lib/queue/client/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
 import { type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { Servers } from "../../tests/e2e/servers.ts";
 import { Checkpoints, terms } from "./checkpoints.ts";

@@ -11,7 +11,7 @@
 
 import { assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
-import { Client, type Queue } from "../../lib/queue/client/mod.ts";
+import { Client, type Queue } from "../../lib/client/mod.ts";
 import { eventually, type Harness, nowMs, withHarness } from "../../tests/e2e/harness.ts";
 import { formatInteger, measureInterleaved, median, report } from "./figures.ts";
 import { PAYLOAD, processAll, startServers } from "./job_queues.ts";

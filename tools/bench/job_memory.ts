@@ -9,7 +9,7 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
-import { Client } from "../../lib/queue/client/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
 import {
   eventually,
   type Harness,

@@ -4,7 +4,7 @@
  *     deno run -A job_memory_worker.ts BOOTSTRAP TOPIC GROUP
  */
 
-import { Client } from "../../lib/queue/client/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
 import { sleep } from "../../tests/e2e/waiting.ts";
 
 /** Each attempt takes this long, so that a killed worker always holds some jobs. */

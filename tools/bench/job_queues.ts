@@ -6,10 +6,10 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { Prng } from "../../lib/base/prng.ts";
-import { callCoordinatorOf } from "../../lib/queue/client/connection/coordinators.ts";
-import { Client, type Job, type Queue } from "../../lib/queue/client/mod.ts";
-import { DEFAULT_WORK_SETTINGS } from "../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { PAGE_SPANS, restoreJobsMethod } from "../../lib/queue/protocol/backups/backups.ts";
+import { callCoordinatorOf } from "../../lib/client/connection/coordinators.ts";
+import { Client, type Job, type Queue } from "../../lib/client/mod.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../lib/coordinator/jobs/work_rules.ts";
+import { PAGE_SPANS, restoreJobsMethod } from "../../lib/protocol/backups/backups.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
 import { Servers } from "../../tests/e2e/servers.ts";
 import { outputOf } from "../../tests/support/programs.ts";

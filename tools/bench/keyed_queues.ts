@@ -1,7 +1,7 @@
 /** This module fills queues with the jobs of many keys, and measures what it costs to finish them. */
 
 import { ignoreBecause } from "../../lib/base/async/ignored_failures.ts";
-import { Client, type PerKeyOptions } from "../../lib/queue/client/mod.ts";
+import { Client, type PerKeyOptions } from "../../lib/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
 import { formatInteger } from "./figures.ts";
 import { PAYLOAD, startServers } from "./job_queues.ts";

@@ -1,6 +1,6 @@
 /** This module runs a producer and a consumer at full speed. */
 
-import { Client } from "../../lib/queue/client/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
 import type { Harness, RunningProcess } from "../../tests/e2e/harness.ts";
 
 const IN_FLIGHT = 1_000;

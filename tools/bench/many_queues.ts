@@ -10,7 +10,7 @@
 import { assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { mapConcurrently } from "../../lib/cli/backup/concurrency.ts";
-import type { Client, Queue } from "../../lib/queue/client/mod.ts";
+import type { Client, Queue } from "../../lib/client/mod.ts";
 import {
   eventually,
   freeAddress,

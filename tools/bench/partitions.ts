@@ -9,8 +9,8 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { ignoreBecause } from "../../lib/base/async/ignored_failures.ts";
-import { Client } from "../../lib/queue/client/mod.ts";
-import { leadersMethod, metadataMethod } from "../../lib/queue/protocol/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
+import { leadersMethod, metadataMethod } from "../../lib/protocol/mod.ts";
 import { type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { QueueCluster } from "../../tests/e2e/queue_cluster.ts";
 import { formatInteger, report } from "./figures.ts";

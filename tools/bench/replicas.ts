@@ -7,9 +7,9 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { coordinatorPartitionOf } from "../../lib/queue/client/connection/coordinators.ts";
-import { Client, type Queue } from "../../lib/queue/client/mod.ts";
-import { COORDINATOR_TOPIC } from "../../lib/queue/protocol/mod.ts";
+import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";
+import { Client, type Queue } from "../../lib/client/mod.ts";
+import { COORDINATOR_TOPIC } from "../../lib/protocol/mod.ts";
 import { type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
 import { Servers } from "../../tests/e2e/servers.ts";
 import { comparedCells, measureInterleaved, median, report } from "./figures.ts";

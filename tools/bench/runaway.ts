@@ -6,7 +6,7 @@
 
 import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
-import { Client } from "../../lib/queue/client/mod.ts";
+import { Client } from "../../lib/client/mod.ts";
 import { SmallDisk } from "../../lib/verify/chaos/small_disk.ts";
 import {
   eventually,

@@ -16,8 +16,8 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
-import { Client, type Queue } from "../../lib/queue/client/mod.ts";
-import { summaryOf } from "../../lib/queue/protocol/jobs/job_history.ts";
+import { Client, type Queue } from "../../lib/client/mod.ts";
+import { summaryOf } from "../../lib/protocol/jobs/job_history.ts";
 import {
   eventually,
   freeAddress,

@@ -25,13 +25,13 @@ export interface EntryPoint {
 /** The library, which is also the packages' main entry point. */
 export const LIBRARY: EntryPoint = {
   name: "client",
-  source: "lib/queue/client/mod.ts",
+  source: "lib/client/mod.ts",
   bundled: "tools/package/library.ts",
 };
 
 export const TESTING: EntryPoint = {
   name: "testing",
-  source: "lib/queue/testing/mod.ts",
+  source: "lib/client/testing/mod.ts",
   bundled: "tools/package/testing.ts",
 };
 

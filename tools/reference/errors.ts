@@ -1,7 +1,7 @@
 /** This module generates the reference of the error codes. */
 
 import { type ErrorCode, errorCodes, TrilogError } from "../../lib/base/errors.ts";
-import { failure } from "../../lib/queue/http/message.ts";
+import { failure } from "../../lib/gateways/http/message.ts";
 import { exitStatusOf } from "../../lib/terminal/program.ts";
 import { ERROR_SECTIONS, type ErrorSection } from "../../lib/base/error_descriptions.ts";
 import * as md from "./markdown.ts";

@@ -1,16 +1,20 @@
 /** This module generates the reference of the HTTP routes from the declarations of /openapi.json. */
 
 import { groupedNumber } from "../../lib/base/text/units.ts";
-import type { Declaration } from "../../lib/queue/http/schema/declaration.ts";
-import { type Fields, isRequired, type Rules } from "../../lib/queue/http/schema/object_schema.ts";
-import { COMMON_FAILURES, OTHER_FAILURES } from "../../lib/queue/http/schema/openapi.ts";
-import { SUBJECTS } from "../../lib/queue/http/schema/reference.ts";
-import { type Components, listed } from "../../lib/queue/http/schema/schema.ts";
-import { documentedRows } from "../../tests/queue/access/table/mod.ts";
+import type { Declaration } from "../../lib/gateways/http/schema/declaration.ts";
+import {
+  type Fields,
+  isRequired,
+  type Rules,
+} from "../../lib/gateways/http/schema/object_schema.ts";
+import { COMMON_FAILURES, OTHER_FAILURES } from "../../lib/gateways/http/schema/openapi.ts";
+import { SUBJECTS } from "../../lib/gateways/http/schema/reference.ts";
+import { type Components, listed } from "../../lib/gateways/http/schema/schema.ts";
+import { documentedRows } from "../../tests/protocol/access/table/mod.ts";
 import * as md from "./markdown.ts";
-import { ATTEMPT_HEADERS } from "../../lib/queue/http/declarations/attempts.ts";
+import { ATTEMPT_HEADERS } from "../../lib/gateways/http/declarations/attempts.ts";
 
-const SOURCE = "lib/queue/http/declarations/";
+const SOURCE = "lib/gateways/http/declarations/";
 
 /** The part of JSON Schema that the declarations use. */
 interface JsonSchema {

@@ -12,62 +12,56 @@ import { limits } from "../../lib/base/limits.ts";
 import { groupedNumber as count } from "../../lib/base/text/units.ts";
 import { PAGE_BYTES } from "../../lib/consensus/storage/journal/journal_batch.ts";
 import * as buffers from "../../lib/consensus/storage/journal/write_buffers.ts";
-import { MAX_ID_BYTES } from "../../lib/queue/client/jobs/job_message.ts";
-import { MAX_CONCURRENCY } from "../../lib/queue/client/workers/job_processor.ts";
-import { MIN_LOCK_TTL_MS } from "../../lib/queue/client/store/lock_options.ts";
-import { MAX_ID_LENGTH } from "../../lib/queue/coordinator/transactions/transaction_service.ts";
-import { ID_EXPIRY_MS } from "../../lib/queue/coordinator/transactions/machine.ts";
-import {
-  BURST_BYTES,
-  MAX_BURSTS_BYTES,
-} from "../../lib/queue/coordinator/work_groups/dispatch/debouncer.ts";
-import {
-  MAX_LATE_BYTES,
-  MAX_LATE_JOBS,
-} from "../../lib/queue/coordinator/work_groups/dispatch/late_keys.ts";
-import { MAX_PASSED_BYTES } from "../../lib/queue/coordinator/work_groups/limits/rate_handover.ts";
-import { MAX_ERROR_BYTES } from "../../lib/queue/coordinator/work_groups/failures/failure_batch.ts";
-import { MAX_ATTEMPTS_PER_JOB } from "../../lib/queue/coordinator/work_groups/failures/failure_log.ts";
-import { MIN_LEASE_MS } from "../../lib/queue/coordinator/work_groups/limits/group_settings.ts";
-import { RECORD_BYTES as RESULT_OVERHEAD_BYTES } from "../../lib/queue/coordinator/work_groups/results/group_results.ts";
-import { MAX_BATCH } from "../../lib/queue/http/schema/declaration.ts";
-import { MAX_WAIT_SECONDS } from "../../lib/queue/http/declarations/workers.ts";
-import { LONG_BODY_BYTES, MAX_VALUES } from "../../lib/queue/http/schema/parameters.ts";
-import { MAX_BODY_CHUNKS } from "../../lib/queue/http/server/system_body.ts";
-import { MAX_JSON_DEPTH } from "../../lib/queue/http/schema/schema.ts";
-import { LARGE_BYTES } from "../../lib/queue/http/server/system_server.ts";
-import { MAX_POLICY_CHARACTERS } from "../../lib/queue/sqs/actions/queue_attributes.ts";
-import { MAX_PARAMETERS } from "../../lib/queue/sqs/form.ts";
+import { MAX_ID_BYTES } from "../../lib/client/jobs/job_message.ts";
+import { MAX_CONCURRENCY } from "../../lib/client/workers/job_processor.ts";
+import { MIN_LOCK_TTL_MS } from "../../lib/client/store/lock_options.ts";
+import { MAX_ID_LENGTH } from "../../lib/coordinator/transactions/transaction_service.ts";
+import { ID_EXPIRY_MS } from "../../lib/coordinator/transactions/machine.ts";
+import { BURST_BYTES, MAX_BURSTS_BYTES } from "../../lib/coordinator/jobs/dispatch/debouncer.ts";
+import { MAX_LATE_BYTES, MAX_LATE_JOBS } from "../../lib/coordinator/jobs/dispatch/late_keys.ts";
+import { MAX_PASSED_BYTES } from "../../lib/coordinator/jobs/limits/rate_handover.ts";
+import { MAX_ERROR_BYTES } from "../../lib/coordinator/jobs/failures/failure_batch.ts";
+import { MAX_ATTEMPTS_PER_JOB } from "../../lib/coordinator/jobs/failures/failure_log.ts";
+import { MIN_LEASE_MS } from "../../lib/coordinator/jobs/limits/group_settings.ts";
+import { RECORD_BYTES as RESULT_OVERHEAD_BYTES } from "../../lib/coordinator/jobs/results/group_results.ts";
+import { MAX_BATCH } from "../../lib/gateways/http/schema/declaration.ts";
+import { MAX_WAIT_SECONDS } from "../../lib/gateways/http/declarations/workers.ts";
+import { LONG_BODY_BYTES, MAX_VALUES } from "../../lib/gateways/http/schema/parameters.ts";
+import { MAX_BODY_CHUNKS } from "../../lib/gateways/http/server/system_body.ts";
+import { MAX_JSON_DEPTH } from "../../lib/gateways/http/schema/schema.ts";
+import { LARGE_BYTES } from "../../lib/gateways/http/server/system_server.ts";
+import { MAX_POLICY_CHARACTERS } from "../../lib/gateways/sqs/actions/queue_attributes.ts";
+import { MAX_PARAMETERS } from "../../lib/gateways/sqs/form.ts";
 import {
   MAX_SESSION_TIMEOUT_MS,
   MIN_SESSION_TIMEOUT_MS,
-} from "../../lib/queue/kafka/groups/members.ts";
-import { MAX_PRODUCERS } from "../../lib/queue/partition/producers.ts";
-import { MAX_REQUESTS } from "../../lib/queue/partition/requests.ts";
-import { BACKUP_DELAY_MS, MAX_BACKUP_LEASE_MS } from "../../lib/queue/protocol/backups/backups.ts";
-import { MAX_DELAY_MS } from "../../lib/queue/protocol/jobs/delays.ts";
+} from "../../lib/gateways/kafka/groups/members.ts";
+import { MAX_PRODUCERS } from "../../lib/partition/producers.ts";
+import { MAX_REQUESTS } from "../../lib/partition/requests.ts";
+import { BACKUP_DELAY_MS, MAX_BACKUP_LEASE_MS } from "../../lib/protocol/backups/backups.ts";
+import { MAX_DELAY_MS } from "../../lib/protocol/jobs/delays.ts";
 import {
   MAX_PROGRESS_BYTES,
   MAX_RESULT_BYTES,
   MAX_RESULT_DEPTH,
-} from "../../lib/queue/protocol/jobs/job_results.ts";
-import { MAX_DETAILS_BYTES } from "../../lib/queue/coordinator/work_groups/history/details_buffer.ts";
-import * as history from "../../lib/queue/protocol/jobs/job_history.ts";
-import * as logs from "../../lib/queue/protocol/jobs/job_logs.ts";
-import { MAX_SENT_BYTES, MAX_SENT_MESSAGES } from "../../lib/queue/protocol/jobs/job_messages.ts";
-import * as versions from "../../lib/queue/protocol/jobs/job_versions.ts";
-import * as steps from "../../lib/queue/protocol/jobs/job_steps.ts";
-import { MAX_LISTED_JOBS } from "../../lib/queue/protocol/jobs/jobs.ts";
-import { COORDINATOR_PARTITIONS, MAX_TRANSACTION_MS } from "../../lib/queue/protocol/mod.ts";
-import { MAX_SCHEDULE_BYTES, MAX_SCHEDULES } from "../../lib/queue/protocol/jobs/schedules.ts";
-import { MAX_BATCH as MAX_SQS_BATCH } from "../../lib/queue/sqs/actions/batches.ts";
-import { MAX_ATTRIBUTES } from "../../lib/queue/sqs/actions/message_attributes.ts";
-import { MAX_NAME_CHARACTERS } from "../../lib/queue/sqs/actions/queue_names.ts";
-import { MAX_TAGS } from "../../lib/queue/sqs/actions/tags.ts";
-import * as sqs from "../../lib/queue/sqs/actions/queue_attributes.ts";
+} from "../../lib/protocol/jobs/job_results.ts";
+import { MAX_DETAILS_BYTES } from "../../lib/coordinator/jobs/history/details_buffer.ts";
+import * as history from "../../lib/protocol/jobs/job_history.ts";
+import * as logs from "../../lib/protocol/jobs/job_logs.ts";
+import { MAX_SENT_BYTES, MAX_SENT_MESSAGES } from "../../lib/protocol/jobs/job_messages.ts";
+import * as versions from "../../lib/protocol/jobs/job_versions.ts";
+import * as steps from "../../lib/protocol/jobs/job_steps.ts";
+import { MAX_LISTED_JOBS } from "../../lib/protocol/jobs/jobs.ts";
+import { COORDINATOR_PARTITIONS, MAX_TRANSACTION_MS } from "../../lib/protocol/mod.ts";
+import { MAX_SCHEDULE_BYTES, MAX_SCHEDULES } from "../../lib/protocol/jobs/schedules.ts";
+import { MAX_BATCH as MAX_SQS_BATCH } from "../../lib/gateways/sqs/actions/batches.ts";
+import { MAX_ATTRIBUTES } from "../../lib/gateways/sqs/actions/message_attributes.ts";
+import { MAX_NAME_CHARACTERS } from "../../lib/gateways/sqs/actions/queue_names.ts";
+import { MAX_TAGS } from "../../lib/gateways/sqs/actions/tags.ts";
+import * as sqs from "../../lib/gateways/sqs/actions/queue_attributes.ts";
 import { size, time } from "./quantities.ts";
 import { DEFAULT_LIMITS, FAIR_SPANS_FACTOR, MAX_LINE_BYTES } from "../../lib/base/server_limits.ts";
-import { COORDINATOR_SHARE } from "../../lib/queue/coordinator/consumer_groups/membership_state.ts";
+import { COORDINATOR_SHARE } from "../../lib/coordinator/consumer_groups/membership_state.ts";
 
 export interface LimitSection {
   readonly title: string;

@@ -5,8 +5,8 @@ import { LATENCY_BOUNDS_SECONDS } from "../../lib/base/metrics.ts";
 import { groupedNumber } from "../../lib/base/text/units.ts";
 import type { FindingDefinition } from "../../lib/consensus/diagnosis/definition.ts";
 import { FINDINGS } from "../../lib/monitor/explain/catalog/mod.ts";
-import { MAX_GROUP_SERIES } from "../../lib/queue/broker/monitoring/broker_metrics.ts";
-import { MAX_GROUPS, MAX_QUEUES } from "../../lib/queue/coordinator/work_groups/job_metrics.ts";
+import { MAX_GROUP_SERIES } from "../../lib/broker/monitoring/broker_metrics.ts";
+import { MAX_GROUPS, MAX_QUEUES } from "../../lib/coordinator/jobs/job_metrics.ts";
 import { allAlerts, CATALOG_FOLDER, RULES_FILE } from "./alerts.ts";
 import * as md from "./markdown.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import { dirname, join } from "@std/path";
-import { writePage } from "../../tests/queue/access/table/mod.ts";
+import { writePage } from "../../tests/protocol/access/table/mod.ts";
 import { canGenerate, generate, GENERATED_FILES, obsoletePages, ROOT } from "./files.ts";
 
 for (const path of Object.keys(GENERATED_FILES)) {

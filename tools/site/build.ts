@@ -7,7 +7,7 @@ import { copySync, emptyDirSync, ensureDirSync, existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { bundlePage } from "../../lib/course/lab/deno_page.ts";
 import { pageHtml } from "../../lib/course/lab/page_html.ts";
-import { ROOT } from "../../tests/clients/docs/page.ts";
+import { ROOT } from "../../tests/integration/docs/page.ts";
 import { execute } from "../../tests/support/programs.ts";
 import { brokenLinks } from "./broken_links.ts";
 import { LAB } from "./locations.ts";

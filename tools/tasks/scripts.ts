@@ -240,54 +240,54 @@ export const SUITES: Scripts = {
       "([mistakes] [class] [hidden] [variants --seed N --seeds N]); all seeds take hours",
   },
   "kafka": {
-    script: "tests/clients/kafka/programs/run.ts",
+    script: "tests/integration/kafka/programs/run.ts",
     description: "run Kafka's frameworks and the clients' own test suites, fetched with Maven, " +
       "Go and npm; writes a table of docs/kafka.md",
   },
   "kafka-differential": {
-    script: "tests/clients/kafka/differential/run.ts",
+    script: "tests/integration/kafka/differential/run.ts",
     description: "send the same requests to a real Kafka and to trilog, and compare the " +
       "responses (--only NAME --seed N); needs Java, Maven and Go; writes " +
       "docs/reference/kafka.md",
   },
   "kafka-gaps": {
-    script: "tests/clients/kafka/gaps/run.ts",
+    script: "tests/integration/kafka/gaps/run.ts",
     description: "have nine Kafka clients read aborted, compacted and restored partitions from " +
       "trilog and from a real Kafka; installs them in ~/.cache, and writes the table " +
-      "of tests/clients/kafka/gaps/README.md",
+      "of tests/integration/kafka/gaps/README.md",
   },
   "sqs": {
-    script: "tests/clients/sqs/run.ts",
+    script: "tests/integration/sqs/run.ts",
     description: "run Amazon's SDKs and five job frameworks against SQS's API (--only NAME); " +
       "installs them in ~/.cache, and writes the table of docs/sqs-frameworks.md",
   },
   "localstack": {
-    script: "tests/clients/localstack/run.ts",
+    script: "tests/integration/localstack/run.ts",
     description: "run LocalStack's SQS tests that were validated against Amazon, in a network " +
-      "namespace; writes the table of tests/clients/localstack/README.md",
+      "namespace; writes the table of tests/integration/localstack/README.md",
   },
   "openapi": {
-    script: "tests/clients/openapi/run.ts",
+    script: "tests/integration/openapi/run.ts",
     description: "check /openapi.json with schemathesis, and run a producer and a worker from a " +
       "generated Python client; installs these tools in ~/.cache",
   },
   "node-frameworks": {
-    script: "tests/clients/docs/node_frameworks.ts",
+    script: "tests/integration/docs/node_frameworks.ts",
     description: "run docs/jobs/node-frameworks.md under Next.js and Vite, with edits and a " +
       "build; installs them with npm",
   },
   "python-hosts": {
-    script: "tests/clients/python/hosts.ts",
+    script: "tests/integration/python/hosts.ts",
     description: "run a Django application with TLS and users under gunicorn's worker classes, " +
       "uvicorn and uWSGI, and print a table; installs them in ~/.cache",
   },
   "python-install": {
-    script: "tests/clients/python/install.ts",
+    script: "tests/integration/python/install.ts",
     description: "install both Python distributions from wheels and from the git URL of this " +
       "repository, and follow docs/jobs/python-production.md with them",
   },
   "django": {
-    script: "tests/clients/python/django.ts",
+    script: "tests/integration/python/django.ts",
     description: "test the Django backend with the oldest and the newest Python and Django; " +
       "needs PostgreSQL and micromamba",
   },
@@ -297,30 +297,30 @@ export const SUITES: Scripts = {
       "the libraries of both ([manual] [python] [old] [new] [PAGE...] [test_NAME.py...])",
   },
   "peers": {
-    script: "tests/clients/docs/peers.ts",
+    script: "tests/integration/docs/peers.ts",
     description: "run the programs for BullMQ and Celery that the manual shows beside trilog's; " +
       "needs redis-server",
   },
   restic: {
-    script: "tests/clients/restic/run.ts",
+    script: "tests/integration/restic/run.ts",
     needsBinary: true,
     description: "run the commands of deploy/backup with restic, against a folder and against " +
       "SeaweedFS, and restore three lost servers; installs both with micromamba",
   },
   "bad-week": {
-    script: "tests/clients/bad_week/run.ts",
+    script: "tests/integration/bad_week/run.ts",
     needsBinary: true,
     description: "take a shop through fourteen incidents, with an operator who runs only the " +
       "commands that trilog prints (--seed N --batches N --only EVENT,... --verbose)",
   },
   "five-replicas": {
-    script: "tests/clients/cluster_life/five_replicas.ts",
+    script: "tests/integration/cluster_life/five_replicas.ts",
     needsBinary: true,
     description: "run an application while its cluster goes to five replicas, loses each pair of " +
       "servers with their disks, and returns to three",
   },
   tenants: {
-    script: "tests/clients/docs/tenants.ts",
+    script: "tests/integration/docs/tenants.ts",
     needsBinary: true,
     description: "run the example with 500 tenants, one of which sends 20,000 jobs, and kill " +
       "the coordinator meanwhile",
@@ -331,7 +331,7 @@ export const SUITES: Scripts = {
       "(--only NAME,... --list); installs Wine in ~/.cache",
   },
   relay: {
-    script: "tests/clients/relay/run.ts",
+    script: "tests/integration/relay/run.ts",
     description: "run the relay on PostgreSQL with Prisma, Drizzle, Knex and postgres.js, as " +
       "docs/jobs/database.md shows; installs them with npm",
   },

@@ -3,7 +3,7 @@
  * `commands/`.
  */
 
-import { commandForms, responseForms } from "../../queue/protocol/store_format.ts";
+import { commandForms, responseForms } from "../../protocol/store_format.ts";
 import * as app from "../replicated_app/application.ts";
 import { cas } from "./commands/cas.ts";
 import { deleteIf, renew, setIf } from "./commands/conditional.ts";

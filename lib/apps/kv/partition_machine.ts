@@ -11,7 +11,7 @@ import {
   type RestoreStep,
   restoreSteps,
   type StoreRestoreState,
-} from "../../queue/protocol/backups/store_backups.ts";
+} from "../../protocol/backups/store_backups.ts";
 import { kvApp } from "./application.ts";
 import { MAX_TIME_MS } from "./commands/skip.ts";
 import { KvMachine } from "./machine.ts";

@@ -8,7 +8,7 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { formatDuration, formatSize, parseDuration } from "../../base/text/units.ts";
 import { type ParsedArgs, usageError } from "../replicated_app/command.ts";
-import { responseForms } from "../../queue/protocol/store_format.ts";
+import { responseForms } from "../../protocol/store_format.ts";
 import { bytesFrom, keyText } from "./texts.ts";
 
 export const { refused } = responseForms;

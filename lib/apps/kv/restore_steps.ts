@@ -1,10 +1,7 @@
 /** MACHINE. This module applies the steps that restore a cluster's store from a backup. */
 
-import {
-  type RestoreOutcome,
-  type RestoreStep,
-} from "../../queue/protocol/backups/store_backups.ts";
-import { MAX_SKIPPED_REVISION } from "../../queue/protocol/store_format.ts";
+import { type RestoreOutcome, type RestoreStep } from "../../protocol/backups/store_backups.ts";
+import { MAX_SKIPPED_REVISION } from "../../protocol/store_format.ts";
 import { revisionAfterLoss } from "./commands/skip.ts";
 import { validationRefusal } from "./refusals.ts";
 import type { Store } from "./store.ts";

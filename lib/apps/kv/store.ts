@@ -7,10 +7,7 @@
 import { batched } from "../../base/collections/batched.ts";
 import { mix, mixOf } from "../../base/encoding/mix.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import {
-  storeRestore,
-  type StoreRestoreState,
-} from "../../queue/protocol/backups/store_backups.ts";
+import { storeRestore, type StoreRestoreState } from "../../protocol/backups/store_backups.ts";
 import type { FrozenState } from "../replicated_app/machine.ts";
 import { type Change, type ChangeKind, ChangeLog } from "./changes.ts";
 import { type Expiry, ExpiryHeap } from "./expiries.ts";

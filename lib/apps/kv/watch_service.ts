@@ -13,7 +13,7 @@ import { TurnBudget } from "../../base/load/turn_budget.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { estimatedBytesOf } from "../../consensus/node/query_runner.ts";
 import { timeoutCodec } from "../../consensus/node/protocol.ts";
-import { WATCH_METHOD } from "../../queue/protocol/store_format.ts";
+import { WATCH_METHOD } from "../../protocol/store_format.ts";
 import { kvApp } from "./application.ts";
 import { keyOf } from "./stored_bytes.ts";
 import type { KvMachine } from "./machine.ts";

@@ -1,7 +1,7 @@
 /**
  * PURE. This module derives the memory budget of a server process, and divides it into named shares.
  * A share only ever lowers a limit. No state machine may read it, because the replicas of a Raft
- * group have different budgets. See `lib/queue/broker/memory/DESIGN.md`.
+ * group have different budgets. See `lib/broker/memory/DESIGN.md`.
  */
 
 const MIB = 1024 * 1024;

@@ -5,10 +5,10 @@ import { randomIdentity } from "../../base/system_random.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { LoginAttempts } from "../../consensus/net/handshake/login_attempts.ts";
 import { type GroupPageOptions, groupPageRoutes } from "../../monitor/dashboard/group_page.ts";
-import { Access } from "../../queue/access/access.ts";
-import type { ManagerRequests } from "../../queue/access/delegation.ts";
-import { HttpRouter, type HttpRouterOptions } from "../../queue/http/router.ts";
-import { Admission } from "../../queue/http/server/admission.ts";
+import { Access } from "../../protocol/access/access.ts";
+import type { ManagerRequests } from "../../protocol/access/delegation.ts";
+import { HttpRouter, type HttpRouterOptions } from "../../gateways/http/router.ts";
+import { Admission } from "../../gateways/http/server/admission.ts";
 
 export interface GroupRouterOptions
   extends Pick<HttpRouterOptions, "stalls" | "sessionKey" | "logger" | "hostNames" | "routes"> {

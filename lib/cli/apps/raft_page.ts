@@ -11,7 +11,7 @@ import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { fetchStatus } from "../../consensus/node/backends.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
 import { raftViewMethod } from "../../consensus/node/raft_view.ts";
-import { HttpServer } from "../../queue/http/server/system_server.ts";
+import { HttpServer } from "../../gateways/http/server/system_server.ts";
 import { stopHttp } from "../../server/http_service.ts";
 import type { Context, Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";

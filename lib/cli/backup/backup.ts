@@ -19,17 +19,17 @@ import {
   STORE_LEVEL,
 } from "../../base/levels.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { settingsOfWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
+import type { Client } from "../../client/client.ts";
+import { settingsOfWork, workGroups } from "../../client/jobs/work_groups.ts";
 import {
   type ClusterMetadata,
   compactionOf,
   restoredTopicsMethod,
   userDirectoryMethod,
-} from "../../queue/protocol/mod.ts";
-import { isKeyGrant, isKnownAt, type UserRecord } from "../../queue/protocol/users.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
-import { workSettings } from "../../queue/protocol/jobs/work.ts";
+} from "../../protocol/mod.ts";
+import { isKeyGrant, isKnownAt, type UserRecord } from "../../protocol/users.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
+import { workSettings } from "../../protocol/jobs/work.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";

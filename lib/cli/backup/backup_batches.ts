@@ -1,8 +1,8 @@
 /** This module trims record batches to a range of offsets, for backups and restores. */
 
-import { emptyBatch, patchBaseOffset, readBatchHeader } from "../../queue/batch/batch_header.ts";
-import { recordsAsStored } from "../../queue/batch/batch_reader.ts";
-import { BatchBuilder } from "../../queue/batch/batch_writer.ts";
+import { emptyBatch, patchBaseOffset, readBatchHeader } from "../../protocol/batch/batch_header.ts";
+import { recordsAsStored } from "../../protocol/batch/batch_reader.ts";
+import { BatchBuilder } from "../../protocol/batch/batch_writer.ts";
 
 /**
  * Returns the part of a batch from offset `from` (inclusive) to `to` (exclusive), or null if that

@@ -19,10 +19,14 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import { JOB_STEPS_LEVEL, RESTORED_AGES_LEVEL, RESTORED_IDS_LEVEL } from "../../base/levels.ts";
 import { every } from "../../base/async/periodic.ts";
-import { clearTransactional, emptyBatch, readBatchHeader } from "../../queue/batch/batch_header.ts";
-import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
-import type { PartitionRequest } from "../../queue/client/connection/access.ts";
-import { awaitStore } from "../../queue/client/store/store_backup.ts";
+import {
+  clearTransactional,
+  emptyBatch,
+  readBatchHeader,
+} from "../../protocol/batch/batch_header.ts";
+import { endOffsetOf } from "../../protocol/batch/batch_reader.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
+import { awaitStore } from "../../client/store/store_backup.ts";
 import {
   backupFetchMethod,
   backupIdsMethod,
@@ -40,7 +44,7 @@ import {
   resumeCommitsMethod,
   saveOffsetsMethod,
   type TopicMetadata,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { clipBatch } from "./backup_batches.ts";
 import { readWorkGroups } from "./backup_jobs.ts";
 import { checkOmissions, jobTopicsOf } from "./backup_omissions.ts";
@@ -53,7 +57,7 @@ import {
 import { StepViews } from "./backup_steps.ts";
 import { type StoreAtCut, viewOfStore } from "./backup_store.ts";
 import { mapConcurrently, Pipeline, ReadAhead } from "./concurrency.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 
 const REQUEST_MS = 30_000;
 /**

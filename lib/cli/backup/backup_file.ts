@@ -65,26 +65,26 @@ import {
 import { type FileSystem, fileSystem } from "../../base/platform/deno_file_system.ts";
 import { limits } from "../../base/limits.ts";
 import { type Packable, packShared, unpack } from "../../base/encoding/msgpack.ts";
-import { scheduleDefinition } from "../../queue/protocol/jobs/schedules.ts";
-import { resultPage } from "../../queue/protocol/jobs/job_results.ts";
-import { failurePage } from "../../queue/protocol/jobs/jobs.ts";
-import { raisedLimitOf } from "../../queue/protocol/topics/message_limit.ts";
-import { isRepairable, reportsPermanent } from "../../queue/protocol/jobs/parent_link.ts";
-import { hasChildTimeout } from "../../queue/protocol/jobs/job_steps.ts";
+import { scheduleDefinition } from "../../protocol/jobs/schedules.ts";
+import { resultPage } from "../../protocol/jobs/job_results.ts";
+import { failurePage } from "../../protocol/jobs/jobs.ts";
+import { raisedLimitOf } from "../../protocol/topics/message_limit.ts";
+import { isRepairable, reportsPermanent } from "../../protocol/jobs/parent_link.ts";
+import { hasChildTimeout } from "../../protocol/jobs/job_steps.ts";
 import {
   needsVersionsLevel,
   type SavedRecord,
   stepsPage,
-} from "../../queue/protocol/backups/step_backups.ts";
-import { holdsIds, topicOptions } from "../../queue/protocol/topics/topic_options.ts";
-import { keyValue } from "../../queue/protocol/store_format.ts";
-import { isInspectGrant, isKeyGrant, userRecord } from "../../queue/protocol/users.ts";
-import { savedSharePartition, workSettings } from "../../queue/protocol/jobs/work.ts";
+} from "../../protocol/backups/step_backups.ts";
+import { holdsIds, topicOptions } from "../../protocol/topics/topic_options.ts";
+import { keyValue } from "../../protocol/store_format.ts";
+import { isInspectGrant, isKeyGrant, userRecord } from "../../protocol/users.ts";
+import { savedSharePartition, workSettings } from "../../protocol/jobs/work.ts";
 import { unlessMissing } from "../../terminal/deno_text_file.ts";
 import { attempt } from "../../terminal/system_errors.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import { privateFiles } from "../../base/platform/deno_private_files.ts";
-import { decodeIds, isHeld } from "../../queue/partition/id_table.ts";
+import { decodeIds, isHeld } from "../../partition/id_table.ts";
 import { ageBounds } from "../../base/time/message_ages.ts";
 
 const MAGIC = utf8("trilogBK");

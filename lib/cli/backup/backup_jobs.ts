@@ -4,15 +4,15 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
-import { type SavedWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
+import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
+import { type SavedWork, workGroups } from "../../client/jobs/work_groups.ts";
 import {
   describeWorkMethod,
   endOfSavedSharePartition,
   type FailurePage,
   saveFailuresMethod,
   saveJobsMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { readResults } from "./backup_results.ts";
 import { type BackupContext, unlessDeleted } from "./backup_source.ts";
 import { mapConcurrently } from "./concurrency.ts";

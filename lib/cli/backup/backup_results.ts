@@ -2,9 +2,9 @@
 
 import { batched } from "../../base/collections/batched.ts";
 import { JOB_HISTORY_LEVEL, WORKFLOWS_LEVEL } from "../../base/levels.ts";
-import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
-import type { SavedResults, SavedWork } from "../../queue/client/jobs/work_groups.ts";
-import { type ResultPage, saveIdsMethod, saveResultsMethod } from "../../queue/protocol/mod.ts";
+import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
+import type { SavedResults, SavedWork } from "../../client/jobs/work_groups.ts";
+import { type ResultPage, saveIdsMethod, saveResultsMethod } from "../../protocol/mod.ts";
 import type { BackupContext } from "./backup_source.ts";
 
 const REQUEST_MS = 30_000;

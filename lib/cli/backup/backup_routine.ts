@@ -7,14 +7,14 @@ import { TrilogError } from "../../base/errors.ts";
 import { BACKUP_ROUTINE_LEVEL, levelTooLowError } from "../../base/levels.ts";
 import { formatDuration, roundedDuration } from "../../base/text/units.ts";
 import { isOverdue } from "../../monitor/explain/findings/backup_findings.ts";
-import type { Client } from "../../queue/client/client.ts";
+import type { Client } from "../../client/client.ts";
 import {
   backupRoutineMethod,
   beginBackupMethod,
   confirmBackupMethod,
   type RoutineStatus,
   setBackupRoutineMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { type ManagerCall, newRequestId } from "../shared/managers_client.ts";

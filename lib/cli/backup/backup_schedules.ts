@@ -2,14 +2,14 @@
 
 import { SCHEDULES_LEVEL } from "../../base/levels.ts";
 import { counted } from "../../base/text/units.ts";
-import { isCoordinatorTopicMissing } from "../../queue/client/connection/coordinators.ts";
+import { isCoordinatorTopicMissing } from "../../client/connection/coordinators.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
   type ResponseOf,
   saveSchedulesMethod,
   type TopicMetadata,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { BackupContext } from "./backup_source.ts";
 
 const REQUEST_MS = 30_000;

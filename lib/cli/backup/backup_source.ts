@@ -3,14 +3,14 @@
  */
 
 import { toTrilogError } from "../../base/errors.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { SavedWork } from "../../queue/client/jobs/work_groups.ts";
+import type { Client } from "../../client/client.ts";
+import type { SavedWork } from "../../client/jobs/work_groups.ts";
 import {
   type ClusterMetadata,
   PAGE_SPANS,
   type StepsPage,
   type TopicMetadata,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { Part } from "./backup_file.ts";
 
 /** A committed offset of a consumer group, which a backup stores as a `position` part. */

@@ -4,15 +4,9 @@
  */
 
 import { counted } from "../../base/text/units.ts";
-import {
-  bytesOfMessage,
-  bytesOfNotice,
-} from "../../queue/coordinator/work_groups/outbox/outbox.ts";
-import {
-  bytesOfSavedRecord,
-  pagesOfItems,
-} from "../../queue/coordinator/work_groups/steps/saved_steps.ts";
-import { isCoveredBy } from "../../queue/partition/outbox_marks.ts";
+import { bytesOfMessage, bytesOfNotice } from "../../coordinator/workflows/outbox/outbox.ts";
+import { bytesOfSavedRecord, pagesOfItems } from "../../coordinator/workflows/saved_steps.ts";
+import { isCoveredBy } from "../../partition/outbox_marks.ts";
 import {
   EMPTY_STEPS,
   type PartitionCut,
@@ -21,7 +15,7 @@ import {
   type StepsPage,
   type TopicMetadata,
   type ViewPage,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { BackupContext } from "./backup_source.ts";
 
 /** An upper bound for the encoded size of a child without its message. */

@@ -4,8 +4,8 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { PartitionRequest } from "../../queue/client/connection/access.ts";
-import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
+import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
@@ -19,7 +19,7 @@ import {
   type TopicMetadata,
   type ViewPage,
   viewStepsMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { CONCURRENT_GROUPS, type PagedWork, withErrorsAndResults } from "./backup_jobs.ts";
 import type { BackupContext } from "./backup_source.ts";
 import { type CoordinatorView, pagesOfViews } from "./backup_step_pages.ts";

@@ -2,9 +2,9 @@
 
 import { STORE_LEVEL } from "../../base/levels.ts";
 import { counted } from "../../base/text/units.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { hasStore, StoreView } from "../../queue/client/store/store_backup.ts";
-import type { KeyValue } from "../../queue/protocol/store_format.ts";
+import type { Client } from "../../client/client.ts";
+import { hasStore, StoreView } from "../../client/store/store_backup.ts";
+import type { KeyValue } from "../../protocol/store_format.ts";
 import { type BackupFile, readBackup } from "./backup_file.ts";
 import type { BackupContext } from "./backup_source.ts";
 

@@ -1,6 +1,6 @@
 /** This module implements `trilog cluster open`, which opens a closed cluster without a restore. */
 
-import { clusterStatusMethod, openClusterMethod } from "../../queue/protocol/mod.ts";
+import { clusterStatusMethod, openClusterMethod } from "../../protocol/mod.ts";
 import type { OutputContext } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import type { ManagerCall } from "../shared/managers_client.ts";

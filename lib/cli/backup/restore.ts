@@ -6,7 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import type { Client } from "../../queue/client/client.ts";
+import type { Client } from "../../client/client.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
@@ -35,10 +35,10 @@ import {
 import { pausedGroupsOf, selectForCluster } from "./restore_only.ts";
 import { retentionWarnings } from "./restore_retention.ts";
 import { selectTopics } from "./restore_selection.ts";
-import { RESTORE_CLIENT_NAME } from "../../queue/protocol/backups/closed_cluster.ts";
+import { RESTORE_CLIENT_NAME } from "../../protocol/backups/closed_cluster.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 import { limits } from "../../base/limits.ts";
-import { metadataMethod } from "../../queue/protocol/mod.ts";
+import { metadataMethod } from "../../protocol/mod.ts";
 
 const METADATA_MS = 10_000;
 

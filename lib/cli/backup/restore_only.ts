@@ -3,9 +3,9 @@
 import { TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, OFFSET_RANGES_LEVEL } from "../../base/levels.ts";
 import { listed } from "../../base/text/listed.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { settingsOfWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
-import * as protocol from "../../queue/protocol/mod.ts";
+import type { Client } from "../../client/client.ts";
+import { settingsOfWork, workGroups } from "../../client/jobs/work_groups.ts";
+import * as protocol from "../../protocol/mod.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { selectTopics } from "./restore_selection.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";

@@ -14,26 +14,26 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { pack, type Packable } from "../../base/encoding/msgpack.ts";
 import { utf8 } from "../../base/encoding/bytes.ts";
-import { readBatchHeader } from "../../queue/batch/batch_header.ts";
-import { endOffsetOf } from "../../queue/batch/batch_reader.ts";
-import type { PartitionRequest } from "../../queue/client/connection/access.ts";
-import { problemOfPage } from "../../queue/coordinator/work_groups/steps/saved_steps.ts";
-import { isClusterAdmin } from "../../queue/metadata/users.ts";
-import * as protocol from "../../queue/protocol/mod.ts";
+import { readBatchHeader } from "../../protocol/batch/batch_header.ts";
+import { endOffsetOf } from "../../protocol/batch/batch_reader.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
+import { problemOfPage } from "../../coordinator/workflows/saved_steps.ts";
+import { isClusterAdmin } from "../../manager/metadata/users.ts";
+import * as protocol from "../../protocol/mod.ts";
 import type {
   RequestOf,
   SavedSharePartition,
   UserRecord,
   WorkSettings,
-} from "../../queue/protocol/mod.ts";
-import { restoreKeysMethod } from "../../queue/protocol/backups/store_backups.ts";
-import { MAX_SKIPPED_REVISION } from "../../queue/protocol/store_format.ts";
+} from "../../protocol/mod.ts";
+import { restoreKeysMethod } from "../../protocol/backups/store_backups.ts";
+import { MAX_SKIPPED_REVISION } from "../../protocol/store_format.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import { clipBatch } from "./backup_batches.ts";
 import { type BackedUpTopic, type BackupFile, type Part } from "./backup_file.ts";
 import type { SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys } from "./backup_store.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
 import { jumpingTopicsOf } from "./restore_range.ts";
 import { selectedParts } from "./restore_selection.ts";

@@ -4,8 +4,8 @@
  */
 
 import { createHash } from "node:crypto";
-import { isUntilDone, LAST_RANGE, rangeOf } from "../../queue/protocol/mod.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { isUntilDone, LAST_RANGE, rangeOf } from "../../protocol/mod.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { BackedUpTopic } from "./backup_file.ts";
 import type { BackupSummary } from "./restore_summary.ts";
 

@@ -1,8 +1,8 @@
 /** This module tells the user of a restore for which topics the retention time starts again. */
 
 import { listed } from "../../base/text/listed.ts";
-import { isUntilDone } from "../../queue/protocol/mod.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { isUntilDone } from "../../protocol/mod.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { BackupSummary } from "./restore_summary.ts";
 
 export function retentionWarnings(summary: BackupSummary): string[] {

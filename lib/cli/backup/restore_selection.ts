@@ -2,8 +2,8 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
-import type { StepsPage } from "../../queue/protocol/mod.ts";
-import { topicsOfHistory } from "../../queue/protocol/jobs/work_features.ts";
+import type { StepsPage } from "../../protocol/mod.ts";
+import { topicsOfHistory } from "../../protocol/jobs/work_features.ts";
 import { type Part, readBackup } from "./backup_file.ts";
 import type { BackupSummary, SavedGroup } from "./restore_summary.ts";
 import { flagWord } from "../../base/text/shell_words.ts";

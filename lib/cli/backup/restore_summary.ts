@@ -8,13 +8,13 @@ import { validationRefusal } from "../../apps/kv/refusals.ts";
 import { keyOf } from "../../apps/kv/stored_bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
-import { validateStored } from "../../queue/batch/batch_reader.ts";
-import { LARGEST_LIMITS } from "../../queue/batch/size_limits.ts";
+import { validateStored } from "../../protocol/batch/batch_reader.ts";
+import { LARGEST_LIMITS } from "../../protocol/batch/size_limits.ts";
 import {
   endOfSavedSharePartition,
   type UserRecord,
   type WorkSettings,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import {
   type BackedUpTopic,
   type BackupFile,
@@ -22,8 +22,8 @@ import {
   readBackup,
   throwCorrupt,
 } from "./backup_file.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
-import { decodeIdPage } from "../../queue/partition/id_table.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
+import { decodeIdPage } from "../../partition/id_table.ts";
 import { areValidAges } from "../../base/time/message_ages.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;

@@ -11,7 +11,7 @@ import { systemClock } from "../../base/time/system_clock.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
-import { Client } from "../../queue/client/client.ts";
+import { Client } from "../../client/client.ts";
 import { clientAccess } from "../credentials/caller.ts";
 import { type Plan, planCluster } from "../up/deno_cluster_plan.ts";
 import { LocalCluster, whenReady } from "../up/local_cluster.ts";

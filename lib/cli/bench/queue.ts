@@ -5,10 +5,10 @@
 
 import { unlessAborted } from "../../base/async/abort.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import { compressions } from "../../queue/batch/compression.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { Producer } from "../../queue/client/producer/producer.ts";
-import { deleteTopicMethod } from "../../queue/protocol/mod.ts";
+import { compressions } from "../../protocol/batch/compression.ts";
+import type { Client } from "../../client/client.ts";
+import type { Producer } from "../../client/producer/producer.ts";
+import { deleteTopicMethod } from "../../protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";

@@ -4,13 +4,13 @@ import { TrilogError } from "../../base/errors.ts";
 import { REPLICA_COUNT_LEVEL } from "../../base/levels.ts";
 import { isOutOfContact } from "../../monitor/explain/cluster_state.ts";
 import { isPartOfServer, votingManagers } from "../../monitor/explain/reports/growth.ts";
-import { levelMethod } from "../../queue/manager/cluster_level.ts";
+import { levelMethod } from "../../manager/cluster_level.ts";
 import {
   type ClusterStatus,
   drainBrokerMethod,
   rebalanceMethod,
   removeBrokerMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";
 import { printResult, type ResultOutput } from "../../terminal/terminal.ts";

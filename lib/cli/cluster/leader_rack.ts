@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { leaderRackOf, leaderRackText } from "../../monitor/explain/reports/leader_rack.ts";
-import { setLeaderRackMethod } from "../../queue/protocol/mod.ts";
+import { setLeaderRackMethod } from "../../protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { type ManagerCall, newRequestId, readCurrentStatus } from "../shared/managers_client.ts";

@@ -8,7 +8,7 @@ import {
   HOW_TO_SUPPORT_LEVEL,
   type LevelState,
 } from "../../consensus/node/level_service.ts";
-import { levelMethod } from "../../queue/manager/cluster_level.ts";
+import { levelMethod } from "../../manager/cluster_level.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { roundedDuration } from "../../base/text/units.ts";

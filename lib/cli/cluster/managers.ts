@@ -8,12 +8,12 @@ import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { MemberChange, MemberState } from "../../consensus/node/protocol.ts";
-import type { Managers } from "../../queue/client/connection/managers.ts";
+import type { Managers } from "../../client/connection/managers.ts";
 import {
   changeManagersMethod,
   MANAGER_LIST_PROPAGATION_MS,
-} from "../../queue/manager/change_managers.ts";
-import { metadataMethod } from "../../queue/protocol/mod.ts";
+} from "../../manager/change_managers.ts";
+import { metadataMethod } from "../../protocol/mod.ts";
 import type { Invocation, OutputContext, RequiredArgs } from "../../terminal/command.ts";
 import { type Member, readMembers } from "../../terminal/flags.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";

@@ -7,9 +7,9 @@
 import { type Clock, sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, SALVAGE_LEVEL } from "../../base/levels.ts";
-import { levelMethod } from "../../queue/manager/cluster_level.ts";
+import { levelMethod } from "../../manager/cluster_level.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
+import type { TopicPartition } from "../../client/consumer/consumer_options.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, printResult } from "../../terminal/terminal.ts";
 import { groupedNumber } from "../../base/text/units.ts";
@@ -20,8 +20,8 @@ import {
   nextEpochOffset,
   type PartitionStatus,
   recoverPartitionMethod,
-} from "../../queue/protocol/mod.ts";
-import { bestSurvivor, canElect, membersOf } from "../../queue/metadata/survivors.ts";
+} from "../../protocol/mod.ts";
+import { bestSurvivor, canElect, membersOf } from "../../manager/metadata/survivors.ts";
 import {
   type NamedSurvivor,
   readStuck,
@@ -40,7 +40,7 @@ import {
 } from "../shared/managers_client.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";
 import { parsePartition } from "../shared/log_position.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { hasLosses, readSalvages, type SalvagedSurvivor, salvageLines } from "./salvage.ts";
 import { requireNoUnregisteredSurvivor } from "./unregistered_survivors.ts";
 

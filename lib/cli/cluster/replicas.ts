@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { replicaProgressOf } from "../../monitor/explain/reports/replica_progress.ts";
-import { setReplicaCountMethod } from "../../queue/protocol/mod.ts";
+import { setReplicaCountMethod } from "../../protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";
 import { printResult } from "../../terminal/terminal.ts";

@@ -8,8 +8,8 @@ import { isUnsupportedVersion } from "../../base/levels.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { NamedSurvivor } from "../../monitor/explain/findings/stuck.ts";
-import { byCompleteness } from "../../queue/metadata/survivors.ts";
-import { callMethod, type Calls } from "../../queue/protocol/calls.ts";
+import { byCompleteness } from "../../manager/metadata/survivors.ts";
+import { callMethod, type Calls } from "../../protocol/calls.ts";
 import {
   type BrokerStatus,
   COORDINATOR_TOPIC,
@@ -17,7 +17,7 @@ import {
   type PartitionStatus,
   planSalvageMethod,
   type SalvageResponse,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 
 /** A log may have terabytes. */
 const READ_LOG_MS = 24 * 60 * 60 * 1_000;

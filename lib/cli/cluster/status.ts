@@ -10,7 +10,7 @@ import { systemClock } from "../../base/time/system_clock.ts";
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { printable } from "../../base/text/visible.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
-import { hasDesiredVoters, movePartitionMethod } from "../../queue/protocol/mod.ts";
+import { hasDesiredVoters, movePartitionMethod } from "../../protocol/mod.ts";
 import type { Invocation, OutputContext, RequiredArgs } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";

@@ -10,9 +10,9 @@ import { listed } from "../../base/text/listed.ts";
 import type { CallServer } from "../../monitor/explain/collect_evidence.ts";
 import { OLD_MANAGER_REMEDY } from "../../monitor/explain/remedies/former_servers.ts";
 import { identitiesIn } from "../../monitor/explain/findings/identities.ts";
-import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
-import { type ClusterStatus, metricsMethod } from "../../queue/protocol/mod.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import type { TopicPartition } from "../../client/consumer/consumer_options.ts";
+import { type ClusterStatus, metricsMethod } from "../../protocol/mod.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 
 const IDENTITY_QUERY_MS = 3_000;
 

@@ -4,11 +4,7 @@ import { listed } from "../../base/text/listed.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 import { brokersDelayingDrain } from "../../monitor/explain/remedies/drain_obstacles.ts";
 import { missingRoomOf, ROOM_ADVICE } from "../../monitor/explain/remedies/missing_room.ts";
-import {
-  type BrokerStatus,
-  type ClusterStatus,
-  hasDesiredVoters,
-} from "../../queue/protocol/mod.ts";
+import { type BrokerStatus, type ClusterStatus, hasDesiredVoters } from "../../protocol/mod.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
 
 /** Returns a function to call with each poll's advice. It prints the first that is not null. */

@@ -6,7 +6,7 @@
 
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { clusterStatusMethod, listGroupsMethod } from "../../queue/protocol/mod.ts";
+import { clusterStatusMethod, listGroupsMethod } from "../../protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { completionScript, type Shell } from "../../terminal/completions.ts";

@@ -5,10 +5,10 @@
 
 import { isCausedByClosedClient, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { ConsumerOptions } from "../../queue/client/consumer/consumer_options.ts";
-import { type LogPosition, lossesFrom } from "../../queue/client/consumer/group_offsets.ts";
-import type { MessageBatch } from "../../queue/client/consumer/message.ts";
+import type { Client } from "../../client/client.ts";
+import type { ConsumerOptions } from "../../client/consumer/consumer_options.ts";
+import { type LogPosition, lossesFrom } from "../../client/consumer/group_offsets.ts";
+import type { MessageBatch } from "../../client/consumer/message.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { followFlag, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";

@@ -7,12 +7,12 @@ import { unlessAborted } from "../../base/async/abort.ts";
 import { ChangeNotifier } from "../../base/async/change_notifier.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
-import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { Loss } from "../../queue/client/consumer/consumer_options.ts";
-import { type LogPosition, moveWithin } from "../../queue/client/consumer/group_offsets.ts";
-import type { PartitionReader } from "../../queue/client/consumer/partition_reader.ts";
-import type { LostRange } from "../../queue/protocol/mod.ts";
+import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
+import type { Client } from "../../client/client.ts";
+import type { Loss } from "../../client/consumer/consumer_options.ts";
+import { type LogPosition, moveWithin } from "../../client/consumer/group_offsets.ts";
+import type { PartitionReader } from "../../client/consumer/partition_reader.ts";
+import type { LostRange } from "../../protocol/mod.ts";
 import type { MessagePrinter } from "./message_printer.ts";
 import { TimeWindow } from "./time_window.ts";
 

@@ -2,11 +2,11 @@
 
 import { printable } from "../../base/text/visible.ts";
 import { concatBytes, displayText, textOf, utf8 } from "../../base/encoding/bytes.ts";
-import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
+import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import { escapedOutput } from "../../terminal/escaping.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
-import { isOpenLine, userHeaders } from "../../queue/client/producer/lines.ts";
+import { isOpenLine, userHeaders } from "../../client/producer/lines.ts";
 import type { Render } from "./message_template.ts";
 
 const NEWLINE = utf8("\n");

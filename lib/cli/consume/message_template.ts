@@ -6,8 +6,8 @@
 import { concatBytes, displayText, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { printableLines } from "../../base/text/visible.ts";
-import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
-import { userHeaders } from "../../queue/client/producer/lines.ts";
+import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
+import { userHeaders } from "../../client/producer/lines.ts";
 
 /** Renders one message as bytes. For a terminal, the control characters in its fields are escaped. */
 export type Render = (

@@ -4,7 +4,7 @@
  * hide everything behind it, and reading to the end would cost a week of a log for one hour.
  */
 
-import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
+import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 
 /** The number of consecutive later messages that end a partition. */
 export const LOOK_AHEAD_MESSAGES = 10_000;

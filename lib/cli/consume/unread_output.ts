@@ -9,9 +9,9 @@ import type { Clock } from "../../base/time/clock.ts";
 import { every } from "../../base/async/periodic.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { RunningTime } from "../../base/time/running_time.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { Consumer } from "../../queue/client/consumer/consumer.ts";
-import type { Message, MessageBatch } from "../../queue/client/consumer/message.ts";
+import type { Client } from "../../client/client.ts";
+import type { Consumer } from "../../client/consumer/consumer.ts";
+import type { Message, MessageBatch } from "../../client/consumer/message.ts";
 import { type GroupLoop, workInGroup } from "../shared/group_loop.ts";
 import type { MessagePrinter } from "./message_printer.ts";
 

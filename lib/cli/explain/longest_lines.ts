@@ -5,8 +5,8 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { displayText } from "../../base/encoding/bytes.ts";
-import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
-import { type ClusterStatus, COORDINATOR_TOPIC, listKeysMethod } from "../../queue/protocol/mod.ts";
+import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
+import { type ClusterStatus, COORDINATOR_TOPIC, listKeysMethod } from "../../protocol/mod.ts";
 import type { CallServer } from "../../monitor/explain/collect_evidence.ts";
 import type { JobReports, QueueReport } from "../../monitor/explain/reports/job_reports.ts";
 

@@ -4,9 +4,9 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { defaultLongestWait } from "../../queue/client/jobs/feature_options.ts";
-import type { JobGroup } from "../../queue/client/jobs/job_group.ts";
-import type { JobFeatureOptions, JobGroupSettings } from "../../queue/client/jobs/job_types.ts";
+import { defaultLongestWait } from "../../client/jobs/feature_options.ts";
+import type { JobGroup } from "../../client/jobs/job_group.ts";
+import type { JobFeatureOptions, JobGroupSettings } from "../../client/jobs/job_types.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { concurrencyOf, conflict, rateOf } from "./setting_values.ts";
 

@@ -3,8 +3,8 @@
 import { equalBytes, utf8 } from "../../base/encoding/bytes.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
-import type { JobKeyCounts } from "../../queue/client/jobs/job_keys.ts";
-import { MAX_LISTED_KEYS } from "../../queue/protocol/mod.ts";
+import type { JobKeyCounts } from "../../client/jobs/job_keys.ts";
+import { MAX_LISTED_KEYS } from "../../protocol/mod.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";

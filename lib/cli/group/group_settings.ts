@@ -1,6 +1,6 @@
 /** This module implements `trilog group set`, `pause` and `resume`, which configure work groups. */
 
-import type { JobGroupOptions } from "../../queue/client/jobs/job_types.ts";
+import type { JobGroupOptions } from "../../client/jobs/job_types.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -10,8 +10,8 @@ import { withGroupClient } from "../job/group_client.ts";
 import { featureFlags, featureOptionsOf, requireNoFeatureConflict } from "./feature_flags.ts";
 import { concurrencyOf, conflict, rateOf } from "./setting_values.ts";
 import { settingsLines } from "./work_view.ts";
-import { lookUpQueueKind } from "../../queue/client/queues/queue_lookup.ts";
-import { groupLabel, queueKindOf } from "../../queue/protocol/jobs/queue_terms.ts";
+import { lookUpQueueKind } from "../../client/queues/queue_lookup.ts";
+import { groupLabel, queueKindOf } from "../../protocol/jobs/queue_terms.ts";
 
 export const setFlags = {
   topic: { type: "names", help: "topics to add to the group", completion: "topic" },

@@ -6,18 +6,18 @@
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
-import { deadLetterLagOf } from "../../queue/client/jobs/dead_letters.ts";
+import { REQUEST_TIMEOUT_MS } from "../../client/client.ts";
+import { deadLetterLagOf } from "../../client/jobs/dead_letters.ts";
 import {
   type GroupProgress,
   groupProgress,
   resetGroup,
   type ResetTarget,
-} from "../../queue/client/consumer/group_offsets.ts";
-import { reportedWarning } from "../../queue/client/jobs/reported_children.ts";
-import { staleRetryWarning } from "../../queue/client/jobs/superseded.ts";
-import { warningsInQueueTerms } from "../../queue/client/queues/queue_lookup.ts";
-import { deleteWork } from "../../queue/client/jobs/work_group_deletion.ts";
+} from "../../client/consumer/group_offsets.ts";
+import { reportedWarning } from "../../client/jobs/reported_children.ts";
+import { staleRetryWarning } from "../../client/jobs/superseded.ts";
+import { warningsInQueueTerms } from "../../client/queues/queue_lookup.ts";
+import { deleteWork } from "../../client/jobs/work_group_deletion.ts";
 import {
   describeWork,
   jobCountsOf,
@@ -27,21 +27,21 @@ import {
   saveWork,
   settingsOfWork,
   workGroups,
-} from "../../queue/client/jobs/work_groups.ts";
-import { withTopicRetention } from "../../queue/client/jobs/group_configuration.ts";
-import { topicsOfHistory } from "../../queue/protocol/jobs/work_features.ts";
+} from "../../client/jobs/work_groups.ts";
+import { withTopicRetention } from "../../client/jobs/group_configuration.ts";
+import { topicsOfHistory } from "../../protocol/jobs/work_features.ts";
 import {
   displayGroupName,
   EMPTY_ID_GROUP,
   storedGroupName,
-} from "../../queue/protocol/groups/group_names.ts";
+} from "../../protocol/groups/group_names.ts";
 import {
   deleteGroupMethod,
   describeGroupMethod,
   type GroupDescription,
   listGroupsMethod,
   noSuchWorkGroup,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -54,7 +54,7 @@ import { newRequestId } from "../shared/managers_client.ts";
 import { deletionCommand, withClient } from "../shared/queue_client.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
 import { ago } from "../shared/cluster_view.ts";
-import { cleanedUpWarning } from "../../queue/client/jobs/cleaned_up_jobs.ts";
+import { cleanedUpWarning } from "../../client/jobs/cleaned_up_jobs.ts";
 import { versionSummaryOf } from "./version_view.ts";
 import { deadLines, jobCountFields, workLines } from "./work_view.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";

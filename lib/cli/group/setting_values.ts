@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { parseDuration, withoutSeparators } from "../../base/text/units.ts";
-import type { JobRate } from "../../queue/client/jobs/job_types.ts";
+import type { JobRate } from "../../client/jobs/job_types.ts";
 
 export function rateOf(flag: string, text: string): JobRate | null {
   if (text === "unlimited") return null;

@@ -3,9 +3,9 @@
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { readVersions, type VersionSummary } from "../../queue/client/jobs/version_summary.ts";
-import { postponementReason } from "../../queue/protocol/mod.ts";
+import type { Client } from "../../client/client.ts";
+import { readVersions, type VersionSummary } from "../../client/jobs/version_summary.ts";
+import { postponementReason } from "../../protocol/mod.ts";
 
 /** Returns null if the cluster is too old to know versions. */
 export async function versionSummaryOf(

@@ -3,17 +3,17 @@
  * or a worker has rejected it.
  */
 
-import type { DescribedWork, SavedWork } from "../../queue/client/jobs/work_groups.ts";
-import { publicSettingsOf } from "../../queue/client/jobs/job_group_options.ts";
-import type { JobGroupSettings } from "../../queue/client/jobs/job_types.ts";
+import type { DescribedWork, SavedWork } from "../../client/jobs/work_groups.ts";
+import { publicSettingsOf } from "../../client/jobs/job_group_options.ts";
+import type { JobGroupSettings } from "../../client/jobs/job_types.ts";
 import {
   DEFAULT_KEEP_DEAD_MS,
   FULL_TABLE_REASON,
   type GroupJobCounts,
   type JobCounts,
   type LetterLag,
-} from "../../queue/protocol/mod.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+} from "../../protocol/mod.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import {
   counted,
@@ -22,9 +22,9 @@ import {
   groupedNumber,
   roundedDuration,
 } from "../../base/text/units.ts";
-import { groupLabel, queueKindOf } from "../../queue/protocol/jobs/queue_terms.ts";
+import { groupLabel, queueKindOf } from "../../protocol/jobs/queue_terms.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
-import type { VersionSummary } from "../../queue/client/jobs/version_summary.ts";
+import type { VersionSummary } from "../../client/jobs/version_summary.ts";
 import { versionLines } from "./version_view.ts";
 
 /**

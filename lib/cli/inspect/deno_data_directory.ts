@@ -7,11 +7,8 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
-import {
-  raftGroupName,
-  readReplicaManifest,
-} from "../../queue/broker/replicas/replica_manifest.ts";
-import { readUsers } from "../../queue/broker/links/user_cache.ts";
+import { raftGroupName, readReplicaManifest } from "../../broker/replicas/replica_manifest.ts";
+import { readUsers } from "../../broker/links/user_cache.ts";
 import type { Disk } from "../../consensus/storage/disks/disk.ts";
 import { DenoDisk, lockHolder } from "../../consensus/storage/disks/deno_disk.ts";
 import type { Checks, Fault, GroupCheck } from "../../consensus/storage/recovery/inspect.ts";

@@ -12,11 +12,11 @@ import { openSnapshotFile } from "../../consensus/storage/snapshots/snapshot_for
 import { BankMachine } from "../../apps/bank/machine.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
 import { APP_GROUP } from "../../apps/library/commands.ts";
-import { readReplicaManifest } from "../../queue/broker/replicas/replica_manifest.ts";
-import { GroupMachine } from "../../queue/coordinator/machine.ts";
-import { MetadataMachine } from "../../queue/metadata/machine.ts";
-import { PartitionMachine } from "../../queue/partition/machine.ts";
-import { COORDINATOR_TOPIC, isStorePartition } from "../../queue/protocol/mod.ts";
+import { readReplicaManifest } from "../../broker/replicas/replica_manifest.ts";
+import { GroupMachine } from "../../coordinator/machine.ts";
+import { MetadataMachine } from "../../manager/metadata/machine.ts";
+import { PartitionMachine } from "../../partition/machine.ts";
+import { COORDINATOR_TOPIC, isStorePartition } from "../../protocol/mod.ts";
 import { MANAGERS_GROUP } from "../../server/stored_commands.ts";
 import { StorePartitionMachine } from "../../apps/kv/partition_machine.ts";
 import { HistoryFiles } from "../../consensus/storage/snapshots/history_files.ts";

@@ -6,7 +6,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { printable } from "../../base/text/visible.ts";
-import { readReplicaManifest } from "../../queue/broker/replicas/replica_manifest.ts";
+import { readReplicaManifest } from "../../broker/replicas/replica_manifest.ts";
 import { parsePosition } from "../shared/log_position.ts";
 import { compare } from "./difference.ts";
 import { hasKnownMachine, replay } from "./replay.ts";

@@ -3,10 +3,7 @@
  * topics or offsets.
  */
 
-import {
-  type JobRecord,
-  startingVersionOf,
-} from "../../queue/coordinator/work_groups/steps/job_record.ts";
+import { type JobRecord, startingVersionOf } from "../../coordinator/workflows/job_record.ts";
 import { counted } from "../../base/text/units.ts";
 import { displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { formatCents } from "../../apps/bank/amounts.ts";
@@ -15,9 +12,9 @@ import { BankMachine } from "../../apps/bank/machine.ts";
 import { kvApp } from "../../apps/kv/application.ts";
 import type { KeyValue } from "../../apps/kv/commands/get.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
-import { GroupMachine } from "../../queue/coordinator/machine.ts";
-import { MetadataMachine } from "../../queue/metadata/machine.ts";
-import { PartitionMachine } from "../../queue/partition/machine.ts";
+import { GroupMachine } from "../../coordinator/machine.ts";
+import { MetadataMachine } from "../../manager/metadata/machine.ts";
+import { PartitionMachine } from "../../partition/machine.ts";
 import type { ReplayedMachine } from "./replay.ts";
 
 /** One named item of a state. */

@@ -3,9 +3,9 @@
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { listJobGroups } from "../../queue/client/jobs/job_group.ts";
-import { eventOfGroup } from "../../queue/protocol/groups/subscriptions.ts";
+import type { Client } from "../../client/client.ts";
+import { listJobGroups } from "../../client/jobs/job_group.ts";
+import { eventOfGroup } from "../../protocol/groups/subscriptions.ts";
 import type { ClientFlags, ConnectOptions } from "../shared/queue_client.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
 

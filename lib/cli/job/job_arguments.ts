@@ -1,7 +1,7 @@
 /** This module reads the arguments with which the subcommands of `trilog job` name one job. */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { JobReference } from "../../queue/client/jobs/job_types.ts";
+import type { JobReference } from "../../client/jobs/job_types.ts";
 import type { RequiredArgs } from "../../terminal/command.ts";
 
 export const idFlag = {

@@ -3,16 +3,16 @@
 import { displayText } from "../../base/encoding/bytes.ts";
 import { counted } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
-import { statusWith } from "../../queue/coordinator/work_groups/results/job_status.ts";
-import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import type { StoredHistory } from "../../queue/client/search/job_history.ts";
-import { resultJsonOf } from "../../queue/client/search/job_search.ts";
-import type { FoundInput } from "../../queue/client/search/search_types.ts";
-import type { WireJobStatus } from "../../queue/protocol/mod.ts";
+import { statusWith } from "../../coordinator/jobs/results/job_status.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import type { StoredHistory } from "../../client/search/job_history.ts";
+import { resultJsonOf } from "../../client/search/job_search.ts";
+import type { FoundInput } from "../../client/search/search_types.ts";
+import type { WireJobStatus } from "../../protocol/mod.ts";
 import { timestampText } from "../consume/message_printer.ts";
 import { timelineLines, timelineObject } from "./job_timeline.ts";
 import { errorLines, indented, jobObject, resultLines, statusObject } from "./job_view.ts";
-import { groupLabel } from "../../queue/protocol/jobs/queue_terms.ts";
+import { groupLabel } from "../../protocol/jobs/queue_terms.ts";
 
 const SHOWN_LOG_LINES = 20;
 

@@ -1,7 +1,7 @@
 /** This module describes the version, the restarts and the clean-up of a job for `trilog job show`. */
 
 import { counted, groupedNumber } from "../../base/text/units.ts";
-import type { ShownLifetime } from "../../queue/protocol/mod.ts";
+import type { ShownLifetime } from "../../protocol/mod.ts";
 
 /** Returns the title and the text of each line. A line without a text is not shown. */
 export function lifetimeFields(lifetime: ShownLifetime): [string, string | null][] {

@@ -2,13 +2,13 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { printable, printableJson } from "../../base/text/visible.ts";
-import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
-import { callCoordinatorOf } from "../../queue/client/connection/coordinators.ts";
-import { readJobLines } from "../../queue/client/logs/log_reader.ts";
-import { SEARCH_TIMEOUT_MS } from "../../queue/client/search/search_sources.ts";
-import { describeWorkMethod } from "../../queue/protocol/mod.ts";
-import { findJob } from "../../queue/client/search/find_job.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import { targetOf } from "../../client/jobs/job_status_reader.ts";
+import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
+import { readJobLines } from "../../client/logs/log_reader.ts";
+import { SEARCH_TIMEOUT_MS } from "../../client/search/search_sources.ts";
+import { describeWorkMethod } from "../../protocol/mod.ts";
+import { findJob } from "../../client/search/find_job.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";

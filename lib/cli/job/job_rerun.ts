@@ -2,11 +2,11 @@
 
 import { counted } from "../../base/text/units.ts";
 import { printable, printableJson } from "../../base/text/visible.ts";
-import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import { prepareRerun } from "../../queue/client/rerun/bulk_rerun.ts";
-import { rerunJob } from "../../queue/client/rerun/rerun_job.ts";
-import { tagOf } from "../../queue/client/rerun/rerun_message.ts";
-import type { LeftOutJobs } from "../../queue/client/rerun/rerun_types.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import { prepareRerun } from "../../client/rerun/bulk_rerun.ts";
+import { rerunJob } from "../../client/rerun/rerun_job.ts";
+import { tagOf } from "../../client/rerun/rerun_message.ts";
+import type { LeftOutJobs } from "../../client/rerun/rerun_types.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -20,7 +20,7 @@ import {
   usageError,
 } from "./job_arguments.ts";
 import { conditionFlags, filterOf, warningsOf } from "./job_search.ts";
-import { reportedWarning } from "../../queue/client/jobs/reported_children.ts";
+import { reportedWarning } from "../../client/jobs/reported_children.ts";
 
 const { address: _address, ...filterFlags } = conditionFlags;
 /** A warning names this many of the jobs that were left out. */

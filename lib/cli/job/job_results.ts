@@ -5,17 +5,17 @@ import type { Clock } from "../../base/time/clock.ts";
 import { compactJson, optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { counted, formatDuration, roundedDuration } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
-import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import { successorOf, supersededFields } from "../../queue/client/jobs/superseded.ts";
-import { resultTextOf } from "../../queue/client/jobs/job_handle.ts";
-import type { JobStatusReader, StatusResponse } from "../../queue/client/jobs/job_status_reader.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import { successorOf, supersededFields } from "../../client/jobs/superseded.ts";
+import { resultTextOf } from "../../client/jobs/job_handle.ts";
+import type { JobStatusReader, StatusResponse } from "../../client/jobs/job_status_reader.ts";
 import {
   hasEnded,
   type ListedResult,
   MAX_LISTED_JOBS,
   RESULT_OUTCOMES,
   type WireJobStatus,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -25,7 +25,7 @@ import { reportOutages } from "../shared/queue_client.ts";
 import { withGroupClient } from "./group_client.ts";
 import { idFlag, type JobArgs, referenceOf } from "./job_arguments.ts";
 import { cell, statusObject } from "./job_view.ts";
-import { lookUpQueueKind } from "../../queue/client/queues/queue_lookup.ts";
+import { lookUpQueueKind } from "../../client/queues/queue_lookup.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 
 export const waitFlags = {

@@ -3,9 +3,9 @@
 import { TrilogError } from "../../base/errors.ts";
 import { describeInvalidJson } from "../../base/encoding/json.ts";
 import { visible } from "../../base/text/visible.ts";
-import { sendSignal } from "../../queue/client/steps/job_signals.ts";
-import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
-import { exceededLimitOf, MAX_RESULT_BYTES } from "../../queue/protocol/mod.ts";
+import { sendSignal } from "../../client/workflows/job_signals.ts";
+import { targetOf } from "../../client/jobs/job_status_reader.ts";
+import { exceededLimitOf, MAX_RESULT_BYTES } from "../../protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";

@@ -3,10 +3,10 @@
 import { optionalJsonText } from "../../base/encoding/json_text.ts";
 import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
-import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import { publicTimelineOf } from "../../queue/client/steps/job_signals.ts";
-import type { JobDetails } from "../../queue/client/jobs/job_types.ts";
-import type { ShownChild, WireTimeline } from "../../queue/protocol/mod.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import { publicTimelineOf } from "../../client/workflows/job_signals.ts";
+import type { JobDetails } from "../../client/jobs/job_types.ts";
+import type { ShownChild, WireTimeline } from "../../protocol/mod.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { timestampText } from "../consume/message_printer.ts";
 import { cell } from "./job_view.ts";

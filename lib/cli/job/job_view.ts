@@ -4,15 +4,15 @@ import { displayText, textOf } from "../../base/encoding/bytes.ts";
 import { indentedJson, optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { counted, formatDuration, roundedDuration } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
-import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import type { JobAttempt, JobDetails } from "../../queue/client/jobs/job_types.ts";
-import { successorOf, supersededFields } from "../../queue/client/jobs/superseded.ts";
-import type { Obstacle, WireJobStatus, WireTimeline } from "../../queue/protocol/mod.ts";
-import { PARENT_HEADER } from "../../queue/protocol/jobs/parent_link.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import type { JobAttempt, JobDetails } from "../../client/jobs/job_types.ts";
+import { successorOf, supersededFields } from "../../client/jobs/superseded.ts";
+import type { Obstacle, WireJobStatus, WireTimeline } from "../../protocol/mod.ts";
+import { PARENT_HEADER } from "../../protocol/jobs/parent_link.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { timestampText } from "../consume/message_printer.ts";
 import { lifetimeFields } from "./job_lifetime.ts";
-import { groupLabel } from "../../queue/protocol/jobs/queue_terms.ts";
+import { groupLabel } from "../../protocol/jobs/queue_terms.ts";
 
 /** The maximum length of a job's value or error in the job table, in characters. */
 const CELL_CHARACTERS = 60;

@@ -4,15 +4,15 @@ import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.t
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { counted } from "../../base/text/units.ts";
 import { visible } from "../../base/text/visible.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { UNSCANNED_REASON } from "../../queue/client/jobs/key_selection.ts";
-import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import { CLEANED_UP_REASON } from "../../queue/client/jobs/cleaned_up_jobs.ts";
-import type { JobAction, JobChangeResult } from "../../queue/client/jobs/job_changes.ts";
-import { targetOf } from "../../queue/client/jobs/job_status_reader.ts";
-import { warningsInQueueTerms } from "../../queue/client/queues/queue_lookup.ts";
-import { readJobHistory } from "../../queue/client/search/job_history.ts";
-import { readTimeline } from "../../queue/client/steps/job_signals.ts";
+import type { Client } from "../../client/client.ts";
+import { UNSCANNED_REASON } from "../../client/jobs/key_selection.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import { CLEANED_UP_REASON } from "../../client/jobs/cleaned_up_jobs.ts";
+import type { JobAction, JobChangeResult } from "../../client/jobs/job_changes.ts";
+import { targetOf } from "../../client/jobs/job_status_reader.ts";
+import { warningsInQueueTerms } from "../../client/queues/queue_lookup.ts";
+import { readJobHistory } from "../../client/search/job_history.ts";
+import { readTimeline } from "../../client/workflows/job_signals.ts";
 import type {
   JobCancelOptions,
   JobDetails,
@@ -20,13 +20,13 @@ import type {
   JobReference,
   JobRetryFilter,
   JobRetryOptions,
-} from "../../queue/client/jobs/job_types.ts";
+} from "../../client/jobs/job_types.ts";
 import {
   JOB_STATES,
   MAX_LISTED_JOBS,
   RESULT_OUTCOMES,
   type WireJobStatus,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";

@@ -2,8 +2,8 @@
 
 import type { KvBackend } from "../../apps/kv/client.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { Client } from "../../queue/client/client.ts";
-import { ClusterStoreBackend } from "../../queue/client/store/kv_cluster.ts";
+import { Client } from "../../client/client.ts";
+import { ClusterStoreBackend } from "../../client/store/kv_cluster.ts";
 import { clientAccess } from "../credentials/caller.ts";
 import type { SecretFlags } from "../credentials/secrets.ts";
 import type { TlsFlags } from "../credentials/tls_files.ts";

@@ -4,11 +4,11 @@ import { TrilogError } from "../../base/errors.ts";
 import { isWildcard, parseAddress } from "../../consensus/net/addresses/address.ts";
 import type { Node } from "../../consensus/node/node.ts";
 import { storePageRoutes } from "../../monitor/dashboard/store_page.ts";
-import { Access } from "../../queue/access/access.ts";
-import { StoreRequests } from "../../queue/client/store/kv.ts";
-import { NodeBackend } from "../../queue/client/store/store_client.ts";
-import { storeRoutes } from "../../queue/http/api.ts";
-import type { Route } from "../../queue/http/exchange.ts";
+import { Access } from "../../protocol/access/access.ts";
+import { StoreRequests } from "../../client/store/kv.ts";
+import { NodeBackend } from "../../client/store/store_client.ts";
+import { storeRoutes } from "../../gateways/http/api.ts";
+import type { Route } from "../../gateways/http/exchange.ts";
 import type { nodeOptions } from "../apps/app_node.ts";
 import { isLoopback } from "../server/deno_server_setup.ts";
 

@@ -8,9 +8,9 @@ import { describeInvalidJson, parseJson } from "../../base/encoding/json.ts";
 import { nearestWord } from "../../base/text/suggest.ts";
 import { readTime } from "../../base/time/times.ts";
 import { visible } from "../../base/text/visible.ts";
-import { type JobProperties, withJobHeaders } from "../../queue/client/jobs/job_message.ts";
-import { OPEN_LINE } from "../../queue/client/producer/lines.ts";
-import type { OutgoingHeader, OutgoingMessage } from "../../queue/client/producer/outgoing.ts";
+import { type JobProperties, withJobHeaders } from "../../client/jobs/job_message.ts";
+import { OPEN_LINE } from "../../client/producer/lines.ts";
+import type { OutgoingHeader, OutgoingMessage } from "../../client/producer/outgoing.ts";
 import { hasNewline, lineContent } from "../../terminal/lines.ts";
 
 /**

@@ -6,17 +6,17 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { checkMessage } from "../../queue/batch/batch_writer.ts";
+import { checkMessage } from "../../protocol/batch/batch_writer.ts";
 import {
   LARGEST_LIMITS,
   type SizeLimits,
   sizeLimitsOf,
   STANDARD_LIMITS,
-} from "../../queue/batch/size_limits.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { encodeMessage } from "../../queue/client/producer/outgoing.ts";
-import { messageLimitOf } from "../../queue/protocol/mod.ts";
-import { howToRaiseLimit } from "../../queue/protocol/topics/message_limit.ts";
+} from "../../protocol/batch/size_limits.ts";
+import type { Client } from "../../client/client.ts";
+import { encodeMessage } from "../../client/producer/outgoing.ts";
+import { messageLimitOf } from "../../protocol/mod.ts";
+import { howToRaiseLimit } from "../../protocol/topics/message_limit.ts";
 import { readLineBatches } from "../../terminal/lines.ts";
 import { managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 import type { MessageReader } from "./message_readers.ts";

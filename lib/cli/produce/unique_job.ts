@@ -5,10 +5,10 @@
 
 import { unlessAborted } from "../../base/async/abort.ts";
 import { TrilogError } from "../../base/errors.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { formatJobAddress } from "../../queue/client/jobs/job_address.ts";
-import { appendUnique, identityOf, type UniqueOptions } from "../../queue/client/jobs/job_ids.ts";
-import { encodeMessage, type OutgoingMessage } from "../../queue/client/producer/outgoing.ts";
+import type { Client } from "../../client/client.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import { appendUnique, identityOf, type UniqueOptions } from "../../client/jobs/job_ids.ts";
+import { encodeMessage, type OutgoingMessage } from "../../client/producer/outgoing.ts";
 import { printError, printResult, type ResultOutput } from "../../terminal/terminal.ts";
 import { ReceiptFile } from "../verify/deno_receipt_file.ts";
 import { receiptLine } from "../verify/receipts.ts";

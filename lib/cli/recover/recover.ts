@@ -8,9 +8,9 @@ import { CONDITIONAL_WRITES_LEVEL, levelOf } from "../../base/levels.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { OLD_MANAGER_REMEDY } from "../../monitor/explain/remedies/former_servers.ts";
-import { encodeCommand } from "../../queue/metadata/command.ts";
-import { skipVersions } from "../../queue/metadata/recovery_skip.ts";
-import { counterNames } from "../../queue/metadata/state.ts";
+import { encodeCommand } from "../../manager/metadata/command.ts";
+import { skipVersions } from "../../manager/metadata/recovery_skip.ts";
+import { counterNames } from "../../manager/metadata/state.ts";
 import {
   readStoredNode,
   recoverSingleNode,

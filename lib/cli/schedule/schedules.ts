@@ -2,9 +2,9 @@
 
 import { displayText, textOf } from "../../base/encoding/bytes.ts";
 import { printable } from "../../base/text/visible.ts";
-import type { Schedule } from "../../queue/client/jobs/schedule_options.ts";
-import { PRIORITIES } from "../../queue/protocol/mod.ts";
-import { noSuchSchedule } from "../../queue/protocol/jobs/schedules.ts";
+import type { Schedule } from "../../client/jobs/schedule_options.ts";
+import { PRIORITIES } from "../../protocol/mod.ts";
+import { noSuchSchedule } from "../../protocol/jobs/schedules.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { type QueueFlags, queueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
@@ -13,8 +13,8 @@ import { tableLines } from "../../terminal/table.ts";
 import { printError, printResult, printResults } from "../../terminal/terminal.ts";
 import { parseHeader } from "../produce/message_readers.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
-import { lookUpQueueKind } from "../../queue/client/queues/queue_lookup.ts";
-import type { Client } from "../../queue/client/client.ts";
+import { lookUpQueueKind } from "../../client/queues/queue_lookup.ts";
+import type { Client } from "../../client/client.ts";
 
 export const setFlags = {
   cron: {

@@ -12,7 +12,7 @@ import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { nodeStatusCodec, STATUS_METHOD } from "../../consensus/node/protocol.ts";
 import { lockHolder } from "../../consensus/storage/disks/deno_disk.ts";
 import { LOCK_FILE } from "../../consensus/storage/directory/layout.ts";
-import { clusterStatusMethod, leadersMethod } from "../../queue/protocol/mod.ts";
+import { clusterStatusMethod, leadersMethod } from "../../protocol/mod.ts";
 import type { Context } from "../../terminal/command.ts";
 import { printError } from "../../terminal/terminal.ts";
 import { newCaller } from "../credentials/caller.ts";

@@ -14,9 +14,9 @@ import {
 import { SYSTEM_HAS } from "../../base/platform/capabilities.ts";
 import { allocatorTrimmer } from "../../base/platform/deno_allocator.ts";
 import { roundedSize } from "../../base/text/units.ts";
-import { bodyRoom } from "../../queue/broker/memory/body_room.ts";
-import type { MemoryOptions } from "../../queue/broker/memory/broker_memory.ts";
-import type { RuntimeMemory } from "../../queue/broker/memory/process_guard.ts";
+import { bodyRoom } from "../../broker/memory/body_room.ts";
+import type { MemoryOptions } from "../../broker/memory/broker_memory.ts";
+import type { RuntimeMemory } from "../../broker/memory/process_guard.ts";
 import { denoHeap } from "../../terminal/deno_heap.ts";
 
 /** From this budget on, a typical server reaches its fixed limits before it reaches a share. */

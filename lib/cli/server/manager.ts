@@ -1,7 +1,7 @@
 /** This module implements `trilog manager`, which runs a manager until it is stopped. */
 
 import { resolve } from "@std/path";
-import { Access } from "../../queue/access/access.ts";
+import { Access } from "../../protocol/access/access.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
 import { startManager } from "../../server/manager.ts";
 import type { Context } from "../../terminal/command.ts";

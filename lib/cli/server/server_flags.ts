@@ -9,7 +9,7 @@ import { limits } from "../../base/limits.ts";
 import { formatSize } from "../../base/text/units.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { isWildcard, parseAddress } from "../../consensus/net/addresses/address.ts";
-import type { BrokerOptions } from "../../queue/broker/options.ts";
+import type { BrokerOptions } from "../../broker/options.ts";
 import type { HttpSettings } from "../../server/cluster_http.ts";
 import type { ManagerSettings } from "../../server/manager.ts";
 import { memberFlags } from "../../terminal/common_flags.ts";

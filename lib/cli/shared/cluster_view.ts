@@ -32,11 +32,7 @@ import { right, tableLines } from "../../terminal/table.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
 import { wrapped } from "../../terminal/width.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/text/units.ts";
-import {
-  type BrokerStatus,
-  type ClusterStatus,
-  isStorePartition,
-} from "../../queue/protocol/mod.ts";
+import { type BrokerStatus, type ClusterStatus, isStorePartition } from "../../protocol/mod.ts";
 
 /**
  * Returns the status as lines of at most `width` columns. `stale` is true if the status comes from

@@ -9,10 +9,10 @@ import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { every } from "../../base/async/periodic.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { Consumer } from "../../queue/client/consumer/consumer.ts";
-import type { ConsumerOptions } from "../../queue/client/consumer/consumer_options.ts";
-import type { MessageBatch } from "../../queue/client/consumer/message.ts";
+import type { Client } from "../../client/client.ts";
+import type { Consumer } from "../../client/consumer/consumer.ts";
+import type { ConsumerOptions } from "../../client/consumer/consumer_options.ts";
+import type { MessageBatch } from "../../client/consumer/message.ts";
 
 /** The interval between checks of whether, and why, the consumer is waiting. */
 const CHECK_INTERVAL_MS = 1_000;

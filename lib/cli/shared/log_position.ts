@@ -5,8 +5,8 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { readTime } from "../../base/time/times.ts";
-import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
-import type { LogPosition } from "../../queue/client/consumer/group_offsets.ts";
+import type { TopicPartition } from "../../client/consumer/consumer_options.ts";
+import type { LogPosition } from "../../client/consumer/group_offsets.ts";
 import { withoutSeparators } from "../../base/text/units.ts";
 
 /**

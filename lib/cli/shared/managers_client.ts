@@ -5,12 +5,12 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
-import { REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
-import { Managers } from "../../queue/client/connection/managers.ts";
-import { publicAddressOf } from "../../queue/client/connection/public_addresses.ts";
-import { underlyingRefusal } from "../../queue/client/connection/unknown_outcomes.ts";
-import { levelMethod } from "../../queue/manager/cluster_level.ts";
-import { probeServer } from "../../queue/client/connection/probe.ts";
+import { REQUEST_TIMEOUT_MS } from "../../client/client.ts";
+import { Managers } from "../../client/connection/managers.ts";
+import { publicAddressOf } from "../../client/connection/public_addresses.ts";
+import { underlyingRefusal } from "../../client/connection/unknown_outcomes.ts";
+import { levelMethod } from "../../manager/cluster_level.ts";
+import { probeServer } from "../../client/connection/probe.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
@@ -20,7 +20,7 @@ import {
   type TopicOption,
   topicOptionsMethod,
   type TopicSettings,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { CallServer } from "../../monitor/explain/collect_evidence.ts";
 import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import {

@@ -1,7 +1,7 @@
 /** This module lets the commands for jobs call a queue a queue when they are refused. */
 
-import type { Client } from "../../queue/client/client.ts";
-import { refusalInQueueTerms } from "../../queue/client/queues/queue_lookup.ts";
+import type { Client } from "../../client/client.ts";
+import { refusalInQueueTerms } from "../../client/queues/queue_lookup.ts";
 import { type ClientFlags, type ConnectOptions, withClient } from "./queue_client.ts";
 
 /** Like `withClient`, for a command about the group or the topic `name`, which may be a queue. */

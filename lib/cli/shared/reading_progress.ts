@@ -5,8 +5,8 @@
 
 import { listed } from "../../base/text/listed.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { Loss } from "../../queue/client/consumer/consumer_options.ts";
+import type { Client } from "../../client/client.ts";
+import type { Loss } from "../../client/consumer/consumer_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import type { ResultOutput } from "../../terminal/terminal.ts";
 import { groupedNumber } from "../../base/text/units.ts";

@@ -2,8 +2,8 @@
 
 import { toTrilogError } from "../../base/errors.ts";
 import { ifUnsupported } from "../shared/fallbacks.ts";
-import { ID_HASH_BYTES } from "../../queue/partition/id_table.ts";
-import { findIdMethod } from "../../queue/protocol/mod.ts";
+import { ID_HASH_BYTES } from "../../partition/id_table.ts";
+import { findIdMethod } from "../../protocol/mod.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { withClient } from "../shared/queue_client.ts";
 

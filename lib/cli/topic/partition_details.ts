@@ -5,8 +5,8 @@
 
 import { toTrilogError } from "../../base/errors.ts";
 import { counted } from "../../base/text/units.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { compactedMethod, type ResponseOf } from "../../queue/protocol/mod.ts";
+import type { Client } from "../../client/client.ts";
+import { compactedMethod, type ResponseOf } from "../../protocol/mod.ts";
 import type { PartitionRow } from "../shared/cluster_view.ts";
 import { ifUnsupported } from "../shared/fallbacks.ts";
 

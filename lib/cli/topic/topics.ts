@@ -23,17 +23,17 @@ import {
   type TopicOption,
   type TopicSettings,
   UNTIL_DONE,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
-import { Client } from "../../queue/client/client.ts";
-import { optionsOfNewTopic, retentionOfNewTopic } from "../../queue/client/topic_admin.ts";
-import { changeTopic } from "../../queue/client/topic_changes.ts";
+import { Client } from "../../client/client.ts";
+import { optionsOfNewTopic, retentionOfNewTopic } from "../../client/topic_admin.ts";
+import { changeTopic } from "../../client/topic_changes.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { jobIdWarning } from "./job_id_warning.ts";
-import { undeleteAdvice } from "../../queue/client/queues/queue_setup.ts";
+import { undeleteAdvice } from "../../client/queues/queue_setup.ts";
 import { printError, printResult, printResults } from "../../terminal/terminal.ts";
 import {
   counted,
@@ -51,7 +51,7 @@ import {
   requestTopicCreation,
 } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
-import { missingTopicReason } from "../../queue/client/connection/missing_topics.ts";
+import { missingTopicReason } from "../../client/connection/missing_topics.ts";
 import { countUnfinishedJobs, jobCountText } from "./unfinished_jobs.ts";
 
 const autoCreate = {

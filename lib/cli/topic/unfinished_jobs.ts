@@ -5,9 +5,9 @@ import { resolvesWithin } from "../../base/async/retry.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { jobCountsOf, workGroups } from "../../queue/client/jobs/work_groups.ts";
-import { isUntilDone, messagesBetween, topicOptionsMethod } from "../../queue/protocol/mod.ts";
+import type { Client } from "../../client/client.ts";
+import { jobCountsOf, workGroups } from "../../client/jobs/work_groups.ts";
+import { isUntilDone, messagesBetween, topicOptionsMethod } from "../../protocol/mod.ts";
 
 /** A topic must stay deletable while its coordinators are unavailable, such as on a full disk. */
 const COUNT_TIMEOUT_MS = 2_000;

@@ -6,7 +6,7 @@ import { listed } from "../../base/text/listed.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { Child, commandLine } from "../../terminal/children.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
-import { Client } from "../../queue/client/client.ts";
+import { Client } from "../../client/client.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import type { ClientAccess } from "../credentials/caller.ts";
 import type { Plan, Server } from "./deno_cluster_plan.ts";

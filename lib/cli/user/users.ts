@@ -15,7 +15,7 @@ import {
   setPasswordMethod,
   userKeyMethod,
   whoamiMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { printError, printResult, printResults, type Terminal } from "../../terminal/terminal.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";

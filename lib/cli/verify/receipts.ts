@@ -8,8 +8,8 @@ import { createHash } from "node:crypto";
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { parseJson } from "../../base/encoding/json.ts";
-import type { OutgoingMessage } from "../../queue/client/producer/outgoing.ts";
-import type { Delivered } from "../../queue/client/producer/producer_options.ts";
+import type { OutgoingMessage } from "../../client/producer/outgoing.ts";
+import type { Delivered } from "../../client/producer/producer_options.ts";
 import type { Topics } from "./topics.ts";
 
 type KeyOrValue = OutgoingMessage["value"];

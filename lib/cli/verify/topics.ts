@@ -4,11 +4,11 @@
  */
 
 import { fallbackOn, ifUnsupported } from "../shared/fallbacks.ts";
-import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
-import type { RequestOptions } from "../../queue/client/connection/access.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
-import { compactedMethod, isUntilDone, lostOffsetsMethod } from "../../queue/protocol/mod.ts";
+import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
+import type { RequestOptions } from "../../client/connection/access.ts";
+import type { Client } from "../../client/client.ts";
+import { PartitionReads } from "../../client/consumer/partition_reads.ts";
+import { compactedMethod, isUntilDone, lostOffsetsMethod } from "../../protocol/mod.ts";
 import { managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 
 type StoredRecords = readonly Pick<BatchRecord, "offset" | "key" | "value">[];

@@ -4,16 +4,17 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { type BatchHeader, NO_PRODUCER, readBatchHeader } from "../../queue/batch/batch_header.ts";
-import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
-import { type Client, REQUEST_TIMEOUT_MS } from "../../queue/client/client.ts";
 import {
-  callCoordinatorOf,
-  coordinatorPartitionOf,
-} from "../../queue/client/connection/coordinators.ts";
-import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
-import { saveWork, workGroups } from "../../queue/client/jobs/work_groups.ts";
-import { MAX_JOB_TIME_MS } from "../../queue/protocol/jobs/delays.ts";
+  type BatchHeader,
+  NO_PRODUCER,
+  readBatchHeader,
+} from "../../protocol/batch/batch_header.ts";
+import { type BatchRecord, recordsOf } from "../../protocol/batch/batch_reader.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
+import { callCoordinatorOf, coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
+import { PartitionReads } from "../../client/consumer/partition_reads.ts";
+import { saveWork, workGroups } from "../../client/jobs/work_groups.ts";
+import { MAX_JOB_TIME_MS } from "../../protocol/jobs/delays.ts";
 import {
   committedOffsetMethod,
   COORDINATOR_TOPIC,
@@ -26,7 +27,7 @@ import {
   saveJobsMethod,
   traceJobMethod,
   traceMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 
 /** The timeout for each broker, so that a failed broker does not delay the whole trace. */
 const BROKER_TIMEOUT_MS = 2_000;

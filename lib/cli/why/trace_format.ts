@@ -5,9 +5,9 @@
 
 import { displayText } from "../../base/encoding/bytes.ts";
 import { printable } from "../../base/text/visible.ts";
-import type { Receiver } from "../../queue/protocol/mod.ts";
+import type { Receiver } from "../../protocol/mod.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
-import { displayGroupName } from "../../queue/protocol/groups/group_names.ts";
+import { displayGroupName } from "../../protocol/groups/group_names.ts";
 import type { GroupTrace, MessageTrace, ReplicaTrace } from "./trace.ts";
 
 /** A row of the trace table, which has no header. */

@@ -4,8 +4,8 @@ import { textOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { describeInvalidJson } from "../../base/encoding/json.ts";
 import { compactJson, JsonText } from "../../base/encoding/json_text.ts";
-import { jsonOf } from "../../queue/client/jobs/job_json.ts";
-import { MAX_RESULT_BYTES } from "../../queue/protocol/jobs/job_results.ts";
+import { jsonOf } from "../../client/jobs/job_json.ts";
+import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 
 export const RESULT_FORMATS = ["text", "json", "none"] as const;
 export type ResultFormat = typeof RESULT_FORMATS[number];

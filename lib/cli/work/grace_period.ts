@@ -5,7 +5,7 @@
 
 import { afterLongDelay, type Clock, type Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import type { Job } from "../../queue/client/workers/job.ts";
+import type { Job } from "../../client/workers/job.ts";
 import type { JobRunner, Verdict } from "./job_runner.ts";
 
 export class GracePeriod implements JobRunner {

@@ -4,13 +4,13 @@
  */
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
-import { labelOf } from "../../queue/client/workers/job_label.ts";
+import { labelOf } from "../../client/workers/job_label.ts";
 import { concatBytes, displayText, utf8 } from "../../base/encoding/bytes.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
-import type { Job } from "../../queue/client/workers/job.ts";
-import type { ReportedError } from "../../queue/client/workers/job_errors.ts";
-import { MAX_RESULT_BYTES } from "../../queue/protocol/jobs/job_results.ts";
+import type { Job } from "../../client/workers/job.ts";
+import type { ReportedError } from "../../client/workers/job_errors.ts";
+import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import {
   COMMAND_OUTPUT,
   progressOf,

@@ -1,15 +1,15 @@
 /** This module posts jobs to an HTTP endpoint, whose response decides the outcome of each. */
 
-import { labelOf } from "../../queue/client/workers/job_label.ts";
+import { labelOf } from "../../client/workers/job_label.ts";
 import { displayText } from "../../base/encoding/bytes.ts";
 import { afterLongDelay, type Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
-import type { Job } from "../../queue/client/workers/job.ts";
-import type { ReportedError } from "../../queue/client/workers/job_errors.ts";
-import { MAX_RESULT_BYTES } from "../../queue/protocol/jobs/job_results.ts";
+import type { Job } from "../../client/workers/job.ts";
+import type { ReportedError } from "../../client/workers/job_errors.ts";
+import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import { type ResultFormat, resultOf, type ResultSource } from "./command_result.ts";
 import type { JobOutcome, JobRunner, Verdict } from "./job_runner.ts";
 import { retryAfterMs } from "./retry_after.ts";

@@ -1,6 +1,6 @@
 /** This module declares what `trilog work` needs from a way of running jobs. */
 
-import type { Job } from "../../queue/client/workers/job.ts";
+import type { Job } from "../../client/workers/job.ts";
 
 /**
  * The outcome of a job, for the summary. "put back" means that the job was released after a

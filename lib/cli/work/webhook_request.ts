@@ -9,7 +9,7 @@ import { createHmac } from "node:crypto";
 import { displayText, textOf, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { VERSION } from "../../base/version.ts";
-import type { Job } from "../../queue/client/workers/job.ts";
+import type { Job } from "../../client/workers/job.ts";
 
 /** The specification's bounds for the size of a key. */
 const MIN_KEY_BYTES = 24;

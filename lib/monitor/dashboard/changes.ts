@@ -3,7 +3,7 @@
  * small JSON values.
  */
 
-import type { Json, JsonFields } from "../../queue/http/message.ts";
+import type { Json, JsonFields } from "../../gateways/http/message.ts";
 
 /** The values that the dashboard shows, by keys such as `broker/b1` or `partition/logs/0`. */
 export type DashboardState = ReadonlyMap<string, Json>;

@@ -5,8 +5,8 @@
 
 import { unlessAborted } from "../../base/async/abort.ts";
 import { sleep } from "../../base/time/clock.ts";
-import { RequestHash } from "../../queue/http/routes/identities.ts";
-import type { Json } from "../../queue/http/message.ts";
+import { RequestHash } from "../../gateways/http/routes/identities.ts";
+import type { Json } from "../../gateways/http/message.ts";
 import { ChangeTracker } from "./changes.ts";
 import { Observer, type ObserverOptions, type Point } from "./observer.ts";
 import { dashboardStateOf, type Observation } from "./state.ts";

@@ -66,7 +66,7 @@ import groups from "./page/topics/groups.js" with { type: "text" };
 import messages from "./page/topics/messages.js" with { type: "text" };
 import topics from "./page/topics/topics.js" with { type: "text" };
 import work from "./page/topics/work.js" with { type: "text" };
-import type { Route } from "../../queue/http/exchange.ts";
+import type { Route } from "../../gateways/http/exchange.ts";
 import { SHARED_FILES } from "../web/files.ts";
 import { READ } from "../../base/requests/effects.ts";
 

@@ -6,8 +6,8 @@
 import type { CallServer } from "../explain/collect_evidence.ts";
 import { explainMembers } from "../../consensus/diagnosis/member_contacts.ts";
 import type { NodeState } from "../../consensus/diagnosis/group.ts";
-import { CLUSTER } from "../../queue/access/access.ts";
-import type { Route } from "../../queue/http/exchange.ts";
+import { CLUSTER } from "../../protocol/access/access.ts";
+import type { Route } from "../../gateways/http/exchange.ts";
 import { fileRoutes } from "./files.ts";
 import { raftRoute } from "./raft.ts";
 import { viewRoute } from "./route.ts";

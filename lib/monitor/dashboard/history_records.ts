@@ -7,7 +7,7 @@
  * not respond. A partition is `weak` if one more failure would stop it.
  */
 
-import type { ClusterStatus } from "../../queue/protocol/mod.ts";
+import type { ClusterStatus } from "../../protocol/mod.ts";
 import { explainCluster } from "../explain/cluster.ts";
 import { brokerState, isOutOfContact, isUserPartition } from "../explain/cluster_state.ts";
 import type { Evidence, GroupLag } from "../explain/evidence.ts";

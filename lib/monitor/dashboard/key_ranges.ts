@@ -1,8 +1,8 @@
 /** This module finds the keys that a viewer may read, so that the Store view can offer them. */
 
 import { EMPTY_BYTES, equalBytes, utf8 } from "../../base/encoding/bytes.ts";
-import { type Access, CLUSTER, type Principal } from "../../queue/access/access.ts";
-import { isKeyGrant, KEY_GRANT_PREFIX } from "../../queue/protocol/users.ts";
+import { type Access, CLUSTER, type Principal } from "../../protocol/access/access.ts";
+import { isKeyGrant, KEY_GRANT_PREFIX } from "../../protocol/users.ts";
 
 /** One key, or all keys that start with `start`. */
 export interface KeyRange {

@@ -10,12 +10,12 @@ import {
   endOffsetOf,
   maxRecordBytes,
   recordsOf,
-} from "../../queue/batch/batch_reader.ts";
-import { partitionOfKey } from "../../queue/batch/murmur2.ts";
-import { moveWithin } from "../../queue/client/consumer/group_offsets.ts";
-import { PartitionReads } from "../../queue/client/consumer/partition_reads.ts";
-import type { ApiClient, Route } from "../../queue/http/exchange.ts";
-import type { Json } from "../../queue/http/message.ts";
+} from "../../protocol/batch/batch_reader.ts";
+import { partitionOfKey } from "../../protocol/batch/murmur2.ts";
+import { moveWithin } from "../../client/consumer/group_offsets.ts";
+import { PartitionReads } from "../../client/consumer/partition_reads.ts";
+import type { ApiClient, Route } from "../../gateways/http/exchange.ts";
+import type { Json } from "../../gateways/http/message.ts";
 import { viewRoute } from "./route.ts";
 
 const MAX_MESSAGES = 100;

@@ -3,19 +3,19 @@
  * of the individual views.
  */
 
-import { delegatedPartitions } from "../../queue/access/delegation.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { groupProgress } from "../../queue/client/consumer/group_offsets.ts";
-import { ownHistoryTopics } from "../../queue/client/jobs/group_configuration.ts";
-import { publicSettingsOf } from "../../queue/client/jobs/job_group_options.ts";
-import { EVENT_STREAM_HEADERS } from "../../queue/http/routes/event_stream.ts";
-import type { Exchange, Route } from "../../queue/http/exchange.ts";
+import { delegatedPartitions } from "../../protocol/access/delegation.ts";
+import type { Client } from "../../client/client.ts";
+import { groupProgress } from "../../client/consumer/group_offsets.ts";
+import { ownHistoryTopics } from "../../client/jobs/group_configuration.ts";
+import { publicSettingsOf } from "../../client/jobs/job_group_options.ts";
+import { EVENT_STREAM_HEADERS } from "../../gateways/http/routes/event_stream.ts";
+import type { Exchange, Route } from "../../gateways/http/exchange.ts";
 import {
   auditMethod,
   describeGroupMethod,
   historyMethod,
   noSuchWorkGroup,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { Feed, type FeedOptions } from "./feed.ts";
 import { fileRoutes } from "./files.ts";
 import { messagesRoute, searchRoute } from "./messages.ts";
@@ -23,11 +23,7 @@ import { operationsRoute } from "./operations.ts";
 import { queueGroupLocator, raftRoute } from "./raft.ts";
 import { viewRoute } from "./route.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import {
-  type DescribedWork,
-  describeWork,
-  oldestAtMs,
-} from "../../queue/client/jobs/work_groups.ts";
+import { type DescribedWork, describeWork, oldestAtMs } from "../../client/jobs/work_groups.ts";
 import { limits } from "../../base/limits.ts";
 import { READ } from "../../base/requests/effects.ts";
 

@@ -6,18 +6,18 @@
 import { BackgroundTasks } from "../../base/async/background_tasks.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Logger } from "../../base/logging/logger.ts";
-import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";
-import { levelMethod } from "../../queue/manager/cluster_level.ts";
-import type { Client } from "../../queue/client/client.ts";
-import { workGroups } from "../../queue/client/jobs/work_groups.ts";
-import type { JsonFields } from "../../queue/http/message.ts";
+import { raftGroupName } from "../../broker/replicas/replica_manifest.ts";
+import { levelMethod } from "../../manager/cluster_level.ts";
+import type { Client } from "../../client/client.ts";
+import { workGroups } from "../../client/jobs/work_groups.ts";
+import type { JsonFields } from "../../gateways/http/message.ts";
 import {
   type ClusterStatus,
   type GroupSummary,
   listGroupsMethod,
   messagesBetween,
   metricsMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import {
   type Contact,
   type Evidence,

@@ -5,28 +5,28 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { TopicPartition } from "../../queue/client/consumer/consumer_options.ts";
-import { resetGroup } from "../../queue/client/consumer/group_offsets.ts";
-import type { Exchange, Route } from "../../queue/http/exchange.ts";
-import { success } from "../../queue/http/message.ts";
+import type { Client } from "../../client/client.ts";
+import type { TopicPartition } from "../../client/consumer/consumer_options.ts";
+import { resetGroup } from "../../client/consumer/group_offsets.ts";
+import type { Exchange, Route } from "../../gateways/http/exchange.ts";
+import { success } from "../../gateways/http/message.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
   drainBrokerMethod,
   movePartitionMethod,
   rebalanceMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { partitionRows } from "../explain/cluster_state.ts";
 import { drainRefusalOf } from "../explain/remedies/drain_obstacles.ts";
 import { evidenceOf } from "../explain/evidence.ts";
 import { explainLoss } from "../explain/reports/predicted_loss.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
-import { displayGroupName } from "../../queue/protocol/groups/group_names.ts";
+import { displayGroupName } from "../../protocol/groups/group_names.ts";
 import { withBootstrapFlag } from "../explain/remedies/bootstrap_flag.ts";
 import { COORDINATOR_CHANGE, MANAGERS_CHANGE } from "../../base/requests/effects.ts";
-import { withStoredResponses } from "../../queue/http/routes/stored_responses.ts";
+import { withStoredResponses } from "../../gateways/http/routes/stored_responses.ts";
 
 interface Operation {
   readonly command: string;

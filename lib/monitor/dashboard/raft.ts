@@ -3,12 +3,12 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { CLUSTER } from "../../queue/access/access.ts";
-import { raftGroupName } from "../../queue/broker/replicas/replica_manifest.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { Route } from "../../queue/http/exchange.ts";
-import { metadataMethod } from "../../queue/protocol/mod.ts";
-import type { Json } from "../../queue/http/message.ts";
+import { CLUSTER } from "../../protocol/access/access.ts";
+import { raftGroupName } from "../../broker/replicas/replica_manifest.ts";
+import type { Client } from "../../client/client.ts";
+import type { Route } from "../../gateways/http/exchange.ts";
+import { metadataMethod } from "../../protocol/mod.ts";
+import type { Json } from "../../gateways/http/message.ts";
 import { raftViewMethod } from "../../consensus/node/raft_view.ts";
 import type { CallServer } from "../explain/collect_evidence.ts";
 import { contactFailure } from "../../consensus/diagnosis/member_contacts.ts";

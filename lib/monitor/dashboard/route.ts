@@ -1,7 +1,7 @@
 /** This module defines the routes from which the dashboard's views load their data. */
 
-import type { Exchange, Route } from "../../queue/http/exchange.ts";
-import { type JsonFields, success } from "../../queue/http/message.ts";
+import type { Exchange, Route } from "../../gateways/http/exchange.ts";
+import { type JsonFields, success } from "../../gateways/http/message.ts";
 import { READ } from "../../base/requests/effects.ts";
 
 /** Returns the route `GET /dashboard/NAME`, which responds with a JSON object. */

@@ -8,14 +8,14 @@
  */
 
 import { WORKFLOWS_LEVEL } from "../../base/levels.ts";
-import type { Json } from "../../queue/http/message.ts";
+import type { Json } from "../../gateways/http/message.ts";
 import type {
   ClusterStatus,
   GroupSummary,
   ManagerStatus,
   PartitionStatus,
   WorkSummary,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { explainCluster, healthyFinding } from "../explain/cluster.ts";
 import {
   brokerState,

@@ -4,27 +4,27 @@
  */
 
 import { EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
-import type { Access } from "../../queue/access/access.ts";
-import type { Client } from "../../queue/client/client.ts";
+import type { Access } from "../../protocol/access/access.ts";
+import type { Client } from "../../client/client.ts";
 import {
   expected,
   type StoreBackend,
   StoreCalls,
   type StoreEnvironment,
-} from "../../queue/client/store/kv_calls.ts";
-import { ClusterStoreBackend, isStoreMissing } from "../../queue/client/store/kv_cluster.ts";
-import { prefixBytes } from "../../queue/client/store/kv_values.ts";
-import type { Exchange, Route } from "../../queue/http/exchange.ts";
-import type { JsonFields } from "../../queue/http/message.ts";
+} from "../../client/store/kv_calls.ts";
+import { ClusterStoreBackend, isStoreMissing } from "../../client/store/kv_cluster.ts";
+import { prefixBytes } from "../../client/store/kv_values.ts";
+import type { Exchange, Route } from "../../gateways/http/exchange.ts";
+import type { JsonFields } from "../../gateways/http/message.ts";
 import {
   cursorAfter,
   expiryText,
   keyFields,
   keyOfCursor,
-} from "../../queue/http/routes/store_fields.ts";
-import { authorizedRead } from "../../queue/http/routes/store_routes.ts";
-import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../queue/protocol/mod.ts";
-import type { OutlineItem } from "../../queue/protocol/store_format.ts";
+} from "../../gateways/http/routes/store_fields.ts";
+import { authorizedRead } from "../../gateways/http/routes/store_routes.ts";
+import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../protocol/mod.ts";
+import type { OutlineItem } from "../../protocol/store_format.ts";
 import { contains, type KeyRange, readableRanges } from "./key_ranges.ts";
 import { viewRoute } from "./route.ts";
 

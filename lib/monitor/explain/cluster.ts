@@ -11,7 +11,7 @@ import {
   isStorePartition,
   type ManagerStatus,
   type PartitionStatus,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { counted, roundedDuration } from "../../base/text/units.ts";
 import { explainBackups } from "./findings/backup_findings.ts";
 import { codeAndLevel } from "./catalog/mod.ts";

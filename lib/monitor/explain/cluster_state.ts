@@ -12,7 +12,7 @@ import {
   type ManagerStatus,
   messagesBetween,
   type PartitionStatus,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { counted } from "../../base/text/units.ts";
 import { FINDINGS } from "./catalog/mod.ts";
 import type { Impairment } from "./evidence.ts";

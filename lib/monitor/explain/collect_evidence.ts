@@ -14,7 +14,7 @@ import {
   metadataMethod,
   type Method,
   metricsMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { backupRoutineIn } from "./findings/backup_findings.ts";
 import { corruptGroupsIn } from "./findings/corruption_findings.ts";
 import { diskUsageIn } from "./reports/disk_reports.ts";

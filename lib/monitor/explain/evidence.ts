@@ -4,7 +4,7 @@
  * observation that supports it and a remedy.
  */
 
-import type { ClusterStatus, RoutineStatus } from "../../queue/protocol/mod.ts";
+import type { ClusterStatus, RoutineStatus } from "../../protocol/mod.ts";
 import type { FindingCode } from "./catalog/mod.ts";
 import type { DiskUsage } from "./reports/disk_reports.ts";
 import type { JobReports } from "./reports/job_reports.ts";
@@ -113,7 +113,7 @@ export interface PartitionLag extends Omit<GroupLag, "trend"> {
 }
 
 /**
- * A consumer group that will miss messages of a partition; see `queue/protocol/topics/epoch_offsets.ts`.
+ * A consumer group that will miss messages of a partition; see `protocol/topics/epoch_offsets.ts`.
  */
 export interface GroupMissingMessages {
   readonly kind: "beyond_end" | "losses";

@@ -11,7 +11,7 @@ import {
   isStorePartition,
   type ManagerStatus,
   type PartitionStatus,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { counted, roundedDuration } from "../../base/text/units.ts";
 import { codeAndLevel, FINDINGS } from "./catalog/mod.ts";
 import {
@@ -37,7 +37,7 @@ import {
   storeUsageOf,
   usageText,
 } from "./findings/store_findings.ts";
-import { partitionLabel } from "../../queue/protocol/topics/partition_label.ts";
+import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { bySeverity } from "../../consensus/diagnosis/finding.ts";
 
 /**

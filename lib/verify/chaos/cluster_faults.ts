@@ -8,7 +8,7 @@ import { limits } from "../../base/limits.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { partitionRows } from "../../monitor/explain/cluster_state.ts";
-import type { ClusterStatus } from "../../queue/protocol/mod.ts";
+import type { ClusterStatus } from "../../protocol/mod.ts";
 import { type ActiveFault, namesOf } from "./faults.ts";
 import type { Fleet, Server } from "./fleet.ts";
 import type { ClusterFaultName, FaultName, Settings, WorkloadName } from "./settings.ts";

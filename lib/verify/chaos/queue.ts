@@ -10,7 +10,7 @@ import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import type { Client, PartitionReader, Producer } from "../../queue/client/mod.ts";
+import type { Client, PartitionReader, Producer } from "../../client/mod.ts";
 import { auditLog, type Sent } from "../check/log_audit.ts";
 import type { OpenOperation, Recorder } from "../../apps/history/recorder.ts";
 import { counted } from "../../base/text/units.ts";

@@ -2,14 +2,14 @@
 
 import { limits } from "../../base/limits.ts";
 import { replicaProgressOf } from "../../monitor/explain/reports/replica_progress.ts";
-import { Client } from "../../queue/client/client.ts";
+import { Client } from "../../client/client.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
   createTopicMethod,
   isStorePartition,
   setReplicaCountMethod,
-} from "../../queue/protocol/mod.ts";
+} from "../../protocol/mod.ts";
 import { partitionRows } from "../../monitor/explain/cluster_state.ts";
 import { clientAccess } from "../../cli/credentials/caller.ts";
 import { type Fleet, SEGMENT_BYTES } from "./fleet.ts";

@@ -10,9 +10,9 @@ import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { counted } from "../../base/text/units.ts";
-import { coordinatorPartitionOf } from "../../queue/client/connection/coordinators.ts";
-import type { Client, JobHandle } from "../../queue/client/mod.ts";
-import { COORDINATOR_TOPIC, hasEnded } from "../../queue/protocol/mod.ts";
+import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
+import type { Client, JobHandle } from "../../client/mod.ts";
+import { COORDINATOR_TOPIC, hasEnded } from "../../protocol/mod.ts";
 import { QueueServers } from "./queue_servers.ts";
 import { auditEndings, auditMessages, auditSteps } from "./steps_audit.ts";
 import {

@@ -8,7 +8,7 @@ import { sleep } from "../../base/time/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Recorder } from "../../apps/history/recorder.ts";
-import { type Client, PermanentError, type Queue, type QueueJob } from "../../queue/client/mod.ts";
+import { type Client, PermanentError, type Queue, type QueueJob } from "../../client/mod.ts";
 import type { StepReturn } from "./steps_audit.ts";
 
 export const ORDERS = "orders";

@@ -4,7 +4,7 @@
  */
 
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
-import type { KeyValueStore } from "../../queue/client/store/kv_types.ts";
+import type { KeyValueStore } from "../../client/store/kv_types.ts";
 
 export interface StoreRequest {
   readonly f: "get" | "set" | "delete";

@@ -6,8 +6,8 @@ import type { Prng } from "../../base/prng.ts";
 import type { HistoryRecorder } from "../../apps/history/recorder.ts";
 import type { WaitMeter } from "../waits/wait_meter.ts";
 import type { Fleet, Server } from "./fleet.ts";
-import type { Client } from "../../queue/client/client.ts";
-import type { ClusterStatus } from "../../queue/protocol/mod.ts";
+import type { Client } from "../../client/client.ts";
+import type { ClusterStatus } from "../../protocol/mod.ts";
 
 /** The summary of a run in which all guarantees held. */
 export interface RunSummary {

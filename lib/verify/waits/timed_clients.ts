@@ -7,7 +7,7 @@ import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { textOf } from "../../base/encoding/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
-import type { Client } from "../../queue/client/client.ts";
+import type { Client } from "../../client/client.ts";
 import { WaitMeter } from "./wait_meter.ts";
 
 const LOCK_TTL_MS = 10_000;

@@ -1,4 +1,4 @@
-"""The log lines of one attempt. `lib/queue/client/logs` has the same rules for TypeScript."""
+"""The log lines of one attempt. `lib/client/logs` has the same rules for TypeScript."""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-"""Keeps the record of one job, as tests/queue/steps/generated/memory_record.ts does."""
+"""Keeps the record of one job, as tests/coordinator/workflows/generated/memory_record.ts does."""
 
 import json
 

@@ -1,11 +1,11 @@
 /** These tests cover a cluster that was founded with `--start-closed`. */
 
 import { assert, assertEquals } from "@std/assert";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { ONE_SERVER, PASSWORD, World } from "../../support/backup_world.ts";
 import { backupFile } from "./files.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
+import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
 import { clusterState } from "../../../lib/monitor/explain/cluster_state.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";

@@ -6,10 +6,10 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { deferred } from "../../../lib/base/async/deferred.ts";
-import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
-import { dequeueMethod } from "../../../lib/queue/protocol/registrations/broker_methods.ts";
+import { deleteBefore } from "../../../lib/broker/retention/retention.ts";
+import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
+import { dequeueMethod } from "../../../lib/protocol/registrations/broker_methods.ts";
 import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import {

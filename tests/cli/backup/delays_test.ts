@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { BackupLeases } from "../../../lib/queue/coordinator/backup_leases.ts";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { BackupLeases } from "../../../lib/coordinator/backup_leases.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { beforeRequests, EAGER_COMPACTION, World } from "../../support/backup_world.ts";

@@ -3,11 +3,11 @@
  */
 
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { patchBaseOffset, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
-import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import type { SavedSharePartition } from "../../../lib/queue/protocol/mod.ts";
-import type { KeyValue } from "../../../lib/queue/protocol/store_format.ts";
+import { patchBaseOffset, readBatchHeader } from "../../../lib/protocol/batch/batch_header.ts";
+import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../lib/coordinator/jobs/work_rules.ts";
+import type { SavedSharePartition } from "../../../lib/protocol/mod.ts";
+import type { KeyValue } from "../../../lib/protocol/store_format.ts";
 import { BackupWriter, type Part } from "../../../lib/cli/backup/backup_file.ts";
 import { temporaryFile } from "../../support/surroundings.ts";
 

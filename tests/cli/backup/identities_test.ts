@@ -1,14 +1,14 @@
 /** These tests check that addresses and job ids keep their meaning across restores. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { beforeRequests, ONE_SERVER, World } from "../../support/backup_world.ts";
 import { backupFile, partitionPart, topicPart } from "./files.ts";
 import { drawRange } from "../../../lib/cli/backup/restore_range.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
-import { encodeIds } from "../../../lib/queue/partition/id_table.ts";
+import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
+import { encodeIds } from "../../../lib/partition/id_table.ts";
 import { DEFAULT_LIMITS } from "../../../lib/base/server_limits.ts";
 
 const rangeOf = (world: World) => world.cluster.deployment.metadata.offsetRange;

@@ -4,9 +4,9 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { levelText } from "../../../lib/cli/cluster/level.ts";
-import { omissionsOf } from "../../../lib/queue/coordinator/service/backup_service.ts";
-import { DEFAULT_WORK_SETTINGS } from "../../../lib/queue/coordinator/work_groups/work_rules.ts";
-import { restoreJobsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { omissionsOf } from "../../../lib/coordinator/service/backup_service.ts";
+import { DEFAULT_WORK_SETTINGS } from "../../../lib/coordinator/jobs/work_rules.ts";
+import { restoreJobsMethod } from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { beforeRequests, World } from "../../support/backup_world.ts";
 

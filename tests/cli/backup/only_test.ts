@@ -1,7 +1,7 @@
 /** These tests bring deleted queues back with `restore --only`. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { ONE_SERVER, World } from "../../support/backup_world.ts";
 import { backupFile, jobsPart, topicPart, workGroupPart } from "./files.ts";

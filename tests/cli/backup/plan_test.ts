@@ -7,8 +7,8 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
+import { recordsOf } from "../../../lib/protocol/batch/batch_reader.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import type { Part } from "../../../lib/cli/backup/backup_file.ts";
 import {
   checkRestorable,

@@ -5,9 +5,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { deleteBefore } from "../../../lib/queue/broker/retention/retention.ts";
-import { saveWork } from "../../../lib/queue/client/jobs/work_groups.ts";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { deleteBefore } from "../../../lib/broker/retention/retention.ts";
+import { saveWork } from "../../../lib/client/jobs/work_groups.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
 import { beforeRequests, type Program, World } from "../../support/backup_world.ts";
 
 const INPUTS = 1_000;

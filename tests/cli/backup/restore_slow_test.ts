@@ -1,8 +1,8 @@
 /** These tests check restores that are interrupted, abandoned, disturbed by clients, or large. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { saveWork, workGroups } from "../../../lib/queue/client/jobs/work_groups.ts";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { saveWork, workGroups } from "../../../lib/client/jobs/work_groups.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
 import { statusLines } from "../../../lib/cli/shared/cluster_view.ts";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";

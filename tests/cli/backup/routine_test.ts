@@ -5,8 +5,8 @@ import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.t
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { ONE_SERVER, World } from "../../support/backup_world.ts";
 

@@ -6,8 +6,8 @@ import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.t
 import { checkRestorable, RESTORE_LIMITS } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonKeys, ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
-import { StoreRestore } from "../../../lib/queue/client/store/store_backup.ts";
-import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/queue/protocol/mod.ts";
+import { StoreRestore } from "../../../lib/client/store/store_backup.ts";
+import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { backupFile, keyEntry, keysParts, topicPart } from "./files.ts";
 import { PASSWORD, World } from "../../support/backup_world.ts";

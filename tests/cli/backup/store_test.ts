@@ -10,10 +10,7 @@ import {
 import type { Part } from "../../../lib/cli/backup/backup_file.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import type { ApplyContext } from "../../../lib/consensus/multiraft/state_machine.ts";
-import {
-  restoreOutcome,
-  type RestoreStep,
-} from "../../../lib/queue/protocol/backups/store_backups.ts";
+import { restoreOutcome, type RestoreStep } from "../../../lib/protocol/backups/store_backups.ts";
 import { throwsWith } from "../../support/refusals.ts";
 import { backupFile, keyEntry, keysParts } from "./files.ts";
 

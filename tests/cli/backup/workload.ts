@@ -7,7 +7,7 @@ import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
-import { NOT_BEFORE_HEADER, UNTIL_DONE } from "../../../lib/queue/protocol/mod.ts";
+import { NOT_BEFORE_HEADER, UNTIL_DONE } from "../../../lib/protocol/mod.ts";
 import {
   EAGER_COMPACTION,
   type Program,

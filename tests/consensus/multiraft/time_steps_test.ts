@@ -3,10 +3,10 @@
 import { assertEquals } from "@std/assert";
 import { BACKDATED_STATE_LEVEL } from "../../../lib/base/levels.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
-import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/queue/batch/batch_header.ts";
-import { createTopic } from "../../../lib/queue/metadata/topics.ts";
-import { clusterOf, unlimited } from "../../queue/metadata/fixture.ts";
-import { Applier, sentBy } from "../../queue/partition/support.ts";
+import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/protocol/batch/batch_header.ts";
+import { createTopic } from "../../../lib/manager/metadata/topics.ts";
+import { clusterOf, unlimited } from "../../manager/metadata/fixture.ts";
+import { Applier, sentBy } from "../../partition/support.ts";
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2027, 0, 1);

@@ -11,8 +11,8 @@ import type { StateMachine } from "../../../lib/consensus/multiraft/state_machin
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
+import { PartitionMachine } from "../../../lib/partition/machine.ts";
 import { directory, opening, openLog, storeSnapshot } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
 import { throwsWith } from "../../support/refusals.ts";

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { join } from "@std/path";
 import { summaryOf } from "../../../lib/course/grade/summary.ts";
-import { findModernPython, PACKAGE, pythonWithTools } from "../../clients/python/tools.ts";
+import { findModernPython, PACKAGE, pythonWithTools } from "../../integration/python/tools.ts";
 import { outputOf } from "../../support/programs.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { failuresOf, findPython, gradeFiles, locationOf } from "./grading.ts";

@@ -6,7 +6,7 @@ import { onUnix, sleep } from "../harness.ts";
 import { QueueCluster } from "../queue_cluster.ts";
 import { residentMiB } from "../../support/process_table.ts";
 
-/** The memory limit that lib/queue/http/DESIGN.md states. */
+/** The memory limit that lib/gateways/http/DESIGN.md states. */
 const MAX_MIB = 200;
 const CONNECTIONS = 200;
 /** The number of requests per connection. With more pending requests, the server would close it. */

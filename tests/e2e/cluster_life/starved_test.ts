@@ -1,6 +1,6 @@
 /**
  * This test starves servers of CPU time by repeatedly suspending and resuming them, as `cpulimit`
- * does. A busy machine adds stalls of its own, so `tests/queue/broker/starved_test.ts` checks on
+ * does. A busy machine adds stalls of its own, so `tests/broker/starved_test.ts` checks on
  * virtual time that such servers keep their leaders.
  */
 

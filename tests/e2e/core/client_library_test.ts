@@ -10,7 +10,7 @@ processes.test("the examples of the client library's documentation run against a
   await cluster.createTopic("orders", 3);
   // Skip type checking here, because the examples leave some imports unused. The imports are
   // checked with the rest of the code.
-  const files = ["mod.ts", "examples.ts"].map((name) => join(ROOT, "lib/queue/client", name));
+  const files = ["mod.ts", "examples.ts"].map((name) => join(ROOT, "lib/client", name));
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["test", "--doc", "--no-check", "-A", "--config", join(ROOT, "deno.json"), ...files],
     cwd: ROOT,

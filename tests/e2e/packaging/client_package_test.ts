@@ -1,5 +1,5 @@
 /**
- * This test uses the client library as a module in another project. clients/packaging/npm_package_test.ts
+ * This test uses the client library as a module in another project. integration/packaging/npm_package_test.ts
  * covers npm.
  */
 

@@ -1,7 +1,7 @@
 /** These tests check the differences that are computed between two dashboard states. */
 
 import { assertEquals } from "@std/assert";
-import type { Json } from "../../../lib/queue/http/message.ts";
+import type { Json } from "../../../lib/gateways/http/message.ts";
 import { ChangeTracker } from "../../../lib/monitor/dashboard/changes.ts";
 
 const picture = (values: Record<string, Json>) => new Map(Object.entries(values));

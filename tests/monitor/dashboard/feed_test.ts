@@ -3,9 +3,9 @@
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { assert, assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
-import type { Client } from "../../../lib/queue/client/client.ts";
+import type { Client } from "../../../lib/client/client.ts";
 import { Feed } from "../../../lib/monitor/dashboard/feed.ts";
-import { cluster, partition } from "../../queue/manager/status_fixture.ts";
+import { cluster, partition } from "../../manager/status_fixture.ts";
 import { clientOf } from "./managers.ts";
 
 /** Returns a client of a cluster that gains one message with each poll. */

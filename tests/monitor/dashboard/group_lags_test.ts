@@ -9,7 +9,7 @@ import {
   lagsIn,
   lagsOfActiveGroups,
 } from "../../../lib/monitor/explain/findings/lagging.ts";
-import { cluster } from "../../queue/manager/status_fixture.ts";
+import { cluster } from "../../manager/status_fixture.ts";
 import { gauge } from "./managers.ts";
 
 /** Returns the metrics that the leader of `orders/PARTITION` reports for the group `billing`. */

@@ -33,7 +33,7 @@ import { waitReason } from "../../../lib/monitor/dashboard/page/jobs/wait_reason
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { dashboardStateOf } from "../../../lib/monitor/dashboard/state.ts";
 import { allJobReports, jobReportsIn } from "../../../lib/monitor/explain/reports/job_reports.ts";
-import { cluster, manager } from "../../queue/manager/status_fixture.ts";
+import { cluster, manager } from "../../manager/status_fixture.ts";
 import { gauge } from "./managers.ts";
 
 function queue(workers: number, counts: object = {}, paused = false) {

@@ -1,7 +1,7 @@
 /** This module provides a fake client whose servers give the responses that a test specifies. */
 
 import type { MetricFamily } from "../../../lib/base/metrics.ts";
-import { Client } from "../../../lib/queue/client/client.ts";
+import { Client } from "../../../lib/client/client.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
@@ -9,7 +9,7 @@ import {
   listGroupsMethod,
   metadataMethod,
   metricsMethod,
-} from "../../../lib/queue/protocol/mod.ts";
+} from "../../../lib/protocol/mod.ts";
 
 export function gauge(name: string, value: number, labels: string[] = []): MetricFamily {
   return { name, type: "gauge", help: "", samples: [{ suffix: "", labels, value }] };

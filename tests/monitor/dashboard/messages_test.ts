@@ -1,13 +1,13 @@
 /** These tests check how the dashboard reads and searches the messages of a partition. */
 
 import { assertEquals } from "@std/assert";
-import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
-import type { ApiClient, Exchange, Route } from "../../../lib/queue/http/exchange.ts";
-import { Parameters } from "../../../lib/queue/http/schema/parameters.ts";
-import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
+import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
+import { patchBaseOffset } from "../../../lib/protocol/batch/batch_header.ts";
+import type { ApiClient, Exchange, Route } from "../../../lib/gateways/http/exchange.ts";
+import { Parameters } from "../../../lib/gateways/http/schema/parameters.ts";
+import { fetchMethod } from "../../../lib/protocol/mod.ts";
 import { messagesRoute, searchRoute } from "../../../lib/monitor/dashboard/messages.ts";
-import { batchOf } from "../../queue/partition/support.ts";
+import { batchOf } from "../../partition/support.ts";
 
 /** Calls a route for a topic with three partitions. `fetch` returns the batches at an offset. */
 async function ask(

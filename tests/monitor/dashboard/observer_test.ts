@@ -5,7 +5,7 @@ import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Observer } from "../../../lib/monitor/dashboard/observer.ts";
 import { dashboardStateOf } from "../../../lib/monitor/dashboard/state.ts";
-import { broker, cluster, manager } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, manager } from "../../manager/status_fixture.ts";
 import { clientOf, gauge } from "./managers.ts";
 
 Deno.test("a removed server leaves neither a warning nor metrics behind", async () => {

@@ -5,12 +5,12 @@ import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
-import { recordHistorySample } from "../../../lib/queue/metadata/history.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
+import { recordHistorySample } from "../../../lib/manager/metadata/history.ts";
+import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
 import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";
 import type { Moment } from "../../../lib/monitor/explain/reports/recent_history.ts";
-import { clusterOf } from "../../queue/metadata/fixture.ts";
-import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
+import { clusterOf } from "../../manager/metadata/fixture.ts";
+import { broker, cluster, partition } from "../../manager/status_fixture.ts";
 import { clientOf, gauge } from "./managers.ts";
 
 Deno.test("the record of a quiet minute is short, and an event is recorded at once with only its changes", async () => {

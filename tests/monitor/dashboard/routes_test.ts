@@ -4,13 +4,13 @@ import { assert, assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attempts.ts";
-import { Client } from "../../../lib/queue/client/client.ts";
-import { Access } from "../../../lib/queue/access/access.ts";
-import { Admission } from "../../../lib/queue/http/server/admission.ts";
-import { HttpApi } from "../../../lib/queue/http/api.ts";
-import type { HttpRequest } from "../../../lib/queue/http/message.ts";
+import { Client } from "../../../lib/client/client.ts";
+import { Access } from "../../../lib/protocol/access/access.ts";
+import { Admission } from "../../../lib/gateways/http/server/admission.ts";
+import { HttpApi } from "../../../lib/gateways/http/api.ts";
+import type { HttpRequest } from "../../../lib/gateways/http/message.ts";
 import { dashboardRoutes } from "../../../lib/monitor/dashboard/mod.ts";
-import { registrationHandlers } from "../../../lib/queue/registrations/routes.ts";
+import { registrationHandlers } from "../../../lib/gateways/registrations/routes.ts";
 
 function newApi(operations: boolean): HttpApi & Disposable {
   const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });

@@ -1,10 +1,10 @@
 /** These tests check what the dashboard shows for a cluster in a known state. */
 
 import { assertEquals } from "@std/assert";
-import type { JsonFields } from "../../../lib/queue/http/message.ts";
+import type { JsonFields } from "../../../lib/gateways/http/message.ts";
 import { dashboardStateOf, type Observation } from "../../../lib/monitor/dashboard/state.ts";
 import { type Contact, evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
-import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, manager, partition } from "../../manager/status_fixture.ts";
 
 const contact = (failure: string | null): Contact => ({ failure, ageMs: 200, freeBytes: null });
 

@@ -11,9 +11,9 @@ import { evidenceOf, isProblem } from "../../../lib/monitor/explain/evidence.ts"
 import { findingLines } from "../../../lib/consensus/diagnosis/format_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
-import { STORE_PARTITION } from "../../../lib/queue/protocol/store.ts";
-import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
+import { STORE_PARTITION } from "../../../lib/protocol/store.ts";
+import { broker, cluster, partition } from "../../manager/status_fixture.ts";
 import { ALERT_CASES, DEFAULT_LABELS, type Situation } from "../../reference/alert_cases.ts";
 
 const SERVERS = ["s1", "s2", "s3"];

@@ -4,7 +4,7 @@
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { type ClusterStatus, metricsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { type ClusterStatus, metricsMethod } from "../../../lib/protocol/mod.ts";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { startBrokerCommand } from "../../../lib/monitor/explain/remedies/commands.ts";
 import {
@@ -19,7 +19,7 @@ import { healthOfTopics } from "../../../lib/monitor/explain/reports/topic_healt
 import { explainLoss } from "../../../lib/monitor/explain/reports/predicted_loss.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { findingLines } from "../../../lib/consensus/diagnosis/format_findings.ts";
-import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, manager, partition } from "../../manager/status_fixture.ts";
 
 const leader = manager("m1", { role: "leader", behind: null, lastHeardMs: null });
 const managers = [leader, manager("m2"), manager("m3")];

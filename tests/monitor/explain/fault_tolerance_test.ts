@@ -4,7 +4,7 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { type ClusterStatus, COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
+import { type ClusterStatus, COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import { statusLines, statusObject } from "../../../lib/cli/shared/cluster_view.ts";
 import { momentOf } from "../../../lib/monitor/dashboard/history_records.ts";
 import { CLUSTER_STATES } from "../../../lib/monitor/explain/cluster_state.ts";
@@ -13,7 +13,7 @@ import { type Contact, evidenceOf, isProblem } from "../../../lib/monitor/explai
 import { faultToleranceOf } from "../../../lib/monitor/explain/reports/fault_tolerance.ts";
 import { explainLoss } from "../../../lib/monitor/explain/reports/predicted_loss.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
-import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, manager, partition } from "../../manager/status_fixture.ts";
 
 const ALL = ["r-s1", "r-s2", "r-s3"];
 const on = (replicas: string[], voters = replicas) =>

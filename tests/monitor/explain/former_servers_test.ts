@@ -9,7 +9,7 @@ import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { impairmentsOf } from "../../../lib/monitor/explain/findings/fitness_findings.ts";
 import { outageOf } from "../../../lib/monitor/explain/findings/outage.ts";
-import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, manager, partition } from "../../manager/status_fixture.ts";
 
 const NAMES = ["s1", "s2", "s3", "s4", "s5"];
 const IDS = NAMES.map((name) => `r-${name}`);

@@ -9,7 +9,7 @@ import {
   type QueueReport,
 } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
-import { cluster, manager } from "../../queue/manager/status_fixture.ts";
+import { cluster, manager } from "../../manager/status_fixture.ts";
 
 const HEALTHY: QueueReport = {
   ...{ server: "b1", group: "g", topic: "logs", workers: 2, isPaused: false },

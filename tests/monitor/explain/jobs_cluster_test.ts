@@ -11,10 +11,10 @@ import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_e
 import { evidenceOf, type Finding } from "../../../lib/monitor/explain/evidence.ts";
 import { explainJobs } from "../../../lib/monitor/explain/findings/job_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.ts";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
-import { deadLetterLagOf } from "../../../lib/queue/client/jobs/dead_letters.ts";
-import { resolveDead } from "../../../lib/queue/client/jobs/work_groups.ts";
-import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
+import { deadLetterLagOf } from "../../../lib/client/jobs/dead_letters.ts";
+import { resolveDead } from "../../../lib/client/jobs/work_groups.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
 import { type TopicShape, World } from "../../support/backup_world.ts";
 import { FINDINGS } from "../../../lib/monitor/explain/catalog/mod.ts";
 

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { missingRoomOf } from "../../../lib/monitor/explain/remedies/missing_room.ts";
 import { replicaProgressOf } from "../../../lib/monitor/explain/reports/replica_progress.ts";
-import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, partition } from "../../manager/status_fixture.ts";
 
 const MIB = 2 ** 20;
 

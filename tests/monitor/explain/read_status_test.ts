@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
-import { cluster, manager } from "../../queue/manager/status_fixture.ts";
+import { cluster, manager } from "../../manager/status_fixture.ts";
 
 /** Returns managers that give these responses in turn. Null stands for a timeout. */
 function responding(...responses: unknown[]) {

@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { evidenceOf, isProblem } from "../../../lib/monitor/explain/evidence.ts";
 import { explainLoss } from "../../../lib/monitor/explain/reports/predicted_loss.ts";
-import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, manager, partition } from "../../manager/status_fixture.ts";
 
 const MIB = 2 ** 20;
 const managers = [manager("m1", { role: "leader" }), manager("m2"), manager("m3")];

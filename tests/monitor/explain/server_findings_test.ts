@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { type Evidence, evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
-import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, manager, partition } from "../../manager/status_fixture.ts";
 
 interface Failure {
   /** The result of a direct request to the brokers of `s3`. */

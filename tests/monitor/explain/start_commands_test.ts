@@ -15,7 +15,7 @@ import {
   startManagerCommand,
 } from "../../../lib/monitor/explain/remedies/commands.ts";
 import { readRecentHistory } from "../../../lib/monitor/explain/reports/recent_history.ts";
-import { broker, cluster } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster } from "../../manager/status_fixture.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { clientOf } from "../dashboard/managers.ts";
 

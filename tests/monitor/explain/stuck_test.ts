@@ -6,8 +6,8 @@
 import { assertEquals } from "@std/assert";
 import type { CallServer } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { readStuck } from "../../../lib/monitor/explain/findings/stuck.ts";
-import { TestBrokers } from "../../queue/broker/cluster.ts";
-import { broker, cluster as statusOf, partition } from "../../queue/manager/status_fixture.ts";
+import { TestBrokers } from "../../broker/cluster.ts";
+import { broker, cluster as statusOf, partition } from "../../manager/status_fixture.ts";
 
 const NAMES = ["b1", "b2", "b3"];
 

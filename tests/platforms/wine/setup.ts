@@ -7,7 +7,7 @@
 import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { downloadDeno, npmPackage } from "../../../tools/build/runtime.ts";
-import { CACHE, installOnce } from "../../clients/installation.ts";
+import { CACHE, installOnce } from "../../integration/installation.ts";
 import { ROOT } from "../../runner/durations.ts";
 import { requirePackage } from "../../support/packages.ts";
 import { findProgram, outputOf } from "../../support/programs.ts";

@@ -1,9 +1,9 @@
 /** This module runs the pages of the release's manual, each with its expected differences. */
 
-import { patternOfOutput } from "../../clients/docs/expected_output.ts";
-import { partsOf } from "../../clients/docs/page.ts";
-import { canRun, runScript, usesLibraries } from "../../clients/docs/run.ts";
-import { commandsOf, scriptOf } from "../../clients/docs/script.ts";
+import { patternOfOutput } from "../../integration/docs/expected_output.ts";
+import { partsOf } from "../../integration/docs/page.ts";
+import { canRun, runScript, usesLibraries } from "../../integration/docs/run.ts";
+import { commandsOf, scriptOf } from "../../integration/docs/script.ts";
 import { sourcesOf } from "../builds.ts";
 import type { Check, Outcome } from "./check.ts";
 import { PAGE_DIFFERENCES, type PageDifference } from "./page_differences.ts";

@@ -6,8 +6,8 @@
 
 import { unescape } from "@std/html/entities";
 import { join } from "@std/path";
-import { canRun, runScript } from "../../clients/docs/run.ts";
-import { scriptOf } from "../../clients/docs/script.ts";
+import { canRun, runScript } from "../../integration/docs/run.ts";
+import { scriptOf } from "../../integration/docs/script.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { sourcesOf } from "../builds.ts";
 import type { Check, Outcome } from "./check.ts";

@@ -1,8 +1,8 @@
 /** This module exports release 0.8.0 from the history, and builds its client libraries. */
 
 import { join, toFileUrl } from "@std/path";
-import { CURRENT_LIBRARIES, ESM, type Libraries } from "../../clients/docs/run.ts";
-import { environmentWith } from "../../clients/python/tools.ts";
+import { CURRENT_LIBRARIES, ESM, type Libraries } from "../../integration/docs/run.ts";
+import { environmentWith } from "../../integration/python/tools.ts";
 import { sharedFolder } from "../../runner/shared_folders.ts";
 import { outputOf } from "../../support/programs.ts";
 import { LEVEL_7_RELEASE, sourcesOf } from "../builds.ts";

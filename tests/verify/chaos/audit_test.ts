@@ -9,7 +9,7 @@ import { auditMoney, TOTAL_CENTS } from "../../../lib/verify/chaos/bank.ts";
 
 import { requireConclusive, requireLinearizable } from "../../../lib/verify/chaos/run.ts";
 import { requireNoCopyToFullDisks } from "../../../lib/verify/chaos/cluster_faults.ts";
-import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, partition } from "../../manager/status_fixture.ts";
 import { FAULT_NAMES, type FaultName, parseNames } from "../../../lib/verify/chaos/settings.ts";
 import { operationsOf } from "../../../lib/verify/check/history.ts";
 import { Prng } from "../../../lib/base/prng.ts";

@@ -1,7 +1,7 @@
 /** These tests run the system `locks` with one restore or one recovery that loses history. */
 
 import { assertEquals } from "@std/assert";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import { mixPlanOf, simulate } from "../../../lib/verify/sim/simulate.ts";
 
 const SEED = 2;

@@ -5,7 +5,7 @@
  */
 
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
-import type { Job } from "../../../lib/queue/client/workers/job.ts";
+import type { Job } from "../../../lib/client/workers/job.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import {
   DAY_MS,

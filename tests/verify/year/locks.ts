@@ -5,7 +5,7 @@
 
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
-import type { Lock } from "../../../lib/queue/client/store/lock_types.ts";
+import type { Lock } from "../../../lib/client/store/lock_types.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { Judge } from "../../../lib/verify/sim/mix/judge.ts";
 import { LockLedger } from "../../../lib/verify/sim/mix/workloads/locks/ledger.ts";

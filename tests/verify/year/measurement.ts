@@ -4,9 +4,9 @@
  * a closure or a `WeakMap` holds appears only in the heap.
  */
 
-import type { Client } from "../../../lib/queue/client/client.ts";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
-import { STORE_PARTITION } from "../../../lib/queue/protocol/store.ts";
+import type { Client } from "../../../lib/client/client.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
+import { STORE_PARTITION } from "../../../lib/protocol/store.ts";
 import type { Deployment } from "../../../lib/verify/sim/deployment/deployment.ts";
 import type { ServerMachine } from "../../../lib/verify/sim/deployment/servers.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
-import { urlOf } from "../../queue/sqs/requests.ts";
+import { urlOf } from "../../gateways/sqs/requests.ts";
 import { retried, type Workload } from "./site.ts";
 import { callSqs } from "./sqs.ts";
 

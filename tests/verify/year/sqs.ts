@@ -5,11 +5,11 @@
  */
 
 import { sleep } from "../../../lib/base/time/clock.ts";
-import type { ActionName, Input, Output, SqsMessage } from "../../../lib/queue/sqs/action.ts";
+import type { ActionName, Input, Output, SqsMessage } from "../../../lib/gateways/sqs/action.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { request } from "../../../lib/verify/sim/deployment/http.ts";
-import { urlOf } from "../../queue/sqs/requests.ts";
-import { redriveTo } from "../../queue/sqs/sqs_world.ts";
+import { urlOf } from "../../gateways/sqs/requests.ts";
+import { redriveTo } from "../../gateways/sqs/sqs_world.ts";
 import { DAY_MS, type Site, TOLERANCE_MS, type Workload } from "./site.ts";
 
 const [MAIL, FIFO, FAILED] = ["mail", "orders.fifo", "failed"];

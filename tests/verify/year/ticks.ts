@@ -4,8 +4,8 @@
  */
 
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
-import type { Job } from "../../../lib/queue/client/workers/job.ts";
-import { TICK_HEADER } from "../../../lib/queue/protocol/mod.ts";
+import type { Job } from "../../../lib/client/workers/job.ts";
+import { TICK_HEADER } from "../../../lib/protocol/mod.ts";
 import type { ClientProcess } from "../../../lib/verify/sim/deployment/clients.ts";
 import { HOUR_MS, INTERVAL_MS, type Site, TOLERANCE_MS, type Workload } from "./site.ts";
 

@@ -13,10 +13,10 @@ import { listGroups } from "../../../lib/consensus/storage/directory/groups.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import type { LogStore, SnapshotWriter } from "../../../lib/consensus/storage/store.ts";
-import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
-import { readReplicaManifest } from "../../../lib/queue/broker/replicas/replica_manifest.ts";
-import { encodeCommand } from "../../../lib/queue/partition/commands.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import { BatchBuilder, type FinishOptions } from "../../../lib/protocol/batch/batch_writer.ts";
+import { readReplicaManifest } from "../../../lib/broker/replicas/replica_manifest.ts";
+import { encodeCommand } from "../../../lib/partition/commands.ts";
+import { PartitionMachine } from "../../../lib/partition/machine.ts";
 
 export const TOPIC = "old";
 export const SEGMENT_BYTES = 64 * 2 ** 20;

@@ -2,7 +2,7 @@
 
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { Client } from "../../../lib/queue/client/mod.ts";
+import { Client } from "../../../lib/client/mod.ts";
 import {
   freeAddress,
   type Harness,

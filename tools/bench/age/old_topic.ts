@@ -1,8 +1,8 @@
 /** This module creates the topic that `generate.ts` fills, and checks its messages through a client. */
 
-import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import type { Client } from "../../../lib/queue/client/mod.ts";
-import { fetchMethod } from "../../../lib/queue/protocol/mod.ts";
+import { recordsOf } from "../../../lib/protocol/batch/batch_reader.ts";
+import type { Client } from "../../../lib/client/mod.ts";
+import { fetchMethod } from "../../../lib/protocol/mod.ts";
 import { CYCLE_MESSAGES, type OffsetRange, TOPIC } from "./generate.ts";
 
 export const PATIENCE_MS = 120_000;

@@ -1,9 +1,9 @@
 /** This module has the loads of ../builds.ts that add jobs with `queue.add`. */
 
 import { assertEquals } from "@std/assert";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
-import type { Client } from "../../../lib/queue/client/mod.ts";
-import { COORDINATOR_TOPIC } from "../../../lib/queue/protocol/mod.ts";
+import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
+import type { Client } from "../../../lib/client/mod.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import { type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
 import { Servers } from "../../../tests/e2e/servers.ts";
 import { median, quantileOf } from "../figures.ts";

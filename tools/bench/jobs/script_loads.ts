@@ -1,8 +1,8 @@
 /** This module has the loads of scripts and web applications: short commands, and Python's adds. */
 
 import { join } from "@std/path";
-import { startServer } from "../../../tests/clients/bridges/project.ts";
-import { pythonWithTools } from "../../../tests/clients/python/tools.ts";
+import { startServer } from "../../../tests/integration/bridges/project.ts";
+import { pythonWithTools } from "../../../tests/integration/python/tools.ts";
 import { freeAddress, type Harness, nowMs } from "../../../tests/e2e/harness.ts";
 import { outputOf } from "../../../tests/support/programs.ts";
 import type { Build } from "../checkouts.ts";

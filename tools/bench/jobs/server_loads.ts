@@ -3,7 +3,7 @@
 import { assert } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
-import type { Client } from "../../../lib/queue/client/mod.ts";
+import type { Client } from "../../../lib/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
 import { median } from "../figures.ts";
 import { PAYLOAD, startServers } from "../job_queues.ts";

@@ -1,7 +1,7 @@
 /** This module runs the three servers of a measurement, and limits their processor time. */
 
 import { join } from "@std/path";
-import type { Client } from "../../../lib/queue/client/mod.ts";
+import type { Client } from "../../../lib/client/mod.ts";
 import { freeAddress, type Harness, type RunningProcess } from "../../../tests/e2e/harness.ts";
 
 const START_MS = 60_000;

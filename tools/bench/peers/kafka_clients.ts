@@ -2,14 +2,14 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { quickMaven } from "../../../tests/clients/kafka/java.ts";
+import { quickMaven } from "../../../tests/integration/kafka/java.ts";
 import { type Harness, nowMs, type RunningProcess } from "../../../tests/e2e/harness.ts";
 import { findProgram, findPython, outputOf } from "../../../tests/support/programs.ts";
 import type { Figures, KafkaEndpoint } from "./peer.ts";
 
 export const KAFKA_VERSION = "4.4.0";
 const LIBRARIES = join(import.meta.dirname!, "../../../dist/peers/kafka");
-const TOOLS = join(import.meta.dirname!, "../../../tests/clients/kafka/java/Tools.java");
+const TOOLS = join(import.meta.dirname!, "../../../tests/integration/kafka/java/Tools.java");
 const TIMEOUT_MS = 180_000;
 const KCAT_TIMEOUT_MS = 60_000;
 /** The librdkafka of Debian 12 is too old to use leader hints (KIP-951), so this one is installed. */

@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { Client } from "../../../lib/queue/client/mod.ts";
+import { Client } from "../../../lib/client/mod.ts";
 import { produceMany } from "../../../lib/cli/bench/queue.ts";
 import { eventually, freePort, type Harness } from "../../../tests/e2e/harness.ts";
 import { Servers } from "../../../tests/e2e/servers.ts";

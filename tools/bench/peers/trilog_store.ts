@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import { measure } from "../../../lib/cli/bench/measurement.ts";
-import { type KeyValueStore, StoreClient } from "../../../lib/queue/client/mod.ts";
+import { type KeyValueStore, StoreClient } from "../../../lib/client/mod.ts";
 import { freeAddress } from "../../../tests/e2e/harness.ts";
 import { type Figures, type Peer, versionOf } from "./peer.ts";
 

@@ -1,8 +1,8 @@
 /** This module measures how long a job of each client waits on one server, with TLS and without. */
 
 import { join } from "@std/path";
-import { startServer } from "../../../tests/clients/bridges/project.ts";
-import { pythonWithTools } from "../../../tests/clients/python/tools.ts";
+import { startServer } from "../../../tests/integration/bridges/project.ts";
+import { pythonWithTools } from "../../../tests/integration/python/tools.ts";
 import { withHarness } from "../../../tests/e2e/harness.ts";
 import { findProgram, findPython } from "../../../tests/support/programs.ts";
 import { type Build, bundleLibrary } from "../checkouts.ts";

@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import type { Harness } from "../../../tests/e2e/harness.ts";
-import type { Namespace } from "../../../tests/clients/container_network.ts";
+import type { Namespace } from "../../../tests/integration/container_network.ts";
 
 export const USER = "shop";
 export const START_TIMEOUT_MS = 180_000;

@@ -2,9 +2,13 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { Client } from "../../../lib/queue/client/mod.ts";
-import { startServer } from "../../../tests/clients/bridges/project.ts";
-import { environmentWith, PACKAGE, pythonWithTools } from "../../../tests/clients/python/tools.ts";
+import { Client } from "../../../lib/client/mod.ts";
+import { startServer } from "../../../tests/integration/bridges/project.ts";
+import {
+  environmentWith,
+  PACKAGE,
+  pythonWithTools,
+} from "../../../tests/integration/python/tools.ts";
 import { eventually, freePort, type Harness } from "../../../tests/e2e/harness.ts";
 import { findProgram, outputOf } from "../../../tests/support/programs.ts";
 import { formatInteger, measureInterleaved, median, report } from "../figures.ts";

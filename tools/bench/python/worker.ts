@@ -1,8 +1,8 @@
 /** This module starts the server and the Python workers of a benchmark. */
 
 import { join } from "@std/path";
-import { Client } from "../../../lib/queue/client/mod.ts";
-import { PACKAGE, pythonWithTools } from "../../../tests/clients/python/tools.ts";
+import { Client } from "../../../lib/client/mod.ts";
+import { PACKAGE, pythonWithTools } from "../../../tests/integration/python/tools.ts";
 import type { Harness, RunningProcess } from "../../../tests/e2e/harness.ts";
 
 export interface Setting {

@@ -1,7 +1,7 @@
 /** This module prepares the probes of Kafka's clients, with the settings that the manual gives. */
 
 import { join } from "@std/path";
-import { QUICK_START } from "../../../tests/clients/kafka/java.ts";
+import { QUICK_START } from "../../../tests/integration/kafka/java.ts";
 import { ROOT } from "../../../tests/e2e/harness.ts";
 import { refuse } from "../figures.ts";
 import { classPath, hasJava, installLibrdkafka } from "../peers/kafka_clients.ts";

@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { Namespace } from "../../../tests/clients/container_network.ts";
+import { Namespace } from "../../../tests/integration/container_network.ts";
 import type { Harness, RunningProcess } from "../../../tests/e2e/harness.ts";
 
 export const FAULTS = { drop: "dropped packets", suspend: "a suspended process" } as const;

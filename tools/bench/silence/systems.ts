@@ -1,7 +1,7 @@
 /** This module starts trilog, NATS and etcd with their probes. All clients use TLS and log in. */
 
 import { join } from "@std/path";
-import { pythonWithTools } from "../../../tests/clients/python/tools.ts";
+import { pythonWithTools } from "../../../tests/integration/python/tools.ts";
 import { eventually, ROOT, type RunningProcess } from "../../../tests/e2e/harness.ts";
 import { findProgram, outputOf } from "../../../tests/support/programs.ts";
 import type { Build } from "../checkouts.ts";

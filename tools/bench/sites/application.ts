@@ -8,7 +8,7 @@
  */
 
 import { nowMs, sleep } from "../../../tests/e2e/waiting.ts";
-import { Client } from "../../../lib/queue/client/mod.ts";
+import { Client } from "../../../lib/client/mod.ts";
 
 /** With this many queues, every site leads some of their partitions and coordinators. */
 const QUEUES = 12;

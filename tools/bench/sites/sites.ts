@@ -5,7 +5,7 @@
  */
 
 import { join } from "@std/path";
-import { Namespace } from "../../../tests/clients/container_network.ts";
+import { Namespace } from "../../../tests/integration/container_network.ts";
 import {
   eventually,
   type Harness,

@@ -4,8 +4,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { coordinatorPartitionOf } from "../../../lib/queue/client/connection/coordinators.ts";
-import type { Queue } from "../../../lib/queue/client/mod.ts";
+import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
+import type { Queue } from "../../../lib/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
 import { formatInteger } from "../figures.ts";
 import { memoryMiB, percentOfCore } from "../processor_time.ts";

@@ -1,7 +1,7 @@
 /** This module runs the loads that ../steps.ts compares with other systems on trilog. */
 
 import { assertEquals } from "@std/assert";
-import { Client, type Queue } from "../../../lib/queue/client/mod.ts";
+import { Client, type Queue } from "../../../lib/client/mod.ts";
 import { type Harness, nowMs } from "../../../tests/e2e/harness.ts";
 import { type OpenQueue, startServers } from "../job_queues.ts";
 

@@ -1,7 +1,7 @@
 /** This module declares the compare-and-set command, `cas KEY OLD|--absent NEW`. */
 
 import { equalBytes } from "../../../base/encoding/bytes.ts";
-import { writeFormats } from "../../../queue/protocol/store_format.ts";
+import { writeFormats } from "../../../protocol/store_format.ts";
 import { change, usageError } from "../../replicated_app/command.ts";
 import { counted } from "../../../base/text/units.ts";
 import { checkSize, keyFrom, refuse, timeToLive, validationRefusal } from "../refusals.ts";

@@ -8,7 +8,7 @@ import { counted } from "../../../base/text/units.ts";
 import type { FieldsOf } from "../../../base/encoding/variants.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
 import { hasRevision } from "../../../base/collections/revision_set.ts";
-import { commandForms, type writeFormats } from "../../../queue/protocol/store_format.ts";
+import { commandForms, type writeFormats } from "../../../protocol/store_format.ts";
 import { refuse, validationRefusal } from "../refusals.ts";
 import type { Store } from "../store.ts";
 import { keyOf } from "../stored_bytes.ts";

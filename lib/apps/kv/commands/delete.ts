@@ -1,6 +1,6 @@
 /** This module declares the `delete KEY` command. */
 
-import { responseForms, writeFormats } from "../../../queue/protocol/store_format.ts";
+import { responseForms, writeFormats } from "../../../protocol/store_format.ts";
 import { change, ResponseForm } from "../../replicated_app/command.ts";
 import { keyFrom, validationRefusal } from "../refusals.ts";
 import { keyOf } from "../stored_bytes.ts";

@@ -1,6 +1,6 @@
 /** This module declares the `get KEY` query. */
 
-import { type KeyValue, queryForms, responseForms } from "../../../queue/protocol/store_format.ts";
+import { type KeyValue, queryForms, responseForms } from "../../../protocol/store_format.ts";
 import { query, ResponseForm } from "../../replicated_app/command.ts";
 import { keyFrom, refuse } from "../refusals.ts";
 import { bytesOf, keyOf } from "../stored_bytes.ts";

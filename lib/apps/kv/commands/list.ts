@@ -5,7 +5,7 @@
 
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import type { FieldsOf } from "../../../base/encoding/variants.ts";
-import { queryForms, responseForms } from "../../../queue/protocol/store_format.ts";
+import { queryForms, responseForms } from "../../../protocol/store_format.ts";
 import { query, ResponseForm } from "../../replicated_app/command.ts";
 import { bytesOf, keyOf } from "../stored_bytes.ts";
 import type { Store } from "../store.ts";

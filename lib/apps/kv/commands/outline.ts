@@ -4,11 +4,7 @@
  */
 
 import type { FieldsOf } from "../../../base/encoding/variants.ts";
-import {
-  type OutlineItem,
-  queryForms,
-  responseForms,
-} from "../../../queue/protocol/store_format.ts";
+import { type OutlineItem, queryForms, responseForms } from "../../../protocol/store_format.ts";
 import type { Store } from "../store.ts";
 import { bytesOf, keyOf } from "../stored_bytes.ts";
 

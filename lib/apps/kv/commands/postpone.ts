@@ -5,7 +5,7 @@
 
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
-import { commandForms } from "../../../queue/protocol/store_format.ts";
+import { commandForms } from "../../../protocol/store_format.ts";
 import { refuse } from "../refusals.ts";
 import type { Store } from "../store.ts";
 import { revisionResponse } from "./watch.ts";

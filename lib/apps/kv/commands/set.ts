@@ -2,7 +2,7 @@
 
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../../consensus/multiraft/state_machine.ts";
-import { responseForms, writeFormats } from "../../../queue/protocol/store_format.ts";
+import { responseForms, writeFormats } from "../../../protocol/store_format.ts";
 import { change, ResponseForm } from "../../replicated_app/command.ts";
 import { counted } from "../../../base/text/units.ts";
 import { checkSize, keyFrom, refuse, timeToLive, validationRefusal } from "../refusals.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { Packable } from "../../../base/encoding/msgpack.ts";
-import { commandForms, MAX_SKIPPED_REVISION } from "../../../queue/protocol/store_format.ts";
+import { commandForms, MAX_SKIPPED_REVISION } from "../../../protocol/store_format.ts";
 import { refuse } from "../refusals.ts";
 import type { Store } from "../store.ts";
 import { revisionResponse } from "./watch.ts";

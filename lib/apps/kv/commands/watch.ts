@@ -3,11 +3,7 @@
  * `revision` and `changes`.
  */
 
-import {
-  queryForms,
-  responseForms,
-  type WatchedChange,
-} from "../../../queue/protocol/store_format.ts";
+import { queryForms, responseForms, type WatchedChange } from "../../../protocol/store_format.ts";
 import { type ParsedArgs, usageError } from "../../replicated_app/command.ts";
 import { refuse } from "../refusals.ts";
 import { bytesOf, keyOf } from "../stored_bytes.ts";

@@ -7,18 +7,18 @@
 import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { TRANSACTIONS_LEVEL } from "../../../base/levels.ts";
-import { readBatchHeader } from "../../../queue/batch/batch_header.ts";
-import { endOffsetOf } from "../../../queue/batch/batch_reader.ts";
-import type { Client } from "../../../queue/client/client.ts";
-import { groupProgress } from "../../../queue/client/consumer/group_offsets.ts";
-import { PartitionReads } from "../../../queue/client/consumer/partition_reads.ts";
-import { type SavedWork, saveWork, workGroups } from "../../../queue/client/jobs/work_groups.ts";
+import { readBatchHeader } from "../../../protocol/batch/batch_header.ts";
+import { endOffsetOf } from "../../../protocol/batch/batch_reader.ts";
+import type { Client } from "../../../client/client.ts";
+import { groupProgress } from "../../../client/consumer/group_offsets.ts";
+import { PartitionReads } from "../../../client/consumer/partition_reads.ts";
+import { type SavedWork, saveWork, workGroups } from "../../../client/jobs/work_groups.ts";
 import {
   committedOffsetMethod,
   describeGroupMethod,
   listGroupsMethod,
   type TopicMetadata,
-} from "../../../queue/protocol/mod.ts";
+} from "../../../protocol/mod.ts";
 import { clipBatch } from "../backup_batches.ts";
 import {
   BACKUP_LIMITS,

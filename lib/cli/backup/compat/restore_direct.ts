@@ -10,18 +10,18 @@
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../../base/levels.ts";
 import { Retry } from "../../../base/async/retry.ts";
-import { type BatchHeader, readBatchHeader } from "../../../queue/batch/batch_header.ts";
-import { recordsOf } from "../../../queue/batch/batch_reader.ts";
-import type { Compression } from "../../../queue/batch/compression.ts";
+import { type BatchHeader, readBatchHeader } from "../../../protocol/batch/batch_header.ts";
+import { recordsOf } from "../../../protocol/batch/batch_reader.ts";
+import type { Compression } from "../../../protocol/batch/compression.ts";
 import type { Progress } from "../../../terminal/progress.ts";
-import type { Client } from "../../../queue/client/client.ts";
-import { underlyingRefusal } from "../../../queue/client/connection/unknown_outcomes.ts";
-import type { TopicPartition } from "../../../queue/client/consumer/consumer_options.ts";
-import type { Producer } from "../../../queue/client/producer/producer.ts";
-import { setCommittedOffsets } from "../../../queue/client/consumer/group_offsets.ts";
-import { restoreWork, type SavedWork } from "../../../queue/client/jobs/work_groups.ts";
-import { LiveBatches } from "../../../queue/partition/live_batches.ts";
-import { isClusterAdmin } from "../../../queue/metadata/users.ts";
+import type { Client } from "../../../client/client.ts";
+import { underlyingRefusal } from "../../../client/connection/unknown_outcomes.ts";
+import type { TopicPartition } from "../../../client/consumer/consumer_options.ts";
+import type { Producer } from "../../../client/producer/producer.ts";
+import { setCommittedOffsets } from "../../../client/consumer/group_offsets.ts";
+import { restoreWork, type SavedWork } from "../../../client/jobs/work_groups.ts";
+import { LiveBatches } from "../../../partition/live_batches.ts";
+import { isClusterAdmin } from "../../../manager/metadata/users.ts";
 import {
   addUserMethod,
   advanceMethod,
@@ -31,10 +31,10 @@ import {
   type SavedSharePartition,
   type UserRecord,
   whoamiMethod,
-} from "../../../queue/protocol/mod.ts";
+} from "../../../protocol/mod.ts";
 import { type BackedUpTopic, levelOfBackup, type Part } from "../backup_file.ts";
 import type { SavedOffset } from "../backup_source.ts";
-import { partitionLabel } from "../../../queue/protocol/topics/partition_label.ts";
+import { partitionLabel } from "../../../protocol/topics/partition_label.ts";
 import {
   type ManagerCall,
   managerCaller,

@@ -9,7 +9,7 @@ import { utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
-import { Producer } from "../../../queue/client/producer/producer.ts";
+import { Producer } from "../../../client/producer/producer.ts";
 import type { Cluster } from "../../../verify/sim/groups/cluster.ts";
 import { SimProcess } from "../../../verify/sim/process.ts";
 import { PartitionObservations } from "../../../verify/sim/groups/queue_audit.ts";

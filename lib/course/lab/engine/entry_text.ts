@@ -7,8 +7,8 @@ import type { AnyApplication } from "../../../apps/replicated_app/application.ts
 import { describeSessionCommand } from "../../../consensus/node/sessions.ts";
 import { decodeMembership } from "../../../consensus/raft/membership.ts";
 import { type Entry, EntryKind } from "../../../consensus/raft/types.ts";
-import { readBatchHeader } from "../../../queue/batch/batch_header.ts";
-import { decodeCommand, isBatch } from "../../../queue/partition/commands.ts";
+import { readBatchHeader } from "../../../protocol/batch/batch_header.ts";
+import { decodeCommand, isBatch } from "../../../partition/commands.ts";
 import type { NameOf } from "./message_text.ts";
 import type { LabSystem } from "./run_plan.ts";
 

@@ -3,7 +3,7 @@
  * one topic.
  */
 
-import { JOB_ACTIVITY_MS } from "../../../queue/protocol/jobs/work.ts";
+import { JOB_ACTIVITY_MS } from "../../../protocol/jobs/work.ts";
 import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 /** A job may wait this long for a worker, for a group, or for an earlier job with its key. */

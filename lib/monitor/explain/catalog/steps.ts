@@ -1,6 +1,6 @@
 /** PURE. This module defines the findings about the records and the outbox of jobs with steps. */
 
-import { DEAD_RECORDS_WARNING_RATIO } from "../../../queue/protocol/jobs/dead_records.ts";
+import { DEAD_RECORDS_WARNING_RATIO } from "../../../protocol/jobs/dead_records.ts";
 import type { FindingDefinitions } from "../../../consensus/diagnosis/definition.ts";
 
 /** A change of leader makes the outbox fail for much less than this time. */

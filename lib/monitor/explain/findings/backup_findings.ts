@@ -2,7 +2,7 @@
 
 import type { MetricFamily } from "../../../base/metrics.ts";
 import { formatDuration, roundedDuration } from "../../../base/text/units.ts";
-import type { RoutineStatus } from "../../../queue/protocol/mod.ts";
+import type { RoutineStatus } from "../../../protocol/mod.ts";
 import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
 import type { Evidence, Finding } from "../evidence.ts";
 

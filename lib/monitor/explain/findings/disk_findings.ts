@@ -7,7 +7,7 @@ import { diskContentsOf } from "../remedies/disk_contents.ts";
 import type { Contact, Evidence, Finding } from "../evidence.ts";
 import { deadServersOf, listNames } from "../reports/growth.ts";
 import { oldFilesAdvice } from "../remedies/recovery_room.ts";
-import type { Writer } from "../../../queue/protocol/cluster/disk_writers.ts";
+import type { Writer } from "../../../protocol/cluster/disk_writers.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
 
 type Remedy = Pick<Finding, "advice" | "command">;

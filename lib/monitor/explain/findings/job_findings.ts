@@ -5,9 +5,9 @@
 
 import { counted, groupedNumber, roundedDuration } from "../../../base/text/units.ts";
 import { visible } from "../../../base/text/visible.ts";
-import { JOB_STATES } from "../../../queue/protocol/jobs/jobs.ts";
-import { sqsGroupOf } from "../../../queue/protocol/sqs/sqs.ts";
-import { eventOfGroup } from "../../../queue/protocol/groups/subscriptions.ts";
+import { JOB_STATES } from "../../../protocol/jobs/jobs.ts";
+import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
+import { eventOfGroup } from "../../../protocol/groups/subscriptions.ts";
 import type { FindingDefinition } from "../../../consensus/diagnosis/definition.ts";
 import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
 import { clientCommand } from "../remedies/commands.ts";
@@ -22,7 +22,7 @@ import type {
 } from "../reports/job_reports.ts";
 import { explainHistory } from "./history_findings.ts";
 import { explainSteps } from "./step_findings.ts";
-import { inQueueTerms, queueKindOf } from "../../../queue/protocol/jobs/queue_terms.ts";
+import { inQueueTerms, queueKindOf } from "../../../protocol/jobs/queue_terms.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
 
 /** Restricts a diagnosis to one topic or one group. */

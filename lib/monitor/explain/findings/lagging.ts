@@ -4,13 +4,13 @@
  */
 
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
-import type { GroupSummary } from "../../../queue/protocol/mod.ts";
+import type { GroupSummary } from "../../../protocol/mod.ts";
 import { counted, roundedDuration } from "../../../base/text/units.ts";
 import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
 import { clientCommand } from "../remedies/commands.ts";
 import type { Evidence, Finding, GroupLag, PartitionLag } from "../evidence.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
-import { displayGroupName } from "../../../queue/protocol/groups/group_names.ts";
+import { displayGroupName } from "../../../protocol/groups/group_names.ts";
 
 /** A lag of less than this time is normal and is not reported. */
 const MIN_REPORTED_LAG_MS = FINDINGS.consumers_behind.threshold * 1_000;

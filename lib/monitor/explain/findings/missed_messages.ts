@@ -9,7 +9,7 @@ import { counted } from "../../../base/text/units.ts";
 import { codeAndLevel } from "../catalog/mod.ts";
 import type { Evidence, Finding, GroupMissingMessages } from "../evidence.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
-import { displayGroupName } from "../../../queue/protocol/groups/group_names.ts";
+import { displayGroupName } from "../../../protocol/groups/group_names.ts";
 
 /** The maximum number of names that a finding lists. The rest are only counted. */
 const MAX_LISTED_NAMES = 4;

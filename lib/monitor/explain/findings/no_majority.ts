@@ -2,7 +2,7 @@
 
 import { listed } from "../../../base/text/listed.ts";
 import { groupedNumber } from "../../../base/text/units.ts";
-import type { BrokerStatus, ManagerStatus } from "../../../queue/protocol/mod.ts";
+import type { BrokerStatus, ManagerStatus } from "../../../protocol/mod.ts";
 import { codeAndLevel } from "../catalog/mod.ts";
 import { isUserPartition } from "../cluster_state.ts";
 import { reviveManagerCommand } from "../remedies/commands.ts";

@@ -6,7 +6,7 @@
  */
 
 import { listed } from "../../../base/text/listed.ts";
-import { isStorePartition, type PartitionStatus } from "../../../queue/protocol/mod.ts";
+import { isStorePartition, type PartitionStatus } from "../../../protocol/mod.ts";
 import { groupedNumber } from "../../../base/text/units.ts";
 import { brokerState, isUserPartition } from "../cluster_state.ts";
 import type { Evidence } from "../evidence.ts";

@@ -4,7 +4,7 @@
  */
 
 import { counted } from "../../../base/text/units.ts";
-import type { BrokerStatus, ClusterStatus } from "../../../queue/protocol/mod.ts";
+import type { BrokerStatus, ClusterStatus } from "../../../protocol/mod.ts";
 import { codeAndLevel } from "../catalog/mod.ts";
 import { clientCommand } from "../remedies/commands.ts";
 import type { Evidence, Finding } from "../evidence.ts";

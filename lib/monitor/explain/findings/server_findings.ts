@@ -4,7 +4,7 @@
  * brings all of them back.
  */
 
-import type { BrokerStatus, ManagerStatus } from "../../../queue/protocol/mod.ts";
+import type { BrokerStatus, ManagerStatus } from "../../../protocol/mod.ts";
 import { codeAndLevel } from "../catalog/mod.ts";
 import { brokerState, isOutOfContact } from "../cluster_state.ts";
 import { startManagerCommand } from "../remedies/commands.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module diagnoses the records and the outbox of a group from `step_reports.ts`. */
 
 import { counted, roundedDuration, roundedSize } from "../../../base/text/units.ts";
-import { deadRecordsAdvice, deadRecordsText } from "../../../queue/protocol/jobs/dead_records.ts";
+import { deadRecordsAdvice, deadRecordsText } from "../../../protocol/jobs/dead_records.ts";
 import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
 import { STEP_FINDINGS } from "../catalog/steps.ts";
 import type { Finding } from "../evidence.ts";

@@ -3,7 +3,7 @@
 import { limits } from "../../../base/limits.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import { counted, roundedSize } from "../../../base/text/units.ts";
-import { isStorePartition } from "../../../queue/protocol/mod.ts";
+import { isStorePartition } from "../../../protocol/mod.ts";
 import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
 import { clientCommand } from "../remedies/commands.ts";
 import type { Evidence, Finding, StoreUsage } from "../evidence.ts";

@@ -10,9 +10,9 @@ import {
   canElect,
   membersOf,
   type Survivor,
-} from "../../../queue/metadata/survivors.ts";
-import type { BrokerStatus, ClusterStatus, PartitionStatus } from "../../../queue/protocol/mod.ts";
-import { surveyMethod } from "../../../queue/protocol/mod.ts";
+} from "../../../manager/metadata/survivors.ts";
+import type { BrokerStatus, ClusterStatus, PartitionStatus } from "../../../protocol/mod.ts";
+import { surveyMethod } from "../../../protocol/mod.ts";
 import { partitionState } from "../cluster_state.ts";
 import type { StuckPartition } from "../evidence.ts";
 import type { CallServer } from "../collect_evidence.ts";

@@ -4,7 +4,7 @@
  * A server's command is quoted for the system of that server, which its data directory reveals.
  */
 
-import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../../queue/protocol/mod.ts";
+import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../../protocol/mod.ts";
 import type { Evidence, ServerFlags } from "../evidence.ts";
 import { formerServerOf } from "./former_servers.ts";
 import { isPartOfServer, serverOf } from "../reports/growth.ts";

@@ -3,8 +3,8 @@
 import { limits } from "../../../base/limits.ts";
 import { listed } from "../../../base/text/listed.ts";
 import { counted, formatSize, roundedSize } from "../../../base/text/units.ts";
-import { groupLabel } from "../../../queue/protocol/jobs/queue_terms.ts";
-import { COORDINATOR_PARTITIONS } from "../../../queue/protocol/mod.ts";
+import { groupLabel } from "../../../protocol/jobs/queue_terms.ts";
+import { COORDINATOR_PARTITIONS } from "../../../protocol/mod.ts";
 import { isUserPartition } from "../cluster_state.ts";
 import { clientCommand } from "./commands.ts";
 import type { Contact, Evidence } from "../evidence.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module determines what keeps a drain from starting or from ending. */
 
 import { limits } from "../../../base/limits.ts";
-import type { BrokerStatus, ClusterStatus, PartitionStatus } from "../../../queue/protocol/mod.ts";
+import type { BrokerStatus, ClusterStatus, PartitionStatus } from "../../../protocol/mod.ts";
 import { brokersNeededToDrain } from "../cluster_state.ts";
 
 /** Returns why the managers would refuse a drain (see `metadata/drains.ts`), or null. */

@@ -4,8 +4,8 @@
  * with its old manager, which belongs to the lost majority and keeps its broker from registering.
  */
 
-import { wasRecovered } from "../../../queue/metadata/recovery_skip.ts";
-import type { BrokerStatus } from "../../../queue/protocol/mod.ts";
+import { wasRecovered } from "../../../manager/metadata/recovery_skip.ts";
+import type { BrokerStatus } from "../../../protocol/mod.ts";
 import { codeAndLevel } from "../catalog/mod.ts";
 import type { Evidence, Finding } from "../evidence.ts";
 import { isPartOfServer, serverOf } from "../reports/growth.ts";

@@ -5,7 +5,7 @@
 
 import { limits } from "../../../base/limits.ts";
 import { counted, roundedSize } from "../../../base/text/units.ts";
-import { type ClusterStatus, DiskRoom, type PartitionStatus } from "../../../queue/protocol/mod.ts";
+import { type ClusterStatus, DiskRoom, type PartitionStatus } from "../../../protocol/mod.ts";
 import { serverOf } from "../reports/growth.ts";
 
 export const ROOM_ADVICE = "Enlarge those disks or add a server. As a last resort, delete messages";

@@ -4,7 +4,7 @@
  */
 
 import { roundedSize } from "../../../base/text/units.ts";
-import type { BrokerStatus, ClusterStatus, PartitionStatus } from "../../../queue/protocol/mod.ts";
+import type { BrokerStatus, ClusterStatus, PartitionStatus } from "../../../protocol/mod.ts";
 
 const OLD_FILES_REMEDY = "move the directories set-aside-* out of the broker's data directory, " +
   "to another disk";

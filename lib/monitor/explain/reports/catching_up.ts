@@ -3,8 +3,8 @@
  * it should vote. It ignores the other servers' faults, because one failure must not make all unready.
  */
 
-import type { ClusterStatus, ManagerStatus, PartitionStatus } from "../../../queue/protocol/mod.ts";
-import { votersOf } from "../../../queue/protocol/cluster/voters.ts";
+import type { ClusterStatus, ManagerStatus, PartitionStatus } from "../../../protocol/mod.ts";
+import { votersOf } from "../../../protocol/cluster/voters.ts";
 import { isOutOfContact } from "../cluster_state.ts";
 import type { Evidence } from "../evidence.ts";
 import { currentVoters, isPartOfServer, serverOf, votingManagers } from "./growth.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module reads the state of a broker's disk from its metrics. */
 
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
-import { type Writer, WRITERS } from "../../../queue/protocol/cluster/disk_writers.ts";
+import { type Writer, WRITERS } from "../../../protocol/cluster/disk_writers.ts";
 
 export interface DiskUsage {
   /** Whether the broker refuses any new messages. */

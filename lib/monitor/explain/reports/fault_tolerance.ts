@@ -5,7 +5,7 @@
  */
 
 import { limits } from "../../../base/limits.ts";
-import type { ClusterStatus } from "../../../queue/protocol/mod.ts";
+import type { ClusterStatus } from "../../../protocol/mod.ts";
 import { counted } from "../../../base/text/units.ts";
 import type { Evidence } from "../evidence.ts";
 import { brokenLinksOf } from "../findings/fitness_findings.ts";

@@ -10,8 +10,8 @@ import type {
   ClusterStatus,
   ManagerStatus,
   PartitionStatus,
-} from "../../../queue/protocol/mod.ts";
-import { votersOf } from "../../../queue/protocol/cluster/voters.ts";
+} from "../../../protocol/mod.ts";
+import { votersOf } from "../../../protocol/cluster/voters.ts";
 import { counted } from "../../../base/text/units.ts";
 
 /** The smallest number of voters that keeps a majority after one failure. */

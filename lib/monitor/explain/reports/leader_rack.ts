@@ -2,7 +2,7 @@
 
 import { limits } from "../../../base/limits.ts";
 import { counted } from "../../../base/text/units.ts";
-import type { BrokerStatus, ClusterStatus } from "../../../queue/protocol/mod.ts";
+import type { BrokerStatus, ClusterStatus } from "../../../protocol/mod.ts";
 
 export interface LeaderRackReport {
   readonly rack: string;

@@ -3,8 +3,8 @@
 import { TrilogError } from "../../../base/errors.ts";
 import { listed } from "../../../base/text/listed.ts";
 import { counted } from "../../../base/text/units.ts";
-import { isStorePartition, type PartitionStatus } from "../../../queue/protocol/mod.ts";
-import { partitionLabel } from "../../../queue/protocol/topics/partition_label.ts";
+import { isStorePartition, type PartitionStatus } from "../../../protocol/mod.ts";
+import { partitionLabel } from "../../../protocol/topics/partition_label.ts";
 import { codeAndLevel, type FindingCode } from "../catalog/mod.ts";
 import { leaderName } from "../cluster.ts";
 import { brokersNeededToDrain, isUserPartition } from "../cluster_state.ts";

@@ -7,8 +7,8 @@ import { limits } from "../../../base/limits.ts";
 import { listed } from "../../../base/text/listed.ts";
 import { counted } from "../../../base/text/units.ts";
 import { printable } from "../../../base/text/visible.ts";
-import { type ClusterStatus, isStorePartition } from "../../../queue/protocol/mod.ts";
-import { votersOf } from "../../../queue/protocol/cluster/voters.ts";
+import { type ClusterStatus, isStorePartition } from "../../../protocol/mod.ts";
+import { votersOf } from "../../../protocol/cluster/voters.ts";
 import { isOutOfContact, isUserPartition } from "../cluster_state.ts";
 import { currentVoters, MIN_FAULT_TOLERANT_VOTERS, serverOf, votingManagers } from "./growth.ts";
 

@@ -5,7 +5,7 @@
  */
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
-import { historyMethod } from "../../../queue/protocol/mod.ts";
+import { historyMethod } from "../../../protocol/mod.ts";
 import type { Severity } from "../../../consensus/diagnosis/definition.ts";
 import type { GroupLag, ServerFlags } from "../evidence.ts";
 import { trendOf } from "../findings/lagging.ts";

@@ -2,7 +2,7 @@
 
 import { limits } from "../../../base/limits.ts";
 import { counted } from "../../../base/text/units.ts";
-import { type ClusterStatus, votersOf } from "../../../queue/protocol/mod.ts";
+import { type ClusterStatus, votersOf } from "../../../protocol/mod.ts";
 import { isPartOfServer, serverOf, votingManagers } from "./growth.ts";
 import { unevenRacksAdviceOf } from "./rack_tolerance.ts";
 

@@ -1,7 +1,7 @@
 /** PURE. This module reads the state of job records and of the outbox from the metrics of a server. */
 
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
-import { postponementReason } from "../../../queue/protocol/jobs/job_versions.ts";
+import { postponementReason } from "../../../protocol/jobs/job_versions.ts";
 
 /** The records and the outbox of a group with steps, as its coordinator reports them. */
 export interface StepReport {

@@ -4,7 +4,7 @@
  * ask here, so that none of them allows a stop that another would forbid.
  */
 
-import type { BrokerStatus, ManagerStatus, PartitionStatus } from "../../../queue/protocol/mod.ts";
+import type { BrokerStatus, ManagerStatus, PartitionStatus } from "../../../protocol/mod.ts";
 import { brokerState, isOutOfContact } from "../cluster_state.ts";
 import type { Evidence } from "../evidence.ts";
 import { hasLostData } from "../findings/identities.ts";

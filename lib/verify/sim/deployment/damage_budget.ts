@@ -9,9 +9,9 @@
  */
 
 import { limits } from "../../../base/limits.ts";
-import { raftGroupName } from "../../../queue/broker/replicas/replica_manifest.ts";
-import { replicaCountOf } from "../../../queue/metadata/replica_count.ts";
-import type { MetadataView } from "../../../queue/metadata/state.ts";
+import { raftGroupName } from "../../../broker/replicas/replica_manifest.ts";
+import { replicaCountOf } from "../../../manager/metadata/replica_count.ts";
+import type { MetadataView } from "../../../manager/metadata/state.ts";
 import type { Deployment } from "./deployment.ts";
 import { type Machine, METADATA_GROUP } from "./machine.ts";
 

@@ -6,14 +6,14 @@
 import { checkBuffers } from "../../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
-import type { Broker } from "../../../queue/broker/broker.ts";
-import { ServedPartition } from "../../../queue/broker/served_partition.ts";
-import { coordinatorPartitionOf } from "../../../queue/client/connection/coordinators.ts";
-import { CoordinatorPartition } from "../../../queue/coordinator/coordinator_partition.ts";
-import type { MetadataView } from "../../../queue/metadata/state.ts";
+import type { Broker } from "../../../broker/broker.ts";
+import { ServedPartition } from "../../../broker/served_partition.ts";
+import { coordinatorPartitionOf } from "../../../client/connection/coordinators.ts";
+import { CoordinatorPartition } from "../../../coordinator/coordinator_partition.ts";
+import type { MetadataView } from "../../../manager/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
-import { COORDINATOR_TOPIC } from "../../../queue/protocol/mod.ts";
+import { COORDINATOR_TOPIC } from "../../../protocol/mod.ts";
 import { Links } from "../network/links.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { SimStreams } from "../network/streams.ts";
@@ -24,7 +24,7 @@ import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
 import { Oracles } from "./watched_host.ts";
 import { BrokenInvariant } from "../groups/oracle.ts";
 import { Marks } from "../../../base/marks.ts";
-import type { WorkGroupCoordinator } from "../../../queue/coordinator/work_groups/coordinator.ts";
+import type { WorkGroupCoordinator } from "../../../coordinator/jobs/coordinator.ts";
 
 /**
  * The number of microtask turns that the scheduler runs after each simulated event. A longer chain

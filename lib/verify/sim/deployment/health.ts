@@ -3,12 +3,12 @@
  * recovered after all faults have ended. If not, the module describes the deployment's state.
  */
 
-import { raftGroupName } from "../../../queue/broker/replicas/replica_manifest.ts";
+import { raftGroupName } from "../../../broker/replicas/replica_manifest.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { votersAmong } from "../../../consensus/node/member_plan.ts";
-import { replicaCountOf } from "../../../queue/metadata/replica_count.ts";
-import { replicationFactorOf } from "../../../queue/metadata/replication_factor.ts";
-import { votersOf } from "../../../queue/protocol/cluster/voters.ts";
+import { replicaCountOf } from "../../../manager/metadata/replica_count.ts";
+import { replicationFactorOf } from "../../../manager/metadata/replication_factor.ts";
+import { votersOf } from "../../../protocol/cluster/voters.ts";
 import type { Deployment } from "./deployment.ts";
 import { METADATA_GROUP } from "./machine.ts";
 

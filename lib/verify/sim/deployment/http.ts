@@ -14,7 +14,7 @@ import {
   startsWithLetter,
 } from "../../../consensus/net/other_protocols.ts";
 import type { Socket, Sockets } from "../../../consensus/net/socket.ts";
-import type { HttpRequest, HttpResponse, JsonFields } from "../../../queue/http/message.ts";
+import type { HttpRequest, HttpResponse, JsonFields } from "../../../gateways/http/message.ts";
 
 const CHUNK_BYTES = 4_096;
 /** An idle stream of the API sends a comment every ten seconds. */

@@ -29,8 +29,8 @@ import type {
   RoundObserver,
   WorkGroupCoordinator,
   WorkGroupCoordinatorOptions,
-} from "../../../queue/coordinator/work_groups/coordinator.ts";
-import type { MessageSource } from "../../../queue/coordinator/work_groups/message_source.ts";
+} from "../../../coordinator/jobs/coordinator.ts";
+import type { MessageSource } from "../../../coordinator/jobs/message_source.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 
 /** The name of the managers' Raft group. */

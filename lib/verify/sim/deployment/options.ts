@@ -2,8 +2,8 @@
 
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { Prng } from "../../../base/prng.ts";
-import type { LivenessSettings } from "../../../queue/manager/liveness.ts";
-import type { ReplicaMoveSettings } from "../../../queue/manager/replica_mover.ts";
+import type { LivenessSettings } from "../../../manager/liveness.ts";
+import type { ReplicaMoveSettings } from "../../../manager/replica_mover.ts";
 import { journalBytesOf, type WorldOptions } from "../options.ts";
 import { goodLinks, type LinkQuality } from "../network/links.ts";
 import type { ServerLimits } from "../../../base/server_limits.ts";

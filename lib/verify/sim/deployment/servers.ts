@@ -5,9 +5,9 @@
 
 import { limits } from "../../../base/limits.ts";
 import { Prng } from "../../../base/prng.ts";
-import { Access } from "../../../queue/access/access.ts";
-import type { Broker } from "../../../queue/broker/broker.ts";
-import { MetadataMachine } from "../../../queue/metadata/machine.ts";
+import { Access } from "../../../protocol/access/access.ts";
+import type { Broker } from "../../../broker/broker.ts";
+import { MetadataMachine } from "../../../manager/metadata/machine.ts";
 import type { Node, NodeOptions } from "../../../consensus/node/node.ts";
 import type { ProcessOptions } from "../../../consensus/multiraft/process.ts";
 import { SyncTimes, TimedDisk } from "../../../consensus/storage/disks/timed_disk.ts";
@@ -22,10 +22,10 @@ import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 import type {
   WorkGroupCoordinator,
   WorkGroupCoordinatorOptions,
-} from "../../../queue/coordinator/work_groups/coordinator.ts";
+} from "../../../coordinator/jobs/coordinator.ts";
 import { MemoryBudget } from "../../../base/load/memory_budget.ts";
-import type { RuntimeMemory } from "../../../queue/broker/memory/process_guard.ts";
-import type { MessageSource } from "../../../queue/coordinator/work_groups/message_source.ts";
+import type { RuntimeMemory } from "../../../broker/memory/process_guard.ts";
+import type { MessageSource } from "../../../coordinator/jobs/message_source.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 
 export class ManagerMachine extends Machine {

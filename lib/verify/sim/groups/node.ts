@@ -16,7 +16,7 @@ import { raftOptions } from "../../../consensus/multiraft/raft_options.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import type { StateMachine } from "../../../consensus/multiraft/state_machine.ts";
 import type { LogStore } from "../../../consensus/storage/store.ts";
-import { isBatch } from "../../../queue/partition/commands.ts";
+import { isBatch } from "../../../partition/commands.ts";
 import type { Counts } from "../counts.ts";
 import { HostedGroups } from "./hosted_groups.ts";
 import { describeDataLostByWrite } from "../disk/journal_audit.ts";

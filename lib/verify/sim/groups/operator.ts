@@ -9,7 +9,7 @@
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { HIGHEST_LEVEL } from "../../../base/levels.ts";
 import type { MembershipTarget, ReplicaId } from "../../../consensus/raft/types.ts";
-import { stableMembershipOf } from "../../../queue/broker/links/leader_view.ts";
+import { stableMembershipOf } from "../../../broker/links/leader_view.ts";
 import { raiseGroupLevel } from "../../../consensus/multiraft/raise_level.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { type Cluster, membersOf } from "./cluster.ts";
@@ -84,7 +84,7 @@ export class Operator {
 
   /**
    * Removes a quarantined replica from its group and then recreates the replica, as
-   * `lib/queue/broker/recovery/rebuilding.ts` does. Returns whether such a rebuild is in progress.
+   * `lib/broker/recovery/rebuilding.ts` does. Returns whether such a rebuild is in progress.
    */
   private rebuildQuarantined(leader: Replica, group: number): boolean {
     const [node] = this.nodesWithQuarantinedReplica(group).filter(({ running, process }) =>

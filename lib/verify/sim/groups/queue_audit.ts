@@ -5,9 +5,9 @@
  * as the first attempt, and consumers must read the stored messages.
  */
 
-import type { BatchHeader } from "../../../queue/batch/batch_header.ts";
-import type { CommandOf } from "../../../queue/partition/commands.ts";
-import type { FetchResponse, Isolation, ProduceResponse } from "../../../queue/protocol/mod.ts";
+import type { BatchHeader } from "../../../protocol/batch/batch_header.ts";
+import type { CommandOf } from "../../../partition/commands.ts";
+import type { FetchResponse, Isolation, ProduceResponse } from "../../../protocol/mod.ts";
 import type { Index } from "../../../consensus/raft/types.ts";
 import { auditLog, type Sent } from "../../check/log_audit.ts";
 import type { QueueReference } from "./queue_reference.ts";

@@ -8,10 +8,10 @@ import { utf8 } from "../../../base/encoding/bytes.ts";
 import { sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
-import { readBatchHeader } from "../../../queue/batch/batch_header.ts";
-import type { CommandOf } from "../../../queue/partition/commands.ts";
-import type { PartitionAccess, PartitionRequest } from "../../../queue/client/connection/access.ts";
-import { Producer } from "../../../queue/client/producer/producer.ts";
+import { readBatchHeader } from "../../../protocol/batch/batch_header.ts";
+import type { CommandOf } from "../../../partition/commands.ts";
+import type { PartitionAccess, PartitionRequest } from "../../../client/connection/access.ts";
+import { Producer } from "../../../client/producer/producer.ts";
 import {
   claimMethod,
   commitMethod,
@@ -20,9 +20,9 @@ import {
   type Isolation,
   type ProduceResponse,
   type TopicMetadata,
-} from "../../../queue/protocol/mod.ts";
-import type { Method } from "../../../queue/protocol/method.ts";
-import { type Route, Routing } from "../../../queue/client/connection/routing.ts";
+} from "../../../protocol/mod.ts";
+import type { Method } from "../../../protocol/method.ts";
+import { type Route, Routing } from "../../../client/connection/routing.ts";
 import { SimClock } from "../clock.ts";
 import { type ClientBehavior, DEFAULT_CLIENT_BEHAVIOR } from "../options.ts";
 import type { SimProcess } from "../process.ts";

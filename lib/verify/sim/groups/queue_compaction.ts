@@ -5,11 +5,11 @@
  */
 
 import { textOf, utf8 } from "../../../base/encoding/bytes.ts";
-import { patchBaseOffset, readBatchHeader } from "../../../queue/batch/batch_header.ts";
-import { type BatchRecord, recordsOf } from "../../../queue/batch/batch_reader.ts";
-import type { OutgoingMessage } from "../../../queue/client/producer/outgoing.ts";
-import type { CommandOf } from "../../../queue/partition/commands.ts";
-import type { CompactionSettings } from "../../../queue/protocol/mod.ts";
+import { patchBaseOffset, readBatchHeader } from "../../../protocol/batch/batch_header.ts";
+import { type BatchRecord, recordsOf } from "../../../protocol/batch/batch_reader.ts";
+import type { OutgoingMessage } from "../../../client/producer/outgoing.ts";
+import type { CommandOf } from "../../../partition/commands.ts";
+import type { CompactionSettings } from "../../../protocol/mod.ts";
 import type { LoggedCommand } from "./command_watch.ts";
 
 /** The number of distinct keys in a partition. */

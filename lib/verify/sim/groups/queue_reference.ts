@@ -18,8 +18,8 @@ import {
   type BatchHeader,
   patchBaseOffset,
   readBatchHeader,
-} from "../../../queue/batch/batch_header.ts";
-import { recordsOf } from "../../../queue/batch/batch_reader.ts";
+} from "../../../protocol/batch/batch_header.ts";
+import { recordsOf } from "../../../protocol/batch/batch_reader.ts";
 import {
   boundsResponse,
   decodeCommand,
@@ -27,7 +27,7 @@ import {
   isBatch,
   type PartitionCommand,
   produceResponse,
-} from "../../../queue/partition/commands.ts";
+} from "../../../partition/commands.ts";
 import type { Index } from "../../../consensus/raft/types.ts";
 import type { LoggedCommand } from "./command_watch.ts";
 import { CompactedMessages, nameOfRecord } from "./queue_compaction.ts";

@@ -9,21 +9,16 @@ import { TrilogError } from "../../../base/errors.ts";
 import { FIRST_LEVEL } from "../../../base/levels.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
-import { CoordinatorLink } from "../../../queue/broker/links/coordinator_link.ts";
-import { BatchReader, FetchService } from "../../../queue/broker/fetch/fetching.ts";
-import { claim, commit } from "../../../queue/coordinator/consumer_groups/offset_service.ts";
-import { PartitionMachine } from "../../../queue/partition/machine.ts";
-import { CommittedOffsets } from "../../../queue/broker/links/committed_offsets.ts";
-import { produce } from "../../../queue/broker/produce/producing.ts";
-import { dropTrimmed, Retention } from "../../../queue/broker/retention/retention.ts";
-import { ServedPartition } from "../../../queue/broker/served_partition.ts";
-import {
-  claimMethod,
-  commitMethod,
-  fetchMethod,
-  produceMethod,
-} from "../../../queue/protocol/mod.ts";
-import type { Method } from "../../../queue/protocol/method.ts";
+import { CoordinatorLink } from "../../../broker/links/coordinator_link.ts";
+import { BatchReader, FetchService } from "../../../broker/fetch/fetching.ts";
+import { claim, commit } from "../../../coordinator/consumer_groups/offset_service.ts";
+import { PartitionMachine } from "../../../partition/machine.ts";
+import { CommittedOffsets } from "../../../broker/links/committed_offsets.ts";
+import { produce } from "../../../broker/produce/producing.ts";
+import { dropTrimmed, Retention } from "../../../broker/retention/retention.ts";
+import { ServedPartition } from "../../../broker/served_partition.ts";
+import { claimMethod, commitMethod, fetchMethod, produceMethod } from "../../../protocol/mod.ts";
+import type { Method } from "../../../protocol/method.ts";
 import type { StateMachine } from "../../../consensus/multiraft/state_machine.ts";
 import { CommandRecorder } from "./command_watch.ts";
 import type { SimOptions } from "../options.ts";
@@ -38,7 +33,7 @@ import {
 import { QueueClient, TOPIC } from "./queue_client.ts";
 import { COMPACTION } from "./queue_compaction.ts";
 import type * as system from "./system.ts";
-import { forwardedOffsets } from "../../../queue/broker/compat/offset_forwarding.ts";
+import { forwardedOffsets } from "../../../broker/compat/offset_forwarding.ts";
 
 /** The server-side and client-side records of one partition. */
 interface Partition {

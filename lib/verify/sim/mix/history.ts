@@ -6,10 +6,10 @@
 
 import { limits } from "../../../base/limits.ts";
 import type { TrilogError } from "../../../base/errors.ts";
-import { coordinatorPartitionOf } from "../../../queue/client/connection/coordinators.ts";
-import { COORDINATOR_TOPIC } from "../../../queue/protocol/mod.ts";
-import type { LostRange } from "../../../queue/protocol/topics/epoch_offsets.ts";
-import type { Permission } from "../../../queue/protocol/users.ts";
+import { coordinatorPartitionOf } from "../../../client/connection/coordinators.ts";
+import { COORDINATOR_TOPIC } from "../../../protocol/mod.ts";
+import type { LostRange } from "../../../protocol/topics/epoch_offsets.ts";
+import type { Permission } from "../../../protocol/users.ts";
 import type { ExcuseName } from "./excuses.ts";
 import type { FrontEnd } from "./plan.ts";
 import type { Judge } from "./judge.ts";

@@ -2,9 +2,9 @@
 
 import type { Prng } from "../../../base/prng.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
-import { ServedPartition } from "../../../queue/broker/served_partition.ts";
-import { maxProducersOf } from "../../../queue/partition/producers.ts";
-import { maxRequestsOf } from "../../../queue/partition/requests.ts";
+import { ServedPartition } from "../../../broker/served_partition.ts";
+import { maxProducersOf } from "../../../partition/producers.ts";
+import { maxRequestsOf } from "../../../partition/requests.ts";
 import type { Deployment } from "../deployment/deployment.ts";
 import type { ExcuseName } from "./excuses.ts";
 

@@ -3,7 +3,7 @@
  * determines the whole run. It can therefore be shrunk, printed, and stored as a regression test.
  */
 
-import type { Grant } from "../../../queue/protocol/users.ts";
+import type { Grant } from "../../../protocol/users.ts";
 import type { DeploymentOptions } from "../deployment/options.ts";
 
 /** The ways in which programs reach the cluster. */

@@ -7,7 +7,7 @@ import {
   type UserVerifiers,
 } from "../../../consensus/net/handshake/credentials.ts";
 import { verifiersOf } from "../../../consensus/net/handshake/scram.ts";
-import { addUserMethod, type Grant } from "../../../queue/protocol/mod.ts";
+import { addUserMethod, type Grant } from "../../../protocol/mod.ts";
 import type { UserPlan } from "./plan.ts";
 import type { Session } from "./session.ts";
 

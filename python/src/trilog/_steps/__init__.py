@@ -1,6 +1,6 @@
 """The steps, cursors, waits and messages of a job.
 
-lib/queue/client/steps/DESIGN.md states the rules, which the TypeScript library shares.
+lib/client/workflows/DESIGN.md states the rules, which the TypeScript library shares.
 """
 
 from .names import step_key

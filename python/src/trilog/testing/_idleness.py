@@ -1,4 +1,4 @@
-"""Decides whether work groups are idle, as lib/queue/testing/DESIGN.md explains."""
+"""Decides whether work groups are idle, as lib/client/testing/DESIGN.md explains."""
 
 import math
 from collections import Counter

@@ -3,10 +3,11 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
+import { QUEUE_FOLDERS } from "../../../tidy/imports.ts";
 import { MARKS } from "../../../../lib/base/marks.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { DEFAULT_LIMITS } from "../../../../lib/base/server_limits.ts";
-import { GroupMachine } from "../../../../lib/queue/coordinator/machine.ts";
+import { GroupMachine } from "../../../../lib/coordinator/machine.ts";
 import { drawLimits } from "../../../../lib/verify/sim/mix/limits.ts";
 import { BrokenInvariant } from "../../../../lib/verify/sim/groups/oracle.ts";
 import { World } from "../../../support/backup_world.ts";
@@ -23,7 +24,9 @@ Deno.test("each limit is drawn as a whole number, both lowered and at its real v
 
 Deno.test("every mark is reached by exactly one branch", () => {
   const files = [
-    ...walkSync(join(import.meta.dirname!, "../../../../lib/queue"), { exts: [".ts"] }),
+    ...[...QUEUE_FOLDERS, "server/compat"].flatMap((
+      folder,
+    ) => [...walkSync(join(import.meta.dirname!, "../../../../lib", folder), { exts: [".ts"] })]),
   ];
   const used = files.flatMap(({ path }) =>
     [...Deno.readTextFileSync(path).matchAll(/\?\.reach\(\s*"(\w+)"/g)].map(([, mark]) => mark)

@@ -1,7 +1,7 @@
 /** This module creates clients with the library of the checkout that the first argument names. */
 
 import { pathToFileURL } from "node:url";
-import type { Client } from "../../../../lib/queue/client/mod.ts";
+import type { Client } from "../../../../lib/client/mod.ts";
 
 const library: { Client: typeof Client } = await import(
   pathToFileURL(`${Deno.args[0]}/lib/queue/client/mod.ts`).href

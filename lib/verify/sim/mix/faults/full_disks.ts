@@ -5,9 +5,9 @@
  */
 
 import { DISK_MARGIN_LEVEL, FOURTH_LEVEL } from "../../../../base/levels.ts";
-import { coordinatorPartitionOf } from "../../../../queue/client/connection/coordinators.ts";
-import { STORE_PARTITION } from "../../../../queue/protocol/store.ts";
-import { COORDINATOR_TOPIC } from "../../../../queue/protocol/jobs/work.ts";
+import { coordinatorPartitionOf } from "../../../../client/connection/coordinators.ts";
+import { STORE_PARTITION } from "../../../../protocol/store.ts";
+import { COORDINATOR_TOPIC } from "../../../../protocol/jobs/work.ts";
 import { missingServers } from "../operator/members.ts";
 import { choosePartition } from "../operator/placement.ts";
 import { createTopic } from "../operator/topics.ts";
@@ -15,7 +15,7 @@ import { firstLevelOf, type Setting } from "../plan.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
 import { ignoreBecause } from "../../../../base/async/ignored_failures.ts";
-import { KEPT_MARGIN } from "../../../../queue/protocol/cluster/disk_writers.ts";
+import { KEPT_MARGIN } from "../../../../protocol/cluster/disk_writers.ts";
 
 /** A broker has a spare file only if it stores a mebibyte, which no workload does. */
 const BACKLOG = { topic: "archive", jobs: 9, jobBytes: 136 * 1024 };

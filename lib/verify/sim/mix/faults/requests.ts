@@ -10,7 +10,7 @@ import { charactersOf, viewOf } from "../../../../base/encoding/bytes.ts";
 import { Channel } from "../../../../consensus/net/channels.ts";
 import { FRAME_HEADER_BYTES } from "../../../../consensus/net/frame.ts";
 import { startsWithLetter } from "../../../../consensus/net/other_protocols.ts";
-import { apis } from "../../../../queue/kafka/messages/mod.ts";
+import { apis } from "../../../../gateways/kafka/messages/mod.ts";
 import type { Deployment } from "../../deployment/deployment.ts";
 import type { SimSocket } from "../../network/sim_socket.ts";
 

@@ -4,7 +4,7 @@
  * workload, which requires that it runs.
  */
 
-import type { DebounceSetting } from "../../../../queue/protocol/jobs/work_features.ts";
+import type { DebounceSetting } from "../../../../protocol/jobs/work_features.ts";
 import type { Judge } from "../judge.ts";
 import type { ChangedJob, GroupView, JobView } from "./group_view.ts";
 

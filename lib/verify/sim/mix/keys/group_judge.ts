@@ -1,13 +1,13 @@
 /** This module applies the judges of keys to the rounds of one group in one leadership. */
 
-import type { JobKeyCounts } from "../../../../queue/client/jobs/job_keys.ts";
+import type { JobKeyCounts } from "../../../../client/jobs/job_keys.ts";
 import type {
   WorkGroupCoordinator,
   WorkGroupCoordinatorOptions,
-} from "../../../../queue/coordinator/work_groups/coordinator.ts";
-import type { PassedGroup } from "../../../../queue/coordinator/work_groups/limits/passed_rates.ts";
-import { requestedPartitions } from "../../../../queue/coordinator/work_groups/dispatch/job_supply.ts";
-import type { Round } from "../../../../queue/coordinator/work_groups/dispatch/round.ts";
+} from "../../../../coordinator/jobs/coordinator.ts";
+import type { PassedGroup } from "../../../../coordinator/jobs/limits/passed_rates.ts";
+import { requestedPartitions } from "../../../../coordinator/jobs/dispatch/job_supply.ts";
+import type { Round } from "../../../../coordinator/jobs/dispatch/round.ts";
 import type { History } from "../history.ts";
 import type { Judge } from "../judge.ts";
 import type { Plan } from "../plan.ts";

@@ -4,17 +4,14 @@
  */
 
 import { displayText } from "../../../../base/encoding/bytes.ts";
-import type { BatchRecord } from "../../../../queue/batch/batch_reader.ts";
-import type { GroupMachine, WorkGroup } from "../../../../queue/coordinator/machine.ts";
-import type { Round } from "../../../../queue/coordinator/work_groups/dispatch/round.ts";
-import type { Change } from "../../../../queue/coordinator/work_groups/table/changes.ts";
-import {
-  type JobRange,
-  queueKindOf,
-} from "../../../../queue/coordinator/work_groups/table/job_states.ts";
-import type { SharePartition } from "../../../../queue/coordinator/work_groups/table/work_group.ts";
-import { PARENT_HEADER } from "../../../../queue/protocol/jobs/parent_link.ts";
-import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../../queue/protocol/jobs/work.ts";
+import type { BatchRecord } from "../../../../protocol/batch/batch_reader.ts";
+import type { GroupMachine, WorkGroup } from "../../../../coordinator/machine.ts";
+import type { Round } from "../../../../coordinator/jobs/dispatch/round.ts";
+import type { Change } from "../../../../coordinator/jobs/table/changes.ts";
+import { type JobRange, queueKindOf } from "../../../../coordinator/jobs/table/job_states.ts";
+import type { SharePartition } from "../../../../coordinator/jobs/table/work_group.ts";
+import { PARENT_HEADER } from "../../../../protocol/jobs/parent_link.ts";
+import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../../protocol/jobs/work.ts";
 
 /** The kinds of changes that give a job to a worker. */
 export const DELIVERY_KINDS: readonly string[] = ["lease", "prefetch", "early_lease"];

@@ -1,7 +1,7 @@
 /** This module judges the concurrency and the rate of each key of one group, in one leadership. */
 
-import type { WorkGroupCoordinator } from "../../../../queue/coordinator/work_groups/coordinator.ts";
-import type { PerKeySetting } from "../../../../queue/protocol/jobs/work_features.ts";
+import type { WorkGroupCoordinator } from "../../../../coordinator/jobs/coordinator.ts";
+import type { PerKeySetting } from "../../../../protocol/jobs/work_features.ts";
 import type { Judge } from "../judge.ts";
 import type { ChangedJob, GroupView, JobView } from "./group_view.ts";
 

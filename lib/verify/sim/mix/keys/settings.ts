@@ -2,7 +2,7 @@
 
 import { DEBOUNCE_LEVEL, PER_KEY_LEVEL } from "../../../../base/levels.ts";
 import type { Prng } from "../../../../base/prng.ts";
-import type { JobFeatureOptions } from "../../../../queue/client/jobs/job_types.ts";
+import type { JobFeatureOptions } from "../../../../client/jobs/job_types.ts";
 import type { Draft } from "../draft.ts";
 import type { MixWorld } from "../world.ts";
 

@@ -7,8 +7,8 @@ import type {
   RoundObserver,
   WorkGroupCoordinator,
   WorkGroupCoordinatorOptions,
-} from "../../../../queue/coordinator/work_groups/coordinator.ts";
-import type { MessageSource } from "../../../../queue/coordinator/work_groups/message_source.ts";
+} from "../../../../coordinator/jobs/coordinator.ts";
+import type { MessageSource } from "../../../../coordinator/jobs/message_source.ts";
 import type { Deployment } from "../../deployment/deployment.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import type { Call } from "../history.ts";

@@ -7,7 +7,7 @@ import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import { isCurrentVerifier } from "../../../../consensus/net/handshake/credentials.ts";
-import { grantMethod, type Method, setPasswordMethod } from "../../../../queue/protocol/mod.ts";
+import { grantMethod, type Method, setPasswordMethod } from "../../../../protocol/mod.ts";
 import type { Call, Period } from "../history.ts";
 import type { Setting } from "../plan.ts";
 import { verifiersFor } from "../users.ts";

@@ -5,7 +5,7 @@ import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import { backUp } from "../../../../cli/backup/backup.ts";
 import { BACKUP_LIMITS } from "../../../../cli/backup/backup_source.ts";
-import * as protocol from "../../../../queue/protocol/mod.ts";
+import * as protocol from "../../../../protocol/mod.ts";
 import type { Call } from "../history.ts";
 import type { Session } from "../session.ts";
 import { sharedAction } from "../workload.ts";

@@ -1,6 +1,6 @@
 /** This module sends the operator's commands to the managers, and checks those that are refused. */
 
-import type { Method } from "../../../../queue/protocol/mod.ts";
+import type { Method } from "../../../../protocol/mod.ts";
 import type { Call } from "../history.ts";
 import type { MixWorld } from "../world.ts";
 

@@ -7,8 +7,8 @@ import type { MemberChange } from "../../../../consensus/node/protocol.ts";
 import {
   changeManagersMethod,
   MANAGER_LIST_PROPAGATION_MS,
-} from "../../../../queue/manager/change_managers.ts";
-import { clusterStatusMethod, removeBrokerMethod } from "../../../../queue/protocol/mod.ts";
+} from "../../../../manager/change_managers.ts";
+import { clusterStatusMethod, removeBrokerMethod } from "../../../../protocol/mod.ts";
 import { type Machine, METADATA_GROUP } from "../../deployment/machine.ts";
 import { ServerMachine } from "../../deployment/servers.ts";
 import { drawDuration, drawTarget, targetText } from "../faults/machines.ts";

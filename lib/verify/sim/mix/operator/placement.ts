@@ -3,9 +3,9 @@
 import { LEADER_RACK_LEVEL } from "../../../../base/levels.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
-import { raftGroupName } from "../../../../queue/broker/replicas/replica_manifest.ts";
-import { replicaCountOf } from "../../../../queue/metadata/replica_count.ts";
-import type { Partition } from "../../../../queue/metadata/state.ts";
+import { raftGroupName } from "../../../../broker/replicas/replica_manifest.ts";
+import { replicaCountOf } from "../../../../manager/metadata/replica_count.ts";
+import type { Partition } from "../../../../manager/metadata/state.ts";
 import {
   COORDINATOR_TOPIC,
   drainBrokerMethod,
@@ -13,7 +13,7 @@ import {
   rebalanceMethod,
   setLeaderRackMethod,
   setReplicaCountMethod,
-} from "../../../../queue/protocol/mod.ts";
+} from "../../../../protocol/mod.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import type { BrokerMachine } from "../../deployment/servers.ts";
 import type { Call } from "../history.ts";

@@ -10,8 +10,8 @@ import {
   requestRecovery,
 } from "../../../../cli/cluster/partition_recovery.ts";
 import { managerCaller } from "../../../../cli/shared/managers_client.ts";
-import { raftGroupName } from "../../../../queue/broker/replicas/replica_manifest.ts";
-import { COORDINATOR_TOPIC } from "../../../../queue/protocol/mod.ts";
+import { raftGroupName } from "../../../../broker/replicas/replica_manifest.ts";
+import { COORDINATOR_TOPIC } from "../../../../protocol/mod.ts";
 import type { Loss } from "../history.ts";
 import type { MixWorld } from "../world.ts";
 import { identifiedCall, REQUEST_TIMEOUT_MS, RETRY_DELAY_MS } from "./commands.ts";

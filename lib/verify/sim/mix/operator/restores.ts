@@ -12,7 +12,7 @@ import { formatDuration } from "../../../../base/text/units.ts";
 import { selectForCluster } from "../../../../cli/backup/restore_only.ts";
 import { checkRestorable, RESTORE_LIMITS } from "../../../../cli/backup/restore_plan.ts";
 import { ResumableRestore } from "../../../../cli/backup/restore_resumable.ts";
-import * as protocol from "../../../../queue/protocol/mod.ts";
+import * as protocol from "../../../../protocol/mod.ts";
 import { DamageBudget } from "../../deployment/damage_budget.ts";
 import type { Call, Loss } from "../history.ts";
 import { type DrawingSetting, firstLevelOf } from "../plan.ts";

@@ -1,6 +1,6 @@
 /** This module declares the operator's restarts, upgrades and transfers of leadership. */
 
-import { levelMethod } from "../../../../queue/manager/cluster_level.ts";
+import { levelMethod } from "../../../../manager/cluster_level.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import { drawTarget, targetText } from "../faults/machines.ts";
 import { sharedAction } from "../workload.ts";

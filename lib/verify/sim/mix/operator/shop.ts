@@ -4,8 +4,8 @@
  */
 
 import { toTrilogError } from "../../../../base/errors.ts";
-import type { Queue } from "../../../../queue/client/queues/queue.ts";
-import { restoredTopicsMethod } from "../../../../queue/protocol/mod.ts";
+import type { Queue } from "../../../../client/queues/queue.ts";
+import { restoredTopicsMethod } from "../../../../protocol/mod.ts";
 import type { ExcuseName } from "../excuses.ts";
 import { hits, type Loss } from "../history.ts";
 import { Session } from "../session.ts";

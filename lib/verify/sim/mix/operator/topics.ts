@@ -2,7 +2,7 @@
 
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration, formatSize } from "../../../../base/text/units.ts";
-import { deleteTopicMethod, holdsIds } from "../../../../queue/protocol/mod.ts";
+import { deleteTopicMethod, holdsIds } from "../../../../protocol/mod.ts";
 import type { Call } from "../history.ts";
 import type { Setting, TopicPlan } from "../plan.ts";
 import { sharedAction } from "../workload.ts";

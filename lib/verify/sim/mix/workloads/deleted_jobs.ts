@@ -1,6 +1,6 @@
 /** This module decides whether a retention limit has deleted the message of a job. */
 
-import { parseJobAddress } from "../../../../queue/client/jobs/job_address.ts";
+import { parseJobAddress } from "../../../../protocol/jobs/job_address.ts";
 import type { MixWorld } from "../world.ts";
 
 /** A retention limit alone excuses nothing. The job's message must also be gone. */

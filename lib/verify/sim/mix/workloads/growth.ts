@@ -7,7 +7,7 @@ import { MEMORY_BOUNDS_LEVEL } from "../../../../base/levels.ts";
 import { MemoryBudget } from "../../../../base/load/memory_budget.ts";
 import { DEFAULT_LIMITS } from "../../../../base/server_limits.ts";
 import type { Replica } from "../../../../consensus/multiraft/replica.ts";
-import { THRESHOLD } from "../../../../queue/coordinator/work_groups/steps/step_limits.ts";
+import { THRESHOLD } from "../../../../coordinator/workflows/step_limits.ts";
 import { healthPoll } from "../../deployment/health.ts";
 import { PROGRESS_MS } from "../../simulation.ts";
 import { servers } from "../cluster_plan.ts";

@@ -1,9 +1,9 @@
 /** This module runs the publishers and the workers of the workload `events`. */
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
-import type { EventTopic } from "../../../../../queue/client/events/event.ts";
-import { PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
-import { ONLY_GROUP_HEADER } from "../../../../../queue/protocol/jobs/only_group.ts";
+import type { EventTopic } from "../../../../../client/events/event.ts";
+import { PermanentError } from "../../../../../client/workers/job_errors.ts";
+import { ONLY_GROUP_HEADER } from "../../../../../protocol/jobs/only_group.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";

@@ -4,8 +4,8 @@
  */
 
 import { displayText } from "../../../../../base/encoding/bytes.ts";
-import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
+import type { BatchRecord } from "../../../../../protocol/batch/batch_reader.ts";
+import { coordinatorPartitionOf } from "../../../../../client/connection/coordinators.ts";
 import {
   entryOf,
   gapOf,
@@ -13,8 +13,8 @@ import {
   type HistoryEntry,
   type HistoryGap,
   identityOfEntry,
-} from "../../../../../queue/protocol/jobs/job_history.ts";
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
+} from "../../../../../protocol/jobs/job_history.ts";
+import { COORDINATOR_TOPIC } from "../../../../../protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Message } from "../../messages.ts";
 import type { MixWorld } from "../../world.ts";

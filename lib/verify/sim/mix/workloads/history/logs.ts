@@ -1,7 +1,7 @@
 /** This module lets the jobs of the workload `history` log lines, and judges what is read back. */
 
-import type { Queue } from "../../../../../queue/client/queues/queue.ts";
-import type { QueueJob } from "../../../../../queue/client/queues/queue_job.ts";
+import type { Queue } from "../../../../../client/queues/queue.ts";
+import type { QueueJob } from "../../../../../client/queues/queue_job.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";

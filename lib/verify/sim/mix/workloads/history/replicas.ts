@@ -5,13 +5,13 @@
  */
 
 import { TrilogError } from "../../../../../base/errors.ts";
-import type { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
+import type { GroupMachine } from "../../../../../coordinator/machine.ts";
 import type {
   GroupResults,
   StoredResult,
-} from "../../../../../queue/coordinator/work_groups/results/group_results.ts";
-import { identityOfEntry } from "../../../../../queue/protocol/jobs/job_history.ts";
-import type { ServedReplica } from "../../../../../queue/replica/served_replica.ts";
+} from "../../../../../coordinator/jobs/results/group_results.ts";
+import { identityOfEntry } from "../../../../../protocol/jobs/job_history.ts";
+import type { ServedReplica } from "../../../../../partition/replica/served_replica.ts";
 import type { MixWorld } from "../../world.ts";
 import { HISTORY, QUEUE } from "./settings.ts";
 

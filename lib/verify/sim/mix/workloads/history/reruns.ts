@@ -1,9 +1,9 @@
 /** This module runs jobs of the workload `history` again, and judges the entries of the new jobs. */
 
 import type { Prng } from "../../../../../base/prng.ts";
-import { formatJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
-import type { Queue } from "../../../../../queue/client/queues/queue.ts";
-import type { HistoryEntry } from "../../../../../queue/protocol/jobs/job_history.ts";
+import { formatJobAddress } from "../../../../../protocol/jobs/job_address.ts";
+import type { Queue } from "../../../../../client/queues/queue.ts";
+import type { HistoryEntry } from "../../../../../protocol/jobs/job_history.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { Session } from "../../session.ts";

@@ -2,10 +2,10 @@
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
-import { PermanentError } from "../../../../../queue/client/mod.ts";
-import type { Queue } from "../../../../../queue/client/queues/queue.ts";
-import type { QueueSettings } from "../../../../../queue/client/queues/queue_types.ts";
-import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
+import { PermanentError } from "../../../../../client/mod.ts";
+import type { Queue } from "../../../../../client/queues/queue.ts";
+import type { QueueSettings } from "../../../../../client/queues/queue_types.ts";
+import { parseJobAddress } from "../../../../../protocol/jobs/job_address.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";

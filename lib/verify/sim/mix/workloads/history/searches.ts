@@ -11,8 +11,8 @@ import type {
   JobSearchOmission,
   JobSearchOptions,
   JobSearchPage,
-} from "../../../../../queue/client/mod.ts";
-import { partialEntries } from "../../../../../queue/client/search/omissions.ts";
+} from "../../../../../client/mod.ts";
+import { partialEntries } from "../../../../../client/search/omissions.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";

@@ -3,11 +3,11 @@
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { utf8 } from "../../../../../base/encoding/bytes.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
-import { BatchBuilder } from "../../../../../queue/batch/batch_writer.ts";
+import { BatchBuilder } from "../../../../../protocol/batch/batch_writer.ts";
 
-import type { Enqueued } from "../../../../../queue/client/jobs/enqueue_options.ts";
-import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
-import { AddManyError } from "../../../../../queue/client/queues/queue_batches.ts";
+import type { Enqueued } from "../../../../../client/jobs/enqueue_options.ts";
+import { parseJobAddress } from "../../../../../protocol/jobs/job_address.ts";
+import { AddManyError } from "../../../../../client/queues/queue_batches.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";

@@ -3,14 +3,10 @@
  * also counts the early deliveries, those whose entry was lost, and those that were then adopted.
  */
 
-import { raftGroupName } from "../../../../../queue/broker/replicas/replica_manifest.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
-import { CoordinatorPartition } from "../../../../../queue/coordinator/coordinator_partition.ts";
-import {
-  COORDINATOR_TOPIC,
-  type WorkJob,
-  type WorkResponse,
-} from "../../../../../queue/protocol/mod.ts";
+import { raftGroupName } from "../../../../../broker/replicas/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../../../client/connection/coordinators.ts";
+import { CoordinatorPartition } from "../../../../../coordinator/coordinator_partition.ts";
+import { COORDINATOR_TOPIC, type WorkJob, type WorkResponse } from "../../../../../protocol/mod.ts";
 import type { Deployment } from "../../../deployment/deployment.ts";
 import type { Machine } from "../../../deployment/machine.ts";
 

@@ -1,9 +1,9 @@
 /** This module gives a process of the workload `jobs` its queue object or its Kafka client. */
 
 import { TrilogError } from "../../../../../base/errors.ts";
-import type { Queue } from "../../../../../queue/client/queues/queue.ts";
-import { kafkaError } from "../../../../../queue/kafka/wire/error_codes.ts";
-import { RemoteCluster } from "../../../../../queue/kafka/remote/cluster.ts";
+import type { Queue } from "../../../../../client/queues/queue.ts";
+import { kafkaError } from "../../../../../gateways/kafka/wire/error_codes.ts";
+import { RemoteCluster } from "../../../../../gateways/kafka/remote/cluster.ts";
 import type { Session } from "../../session.ts";
 import type { Settings } from "./settings.ts";
 

@@ -1,7 +1,7 @@
 /** This module judges the deliveries of the workload `jobs` at the end of a run. */
 
 import { KEY_CLAIMS_LEVEL } from "../../../../../base/levels.ts";
-import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
+import { parseJobAddress } from "../../../../../protocol/jobs/job_address.ts";
 import { firstLevelOf } from "../../plan.ts";
 import type { Attempts } from "./attempts.ts";
 import type { Command, Delivery, Job, JobLedger } from "./ledger.ts";

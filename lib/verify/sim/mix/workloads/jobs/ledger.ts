@@ -4,10 +4,10 @@
  */
 
 import { TrilogError } from "../../../../../base/errors.ts";
-import { raftGroupName } from "../../../../../queue/broker/replicas/replica_manifest.ts";
-import { coordinatorPartitionOf } from "../../../../../queue/client/connection/coordinators.ts";
-import type { JobGroupSettings } from "../../../../../queue/client/jobs/job_types.ts";
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
+import { raftGroupName } from "../../../../../broker/replicas/replica_manifest.ts";
+import { coordinatorPartitionOf } from "../../../../../client/connection/coordinators.ts";
+import type { JobGroupSettings } from "../../../../../client/jobs/job_types.ts";
+import { COORDINATOR_TOPIC } from "../../../../../protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call, Period } from "../../history.ts";
 import type { Message } from "../../messages.ts";

@@ -4,17 +4,17 @@
  */
 
 import { toTrilogError } from "../../../../../base/errors.ts";
-import type { Client } from "../../../../../queue/client/client.ts";
-import type { Job } from "../../../../../queue/client/workers/job.ts";
-import { formatJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
-import { PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
-import type { JobProcessor } from "../../../../../queue/client/workers/job_processor.ts";
+import type { Client } from "../../../../../client/client.ts";
+import type { Job } from "../../../../../client/workers/job.ts";
+import { formatJobAddress } from "../../../../../protocol/jobs/job_address.ts";
+import { PermanentError } from "../../../../../client/workers/job_errors.ts";
+import type { JobProcessor } from "../../../../../client/workers/job_processor.ts";
 import {
   type Delivery as DeliveryId,
   workMethod,
   type WorkRequest,
   type WorkResponse,
-} from "../../../../../queue/protocol/jobs/work.ts";
+} from "../../../../../protocol/jobs/work.ts";
 import type { Session } from "../../session.ts";
 import { withoutStack } from "../workers.ts";
 import type { EarlyDeliveries } from "./early_deliveries.ts";

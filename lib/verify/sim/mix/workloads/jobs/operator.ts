@@ -2,9 +2,9 @@
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/time/cluster_time.ts";
-import type { JobGroup } from "../../../../../queue/client/jobs/job_group.ts";
-import type { JobPage } from "../../../../../queue/client/jobs/job_types.ts";
-import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";
+import type { JobGroup } from "../../../../../client/jobs/job_group.ts";
+import type { JobPage } from "../../../../../client/jobs/job_types.ts";
+import { describeWork, resetWorkTo } from "../../../../../client/jobs/work_groups.ts";
 import type { Call } from "../../history.ts";
 import { keyOptionsOf } from "../../keys/settings.ts";
 import type { Session } from "../../session.ts";

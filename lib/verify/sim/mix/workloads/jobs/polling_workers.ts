@@ -6,9 +6,9 @@
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
-import { batchesIn, recordsOf } from "../../../../../queue/batch/batch_reader.ts";
-import { kafkaError } from "../../../../../queue/kafka/wire/error_codes.ts";
-import type { RemoteCluster } from "../../../../../queue/kafka/remote/cluster.ts";
+import { batchesIn, recordsOf } from "../../../../../protocol/batch/batch_reader.ts";
+import { kafkaError } from "../../../../../gateways/kafka/wire/error_codes.ts";
+import type { RemoteCluster } from "../../../../../gateways/kafka/remote/cluster.ts";
 import type { Session } from "../../session.ts";
 import { kafkaClientOf, requireSuccess } from "./front_ends.ts";
 import { handle, type WorkerContext } from "./handler.ts";

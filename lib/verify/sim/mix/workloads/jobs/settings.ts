@@ -2,7 +2,7 @@
 
 import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
-import type { JobGroupSettings } from "../../../../../queue/client/jobs/job_types.ts";
+import type { JobGroupSettings } from "../../../../../client/jobs/job_types.ts";
 import type { Draft } from "../../draft.ts";
 import { drawKeys, type KeySettings } from "../../keys/settings.ts";
 import { firstLevelOf } from "../../plan.ts";

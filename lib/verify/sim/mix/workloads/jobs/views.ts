@@ -3,9 +3,9 @@
 import { toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import { readContacts, readStatus } from "../../../../../monitor/explain/collect_evidence.ts";
 import { allJobReports } from "../../../../../monitor/explain/reports/job_reports.ts";
-import { JobFailedError } from "../../../../../queue/client/jobs/job_handle.ts";
-import type { JobStatusState } from "../../../../../queue/client/jobs/job_status_types.ts";
-import type { JobState } from "../../../../../queue/client/jobs/job_types.ts";
+import { JobFailedError } from "../../../../../client/jobs/job_handle.ts";
+import type { JobStatusState } from "../../../../../client/jobs/job_status_types.ts";
+import type { JobState } from "../../../../../client/jobs/job_types.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 import type { Job, JobLedger } from "./ledger.ts";

@@ -1,6 +1,6 @@
 /** This module simulates a program that competes for locks, and makes fenced writes under them. */
 
-import type { LockOptions } from "../../../../../queue/client/store/lock_types.ts";
+import type { LockOptions } from "../../../../../client/store/lock_types.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";

@@ -1,6 +1,6 @@
 /** This module records the locks and the fenced writes that programs were granted, and checks them. */
 
-import type { Lock } from "../../../../../queue/client/store/lock_types.ts";
+import type { Lock } from "../../../../../client/store/lock_types.ts";
 import type { SimProcess } from "../../../process.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Judge } from "../../judge.ts";

@@ -1,6 +1,6 @@
 /** This module runs the relays of the workload `relay`, and says which rows may become two jobs. */
 
-import { Queue } from "../../../../../queue/client/queues/queue.ts";
+import { Queue } from "../../../../../client/queues/queue.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";

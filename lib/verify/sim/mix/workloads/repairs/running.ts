@@ -2,7 +2,7 @@
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
-import { PermanentError, type Queue, type QueueJob } from "../../../../../queue/client/mod.ts";
+import { PermanentError, type Queue, type QueueJob } from "../../../../../client/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";

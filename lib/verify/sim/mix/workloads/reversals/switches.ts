@@ -1,7 +1,7 @@
 /** This module defines the switches, which are the things that an operator can turn on and off. */
 
-import type { Client } from "../../../../../queue/client/client.ts";
-import { drainBrokerMethod } from "../../../../../queue/protocol/mod.ts";
+import type { Client } from "../../../../../client/client.ts";
+import { drainBrokerMethod } from "../../../../../protocol/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../../operator/commands.ts";
 
 /** The topic of all groups and schedules. It is not in the plan, so no other action changes it. */

@@ -2,7 +2,7 @@
 
 import { TICK_GAPS_LEVEL } from "../../../../../base/levels.ts";
 import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/time/cluster_time.ts";
-import type { Schedule } from "../../../../../queue/client/jobs/schedule_options.ts";
+import type { Schedule } from "../../../../../client/jobs/schedule_options.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call, Period } from "../../history.ts";
 import type { Message } from "../../messages.ts";

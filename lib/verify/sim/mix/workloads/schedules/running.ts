@@ -1,8 +1,8 @@
 /** This module runs the workload `schedules`: its calls, its worker, and its final reading. */
 
 import { textOf } from "../../../../../base/encoding/bytes.ts";
-import type { BatchRecord } from "../../../../../queue/batch/batch_reader.ts";
-import { parseJobAddress } from "../../../../../queue/client/jobs/job_address.ts";
+import type { BatchRecord } from "../../../../../protocol/batch/batch_reader.ts";
+import { parseJobAddress } from "../../../../../protocol/jobs/job_address.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";

@@ -1,6 +1,6 @@
 /** This module judges what the clients of the workload `sqs` have seen. */
 
-import { COORDINATOR_TOPIC } from "../../../../../queue/protocol/mod.ts";
+import { COORDINATOR_TOPIC } from "../../../../../protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { Message } from "../../messages.ts";

@@ -7,7 +7,7 @@ import {
   changeMessagesMethod,
   endReceiveMethod,
   receiveMessagesMethod,
-} from "../../../../../queue/protocol/sqs/sqs.ts";
+} from "../../../../../protocol/sqs/sqs.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import type { Attributes, Habits, Receive, Settings } from "./records.ts";
 import { SqsRun } from "./run.ts";

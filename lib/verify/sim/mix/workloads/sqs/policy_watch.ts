@@ -3,7 +3,7 @@
  * were set. Clients notice a replaced policy only if a message is at its limit just then.
  */
 
-import { sqsGroupOf } from "../../../../../queue/protocol/mod.ts";
+import { sqsGroupOf } from "../../../../../protocol/mod.ts";
 import type { MixWorld } from "../../world.ts";
 import { writesOf } from "./attributes.ts";
 

@@ -1,6 +1,6 @@
 /** This module runs the workload `sqs`: its consumers, its probe and its audit. */
 
-import { raftGroupName } from "../../../../../queue/broker/replicas/replica_manifest.ts";
+import { raftGroupName } from "../../../../../broker/replicas/replica_manifest.ts";
 import type { Call, Period } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { WorkloadPlan } from "../../plan.ts";

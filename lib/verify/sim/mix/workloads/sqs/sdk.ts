@@ -5,14 +5,14 @@
 
 import { utf8 } from "../../../../../base/encoding/bytes.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
-import { type Permission, userKeyMethod } from "../../../../../queue/protocol/mod.ts";
-import type { ActionName, Input, Output } from "../../../../../queue/sqs/action.ts";
+import { type Permission, userKeyMethod } from "../../../../../protocol/mod.ts";
+import type { ActionName, Input, Output } from "../../../../../gateways/sqs/action.ts";
 import {
   ALGORITHM,
   digestOf,
   signatureOf,
   signingKey,
-} from "../../../../../queue/sqs/signature.ts";
+} from "../../../../../gateways/sqs/signature.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 

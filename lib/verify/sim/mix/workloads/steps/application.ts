@@ -1,9 +1,9 @@
 /** This module simulates the programs that add workflows, signal and cancel their jobs, and await them. */
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
-import { JobFailedError, type JobHandle } from "../../../../../queue/client/jobs/job_handle.ts";
-import type { JobTimeline } from "../../../../../queue/client/steps/step_types.ts";
-import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
+import { JobFailedError, type JobHandle } from "../../../../../client/jobs/job_handle.ts";
+import type { JobTimeline } from "../../../../../client/workflows/step_types.ts";
+import { WAKE_SIGNAL } from "../../../../../protocol/jobs/job_steps.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";

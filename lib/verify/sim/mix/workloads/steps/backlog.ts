@@ -1,6 +1,6 @@
 /** This module reads from the leaders' state what a queue with steps has not finished yet. */
 
-import type { GroupMachine } from "../../../../../queue/coordinator/machine.ts";
+import type { GroupMachine } from "../../../../../coordinator/machine.ts";
 import type { Deployment } from "../../../deployment/deployment.ts";
 
 const OPEN_STATES = ["waiting", "leased", "blocked", "dead"] as const;

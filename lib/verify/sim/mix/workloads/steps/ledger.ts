@@ -5,7 +5,7 @@
  */
 
 import { RESCANNED_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
-import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
+import { WAKE_SIGNAL } from "../../../../../protocol/jobs/job_steps.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import { type Call, hits, type Loss } from "../../history.ts";
 import type { Message } from "../../messages.ts";

@@ -3,7 +3,7 @@
 import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
-import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
+import { WAKE_SIGNAL } from "../../../../../protocol/jobs/job_steps.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { keyTraitsOf } from "../../keys/settings.ts";
 import { actionsOf, type Workload } from "../../workload.ts";

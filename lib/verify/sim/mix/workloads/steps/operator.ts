@@ -2,10 +2,10 @@
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { DEAD_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
-import { describeWork, resetWorkTo } from "../../../../../queue/client/jobs/work_groups.ts";
-import type { JobFilter } from "../../../../../queue/client/jobs/job_types.ts";
-import type { QueueSettings } from "../../../../../queue/client/queues/queue_types.ts";
-import { WAKE_SIGNAL } from "../../../../../queue/protocol/jobs/job_steps.ts";
+import { describeWork, resetWorkTo } from "../../../../../client/jobs/work_groups.ts";
+import type { JobFilter } from "../../../../../client/jobs/job_types.ts";
+import type { QueueSettings } from "../../../../../client/queues/queue_types.ts";
+import { WAKE_SIGNAL } from "../../../../../protocol/jobs/job_steps.ts";
 import type { Call } from "../../history.ts";
 import { keyOptionsOf } from "../../keys/settings.ts";
 import { recordDeletion } from "../../operator/topics.ts";

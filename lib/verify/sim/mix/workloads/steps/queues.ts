@@ -1,6 +1,6 @@
 /** This module declares the queues of the workload `steps`, as each of its programs does. */
 
-import type { Queue } from "../../../../../queue/client/queues/queue.ts";
+import type { Queue } from "../../../../../client/queues/queue.ts";
 import type { Session } from "../../session.ts";
 import type { Value } from "./ledger.ts";
 import { OUTCOMES_TOPIC, type Settings } from "./settings.ts";

@@ -7,7 +7,7 @@ import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { CHILD_TIMEOUTS_LEVEL, RESCANNED_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
-import { EXTRA_PROMOTIONS } from "../../../../../queue/coordinator/work_groups/dispatch/child_promotion.ts";
+import { EXTRA_PROMOTIONS } from "../../../../../coordinator/jobs/dispatch/child_promotion.ts";
 import { actionsOf } from "../../workload.ts";
 import { promotedOffsets } from "./backlog.ts";
 import type { JobLife } from "./ledger.ts";

@@ -1,11 +1,11 @@
 /** This module runs the jobs of generated workflows with the client library, and judges their errors. */
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
-import { asError, PermanentError } from "../../../../../queue/client/workers/job_errors.ts";
+import { asError, PermanentError } from "../../../../../client/workers/job_errors.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
 import { SAVE_MESSAGES_LEVEL } from "../../../../../base/levels.ts";
-import type { JobProcessor } from "../../../../../queue/client/workers/job_processor.ts";
-import type { QueueJob } from "../../../../../queue/client/queues/queue_job.ts";
+import type { JobProcessor } from "../../../../../client/workers/job_processor.ts";
+import type { QueueJob } from "../../../../../client/queues/queue_job.ts";
 import { isAccessError } from "../../operator/accounts.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";

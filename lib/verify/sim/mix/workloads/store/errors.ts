@@ -1,7 +1,7 @@
 /** This module says which failures of the store the other parts of a run explain. */
 
 import { isTemporary, type TrilogError } from "../../../../../base/errors.ts";
-import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../../../queue/protocol/mod.ts";
+import { COORDINATOR_TOPIC, STORE_PARTITION } from "../../../../../protocol/mod.ts";
 import type { History, Loss } from "../../history.ts";
 import { isAccessError } from "../../operator/accounts.ts";
 import type { MixWorld } from "../../world.ts";

@@ -1,7 +1,7 @@
 /** This module declares the operator's deletion of the oldest messages of a partition. */
 
 import { TrilogError } from "../../../../../base/errors.ts";
-import { kafkaError } from "../../../../../queue/kafka/wire/error_codes.ts";
+import { kafkaError } from "../../../../../gateways/kafka/wire/error_codes.ts";
 import { choosePartition } from "../../operator/placement.ts";
 import { sharedAction } from "../../workload.ts";
 import { KafkaSession } from "./kafka/session.ts";

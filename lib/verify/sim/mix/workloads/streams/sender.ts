@@ -1,7 +1,7 @@
 /** This module sends messages of the ledger with the library's producer. */
 
-import type { Producer } from "../../../../../queue/client/producer/producer.ts";
-import type { ProducerOptions } from "../../../../../queue/client/producer/producer_options.ts";
+import type { Producer } from "../../../../../client/producer/producer.ts";
+import type { ProducerOptions } from "../../../../../client/producer/producer_options.ts";
 import type { Call } from "../../history.ts";
 import type { Message, MessageOptions } from "../../messages.ts";
 import type { Session } from "../../session.ts";

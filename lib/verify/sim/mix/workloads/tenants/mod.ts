@@ -6,7 +6,7 @@
 import { REPEATED_CHECKS_LEVEL } from "../../../../../base/levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
-import { auditMethod } from "../../../../../queue/protocol/mod.ts";
+import { auditMethod } from "../../../../../protocol/mod.ts";
 import type { Call } from "../../history.ts";
 import type { Session } from "../../session.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../../workload.ts";

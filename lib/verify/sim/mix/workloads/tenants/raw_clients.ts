@@ -8,7 +8,7 @@ import {
   callCoordinatorOf,
   callCoordinatorPartition,
   coordinatorPartitionOf,
-} from "../../../../../queue/client/connection/coordinators.ts";
+} from "../../../../../client/connection/coordinators.ts";
 import {
   type Delivery,
   groupOffsetsMethod,
@@ -18,7 +18,7 @@ import {
   workMethod,
   type WorkRequest,
   type WorkResponse,
-} from "../../../../../queue/protocol/mod.ts";
+} from "../../../../../protocol/mod.ts";
 import type { Call } from "../../history.ts";
 import type { MixWorld } from "../../world.ts";
 import { Sender } from "../streams/sender.ts";

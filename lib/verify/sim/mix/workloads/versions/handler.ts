@@ -1,6 +1,6 @@
 /** This module is the code of the workflow of the workload `versions`, in each of its releases. */
 
-import { PermanentError, type Queue, type QueueJob } from "../../../../../queue/client/mod.ts";
+import { PermanentError, type Queue, type QueueJob } from "../../../../../client/mod.ts";
 import type { Session } from "../../session.ts";
 import { withoutStack } from "../workers.ts";
 import type { Run, StepStart, VersionLedger } from "./ledger.ts";

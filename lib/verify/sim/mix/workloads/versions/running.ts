@@ -2,7 +2,7 @@
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { WORKFLOW_VERSIONS_LEVEL } from "../../../../../base/levels.ts";
-import type { JobState, Queue } from "../../../../../queue/client/mod.ts";
+import type { JobState, Queue } from "../../../../../client/mod.ts";
 import type { Call } from "../../history.ts";
 import { firstLevelOf, type WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";

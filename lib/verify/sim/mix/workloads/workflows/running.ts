@@ -1,11 +1,6 @@
 /** This module runs the workflow of the workload `workflows`, and judges its effects and its ids. */
 
-import {
-  PermanentError,
-  type Queue,
-  type QueueJob,
-  StepError,
-} from "../../../../../queue/client/mod.ts";
+import { PermanentError, type Queue, type QueueJob, StepError } from "../../../../../client/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";

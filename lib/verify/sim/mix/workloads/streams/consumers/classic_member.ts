@@ -4,7 +4,7 @@
  */
 
 import { concatBytes, utf8, viewOf } from "../../../../../../base/encoding/bytes.ts";
-import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
+import { kafkaError } from "../../../../../../gateways/kafka/wire/error_codes.ts";
 import type { Session } from "../../../session.ts";
 import type { MixWorld } from "../../../world.ts";
 import { KafkaFetcher } from "../kafka/fetcher.ts";

@@ -1,7 +1,7 @@
 /** This module records what readers and groups receive from a topic, and checks that they agree. */
 
 import { displayText } from "../../../../../../base/encoding/bytes.ts";
-import type { BatchRecord } from "../../../../../../queue/batch/batch_reader.ts";
+import type { BatchRecord } from "../../../../../../protocol/batch/batch_reader.ts";
 import type { PartitionContent } from "../../../../deployment/clients.ts";
 import type { ExcuseName } from "../../../excuses.ts";
 import type { MixWorld } from "../../../world.ts";

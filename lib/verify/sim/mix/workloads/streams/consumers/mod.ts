@@ -3,7 +3,7 @@
 import { FIRST_LEVEL } from "../../../../../../base/levels.ts";
 import type { Prng } from "../../../../../../base/prng.ts";
 import { counted } from "../../../../../../base/text/units.ts";
-import type { ResetTarget } from "../../../../../../queue/client/consumer/group_offsets.ts";
+import type { ResetTarget } from "../../../../../../client/consumer/group_offsets.ts";
 import { actionsOf, type Workload } from "../../../workload.ts";
 import { drawContent, drawStream } from "../messages.ts";
 import { Consumers, GROUPS, type Settings, type Via } from "./running.ts";

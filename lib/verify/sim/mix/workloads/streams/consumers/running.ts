@@ -5,8 +5,8 @@ import {
   type PartitionOffset,
   resetGroup,
   type ResetTarget,
-} from "../../../../../../queue/client/consumer/group_offsets.ts";
-import { COORDINATOR_TOPIC, deleteGroupMethod } from "../../../../../../queue/protocol/mod.ts";
+} from "../../../../../../client/consumer/group_offsets.ts";
+import { COORDINATOR_TOPIC, deleteGroupMethod } from "../../../../../../protocol/mod.ts";
 import type { PartitionContent } from "../../../../deployment/clients.ts";
 import type { Call, Loss } from "../../../history.ts";
 import { command } from "../../../operator/commands.ts";

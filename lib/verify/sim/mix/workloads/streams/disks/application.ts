@@ -5,9 +5,9 @@
 
 import { utf8 } from "../../../../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../../../../base/errors.ts";
-import type { Producer } from "../../../../../../queue/client/producer/producer.ts";
-import { withJobHeaders } from "../../../../../../queue/client/jobs/job_message.ts";
-import { createConfiguredTopicMethod } from "../../../../../../queue/protocol/mod.ts";
+import type { Producer } from "../../../../../../client/producer/producer.ts";
+import { withJobHeaders } from "../../../../../../client/jobs/job_message.ts";
+import { createConfiguredTopicMethod } from "../../../../../../protocol/mod.ts";
 import type { Counts } from "../../../../counts.ts";
 import type { Session } from "../../../session.ts";
 import { type Settings, TOPIC } from "./settings.ts";

@@ -7,7 +7,7 @@
 import { OPEN_JOB_COMPACTION_LEVEL } from "../../../../../../base/levels.ts";
 import { counted } from "../../../../../../base/text/units.ts";
 import { SPARE_FILE } from "../../../../../../consensus/storage/directory/layout.ts";
-import { ServedPartition } from "../../../../../../queue/broker/served_partition.ts";
+import { ServedPartition } from "../../../../../../broker/served_partition.ts";
 import { readAll } from "../../../../deployment/clients.ts";
 import { healthProblems } from "../../../../deployment/health.ts";
 import type { WorkloadPlan } from "../../../plan.ts";

@@ -5,10 +5,10 @@
 
 import { int32At, int64At } from "../../../../../../base/encoding/bytes.ts";
 import { formatAddress } from "../../../../../../consensus/net/addresses/address.ts";
-import { BATCH_PREFIX_BYTES, field } from "../../../../../../queue/batch/batch_header.ts";
-import { type BatchRecord, recordsOf } from "../../../../../../queue/batch/batch_reader.ts";
-import { isEmptyBatch, isMarker } from "../../../../../../queue/kafka/fetch/abort_markers.ts";
-import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
+import { BATCH_PREFIX_BYTES, field } from "../../../../../../protocol/batch/batch_header.ts";
+import { type BatchRecord, recordsOf } from "../../../../../../protocol/batch/batch_reader.ts";
+import { isEmptyBatch, isMarker } from "../../../../../../gateways/kafka/fetch/abort_markers.ts";
+import { kafkaError } from "../../../../../../gateways/kafka/wire/error_codes.ts";
 import type { Session } from "../../../session.ts";
 import type { MixWorld } from "../../../world.ts";
 import { KafkaSession, responseOrNull } from "./session.ts";

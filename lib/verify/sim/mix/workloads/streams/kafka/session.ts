@@ -6,13 +6,13 @@
 import { sleep } from "../../../../../../base/time/clock.ts";
 import { toTrilogError } from "../../../../../../base/errors.ts";
 import { formatAddress } from "../../../../../../consensus/net/addresses/address.ts";
-import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
+import { kafkaError } from "../../../../../../gateways/kafka/wire/error_codes.ts";
 import type {
   ApiName,
   DecodedKafkaResponse,
   KafkaRequestInput,
-} from "../../../../../../queue/kafka/messages/mod.ts";
-import { RemoteCluster } from "../../../../../../queue/kafka/remote/cluster.ts";
+} from "../../../../../../gateways/kafka/messages/mod.ts";
+import { RemoteCluster } from "../../../../../../gateways/kafka/remote/cluster.ts";
 import type { Session } from "../../../session.ts";
 
 /** The error codes after which a client looks up the coordinator again. */

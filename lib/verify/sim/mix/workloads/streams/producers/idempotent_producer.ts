@@ -7,9 +7,9 @@
 import { utf8 } from "../../../../../../base/encoding/bytes.ts";
 import { type Clock } from "../../../../../../base/time/clock.ts";
 import { limits } from "../../../../../../base/limits.ts";
-import { BatchBuilder } from "../../../../../../queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
-import type { ProducerIdentity } from "../../../../../../queue/protocol/mod.ts";
+import { BatchBuilder } from "../../../../../../protocol/batch/batch_writer.ts";
+import { kafkaError } from "../../../../../../gateways/kafka/wire/error_codes.ts";
+import type { ProducerIdentity } from "../../../../../../protocol/mod.ts";
 import { RETRIABLE } from "../kafka/session.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** This module implements a program that sends bursts of batches, and often replaces its producer. */
 
 import { TrilogError } from "../../../../../../base/errors.ts";
-import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
+import { kafkaError } from "../../../../../../gateways/kafka/wire/error_codes.ts";
 import type { Call } from "../../../history.ts";
 import type { Sending } from "../../../messages.ts";
 import type { Session } from "../../../session.ts";

@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../../../../../base/errors.ts";
 import type { Prng } from "../../../../../../base/prng.ts";
-import type { ServedPartition } from "../../../../../../queue/broker/served_partition.ts";
+import type { ServedPartition } from "../../../../../../broker/served_partition.ts";
 import type { MixWorld } from "../../../world.ts";
 
 /**

@@ -6,13 +6,13 @@
  */
 
 import { utf8 } from "../../../../../../base/encoding/bytes.ts";
-import { BatchBuilder } from "../../../../../../queue/batch/batch_writer.ts";
-import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
+import { BatchBuilder } from "../../../../../../protocol/batch/batch_writer.ts";
+import { kafkaError } from "../../../../../../gateways/kafka/wire/error_codes.ts";
 import type {
   DecodedKafkaResponse,
   KafkaRequestInput,
-} from "../../../../../../queue/kafka/messages/mod.ts";
-import type { ProducerIdentity } from "../../../../../../queue/protocol/mod.ts";
+} from "../../../../../../gateways/kafka/messages/mod.ts";
+import type { ProducerIdentity } from "../../../../../../protocol/mod.ts";
 import type { Message } from "../../../messages.ts";
 import {
   type CoordinatorKey,

@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../../../../../base/errors.ts";
-import { kafkaError } from "../../../../../../queue/kafka/wire/error_codes.ts";
+import { kafkaError } from "../../../../../../gateways/kafka/wire/error_codes.ts";
 import { KafkaSession } from "../kafka/session.ts";
 import { type GroupMetadata, KafkaTransactionalProducer } from "./kafka_producer.ts";
 import { offsetKeyOf, type RecordedTransaction } from "./ledger.ts";

@@ -4,7 +4,7 @@
  * messages then checks that each committed transaction is stored completely, and once.
  */
 
-import { COORDINATOR_TOPIC } from "../../../../../../queue/protocol/mod.ts";
+import { COORDINATOR_TOPIC } from "../../../../../../protocol/mod.ts";
 import type { ExcuseName } from "../../../excuses.ts";
 import type { Loss } from "../../../history.ts";
 import type { Message, Sending } from "../../../messages.ts";

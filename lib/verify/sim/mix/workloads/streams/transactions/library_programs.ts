@@ -5,8 +5,8 @@
  */
 
 import { toTrilogError, TrilogError } from "../../../../../../base/errors.ts";
-import type { Transaction } from "../../../../../../queue/client/transactions/transaction.ts";
-import type { TransactionOptions } from "../../../../../../queue/client/transactions/transactions.ts";
+import type { Transaction } from "../../../../../../client/transactions/transaction.ts";
+import type { TransactionOptions } from "../../../../../../client/transactions/transactions.ts";
 import { offsetKeyOf, type Progress, type RecordedTransaction } from "./ledger.ts";
 import { MAX_THINK_TIME_MS, TransactingProcess } from "./program.ts";
 import { INPUT, OUTPUT, PARTITIONS } from "./settings.ts";

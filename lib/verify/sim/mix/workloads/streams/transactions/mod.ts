@@ -13,7 +13,7 @@ import {
   endTransactionMethod,
   produceMethod,
   transactionOffsetsMethod,
-} from "../../../../../../queue/protocol/mod.ts";
+} from "../../../../../../protocol/mod.ts";
 import type { Draft } from "../../../draft.ts";
 import { aimed, holdRequest } from "../../../faults/holds.ts";
 import { drawDuration } from "../../../faults/machines.ts";

@@ -1,8 +1,8 @@
 /** This module runs the programs and the readers of the workload `transactions`. */
 
-import { ServedPartition } from "../../../../../../queue/broker/served_partition.ts";
-import { CoordinatorPartition } from "../../../../../../queue/coordinator/coordinator_partition.ts";
-import { SESSION_TIMEOUT_MS } from "../../../../../../queue/kafka/groups/consumers.ts";
+import { ServedPartition } from "../../../../../../broker/served_partition.ts";
+import { CoordinatorPartition } from "../../../../../../coordinator/coordinator_partition.ts";
+import { SESSION_TIMEOUT_MS } from "../../../../../../gateways/kafka/groups/consumers.ts";
 import type { Loss } from "../../../history.ts";
 import type { WorkloadPlan } from "../../../plan.ts";
 import type { Session } from "../../../session.ts";

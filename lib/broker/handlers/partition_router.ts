@@ -1,0 +1,71 @@
+/**
+ * This module passes each request for a partition to its handler. It finds the replica, checks the
+ * caller's permission, and quarantines a replica that turns out to be corrupt.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
+import type { Access } from "../../protocol/access/access.ts";
+import type { PartitionRequest } from "../../client/connection/access.ts";
+import { serve } from "../../protocol/calls.ts";
+import type { Method } from "../../protocol/mod.ts";
+import type { Permission } from "../../protocol/users.ts";
+import type { ServedReplica } from "../../partition/replica/served_replica.ts";
+import type { ReplicaClass, ReplicaLookup } from "../replicas/replica_lookup.ts";
+import { ServedPartition } from "../served_partition.ts";
+
+export class PartitionRouter {
+  constructor(
+    private readonly rpc: RpcServer,
+    private readonly access: Access,
+    private readonly replicas: ReplicaLookup,
+    private readonly quarantine: (group: string, error: TrilogError) => void,
+  ) {}
+
+  /**
+   * Registers the handler of a method that addresses one message partition by Raft group id and
+   * epoch. The caller must have the permission `permission` for the partition's topic.
+   */
+  handle<Request extends PartitionRequest, Reply>(
+    method: Method<Request, Reply>,
+    permission: Permission,
+    run: (partition: ServedPartition, request: Request, call: Call) => Promise<Reply>,
+  ): void {
+    this.handleIn(ServedPartition, method, permission, run);
+  }
+
+  /** Does the same as {@link handle} for the replicas of the class `kind`. */
+  handleIn<Served extends ServedReplica, Request extends PartitionRequest, Reply>(
+    kind: ReplicaClass<Served>,
+    method: Method<Request, Reply>,
+    permission: Permission,
+    run: (servedReplica: Served, request: Request, call: Call) => Promise<Reply>,
+  ): void {
+    serve(this.rpc, method, async (request, call: Call) => {
+      const partition = this.replicas.requireReplica(request.raftGroupId, request.epoch, kind);
+      // Consumers ask for offsets first, so a refusal names the permission that they need.
+      if (
+        permission === "inspect" && !this.access.allows(call.principal, permission, partition.topic)
+      ) {
+        this.access.authorize(call.principal, "consume", partition.topic);
+      }
+      this.access.authorize(call.principal, permission, partition.topic);
+      try {
+        const response = await run(partition, request, call);
+        // A read may have waited for messages, and the permission may have been revoked meanwhile.
+        // A write is acknowledged regardless, because it has already taken effect.
+        if (method.isRead) this.access.authorize(call.principal, permission, partition.topic);
+        return response;
+      } catch (thrown) {
+        throw this.quarantineIfCorrupt(partition, thrown);
+      }
+    });
+  }
+
+  private quarantineIfCorrupt(partition: ServedReplica, thrown: unknown): unknown {
+    if (!(thrown instanceof TrilogError) || thrown.code !== "corrupt") return thrown;
+    this.quarantine(partition.replica.group, thrown);
+    const message = `Cannot serve ${partition.label}: its replica on this broker is corrupt`;
+    return new TrilogError("unknown_group", message, { cause: thrown });
+  }
+}

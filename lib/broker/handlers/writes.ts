@@ -1,0 +1,53 @@
+/** This module registers the handlers that append messages and jobs, and that end transactions. */
+
+import { CoordinatorPartition } from "../../coordinator/coordinator_partition.ts";
+import { serve } from "../../protocol/calls.ts";
+import {
+  appendOutboxMethod,
+  appendTickMethod,
+  appendUniqueMethod,
+  closeTransactionsMethod,
+  findIdMethod,
+  forgetIdsMethod,
+  produceMethod,
+} from "../../protocol/mod.ts";
+import { ServedReplica } from "../../partition/replica/served_replica.ts";
+import { appendOutbox } from "../produce/outbox_appends.ts";
+import { produce } from "../produce/producing.ts";
+import { ServedPartition } from "../served_partition.ts";
+import type { HandlerContext } from "./context.ts";
+
+export function serveWrites(context: HandlerContext): void {
+  const { process, router, replicas, coordinators, coordinatorLink, metrics } = context;
+  router.handle(produceMethod, "produce", (partition, request, call) => {
+    call.received.discountStall(partition.leaderSinceMs);
+    return metrics.recordProduce(request.batch, produce(partition, request, call));
+  });
+  serve(process.rpc, appendOutboxMethod, (request) => {
+    const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
+    const response = appendOutbox(partition, coordinatorLink, request);
+    return metrics.recordProduce(request.batch, response);
+  }, "peers");
+  serve(process.rpc, closeTransactionsMethod, async ({ raftGroupId, epoch, ended }) => {
+    const servedReplica = replicas.requireReplica(raftGroupId, epoch, ServedReplica);
+    if (servedReplica instanceof ServedPartition) await servedReplica.participant.close(ended);
+    if (servedReplica instanceof CoordinatorPartition) {
+      await coordinators.closeTransactions(servedReplica, ended);
+    }
+    return {};
+  }, "peers");
+}
+
+export function serveJobIds(context: HandlerContext): void {
+  const { process, router, replicas, jobIds, metrics } = context;
+  router.handle(appendUniqueMethod, "produce", (partition, request, call) => {
+    call.received.discountStall(partition.leaderSinceMs);
+    return metrics.recordProduce(request.batch, jobIds.append(partition, request, call));
+  });
+  router.handle(findIdMethod, "inspect", jobIds.find.bind(jobIds));
+  router.handle(forgetIdsMethod, "consume", jobIds.forget.bind(jobIds));
+  serve(process.rpc, appendTickMethod, (request) => {
+    const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
+    return metrics.recordProduce(request.batch, jobIds.appendTick(partition, request));
+  }, "peers");
+}

@@ -1,0 +1,208 @@
+/**
+ * This module starts a replica whose log is already open. The replica belongs either to a partition
+ * that stores messages or to a coordinator partition.
+ */
+
+import type { Clock } from "../../base/time/clock.ts";
+import {
+  COORDINATOR_LEVEL,
+  QUIESCENT_COORDINATORS_LEVEL,
+  QUIESCENT_WRITES_LEVEL,
+} from "../../base/levels.ts";
+import type { Host } from "../../consensus/multiraft/host.ts";
+import { raftOptions } from "../../consensus/multiraft/raft_options.ts";
+import type { LogStore } from "../../consensus/storage/store.ts";
+import { GroupMachine } from "../../coordinator/machine.ts";
+import { isCoordinatorSnapshot, requireKnownSnapshot } from "../../coordinator/snapshot_format.ts";
+import { PartitionMachine } from "../../partition/machine.ts";
+import { COORDINATOR_TOPIC, isStorePartition } from "../../protocol/mod.ts";
+import { raftGroupName, type ReplicaManifest } from "./replica_manifest.ts";
+import {
+  type BrokerSpace,
+  GroupSpace,
+  prioritizeCleanup,
+  shortenLogWhenFull,
+} from "../space/group_space.ts";
+import type { LargeBatchHost } from "../produce/large_batches.ts";
+import type { LatestAssignments } from "./latest_assignments.ts";
+import type { Coordinators } from "../produce/transaction_participant.ts";
+import { NO_RETENTION_LIMITS } from "../../partition/retention_plan.ts";
+import { configureSegments, dropTrimmed } from "../retention/retention.ts";
+import { ServedPartition } from "../served_partition.ts";
+import type { ServedReplica } from "../../partition/replica/served_replica.ts";
+import { CoordinatorPartition } from "../../coordinator/coordinator_partition.ts";
+import type { Replica } from "../../consensus/multiraft/replica.ts";
+import { assert } from "../../base/assert.ts";
+import { StateReader } from "../../consensus/multiraft/snapshots/state_stream.ts";
+import type { Access } from "../../protocol/access/access.ts";
+import type { StoreHosting } from "./store_hosting.ts";
+import type { ServerLimits } from "../../base/server_limits.ts";
+import type { BrokerMemory } from "../memory/broker_memory.ts";
+import { RaftGroupMemory } from "../memory/raft_group_memory.ts";
+import { referencesLength } from "../../base/encoding/history_references.ts";
+
+export interface ReplicaStartOptions {
+  readonly host: Host;
+  readonly clock: Clock;
+  /** The default is the limits of real servers. */
+  readonly limits?: ServerLimits | undefined;
+  readonly heartbeatMs: number;
+  readonly electionTimeoutMs: number;
+  readonly assignments: Pick<LatestAssignments, "replica">;
+  /** The transaction coordinators. If they are omitted, no partition supports transactions. */
+  readonly coordinators?: Coordinators;
+  /** The users. If they are omitted, no producer has an owner. */
+  readonly access?: Access;
+  /** The key-value store. It is required if the store's partition is assigned to this broker. */
+  readonly keyValueStore?: StoreHosting | undefined;
+  /**
+   * Returns the cluster's feature level, or null while it is unknown. The default is a feature
+   * level that has coordinator partitions.
+   */
+  readonly clusterLevel?: () => number | null;
+  /** Serializes the validation of large batches. If it is omitted, no partition accepts those. */
+  readonly validations?: LargeBatchHost["validations"];
+  /** The state of the disks. If it is omitted, no data is refused before a write has failed. */
+  readonly space?: BrokerSpace;
+  /** The state of the memory. If it or `space` is omitted, no budget limits the replicas. */
+  readonly memory?: BrokerMemory;
+}
+
+/**
+ * Returns whether a replica belongs to a coordinator partition, or null while that is unknown. At
+ * feature level 1 the internal topic of the coordinator partitions does not exist yet, so a topic
+ * with that name was created by a user. The cluster stays at feature level 1 for as long as such a
+ * topic exists.
+ */
+export function isCoordinatorPartition(
+  { topic }: Pick<ReplicaManifest, "topic">,
+  { clusterLevel = () => COORDINATOR_LEVEL }: ReplicaStartOptions,
+): boolean | null {
+  if (topic !== COORDINATOR_TOPIC) return false;
+  const level = clusterLevel();
+  return level === null ? null : level >= COORDINATOR_LEVEL;
+}
+
+/** Throws `unsupported_version` if this build cannot restore a stored snapshot. */
+export function requireKnownState(
+  state: Iterable<Uint8Array>,
+  keyValueStore?: Pick<StoreHosting, "requireKnownState">,
+): void {
+  for (const part of state) {
+    if (referencesLength(part) > 0) return;
+    if (isCoordinatorSnapshot(part)) return requireKnownSnapshot(part);
+    // All other streams are those of the key-value store.
+    if (new StateReader([part]).version !== null) return keyValueStore?.requireKnownState([part]);
+    return new PartitionMachine().requireKnown([part]);
+  }
+}
+
+export function startReplica(
+  manifest: ReplicaManifest,
+  store: LogStore,
+  options: ReplicaStartOptions,
+): ServedReplica {
+  const served = startOfItsKind(manifest, store, options);
+  if (options.space === undefined) return served;
+  served.space = new GroupSpace(served, options.space);
+  if (options.memory) {
+    served.memory = new RaftGroupMemory(served, options.memory, options.space.peers);
+    const { readBudget } = options.memory;
+    if (readBudget !== null && served instanceof ServedPartition) served.budget = readBudget;
+  }
+  if (served instanceof ServedPartition) prioritizeCleanup(served, options.space);
+  else shortenLogWhenFull(served.replica, options.space);
+  return served;
+}
+
+function startOfItsKind(
+  manifest: ReplicaManifest,
+  store: LogStore,
+  options: ReplicaStartOptions,
+): ServedReplica {
+  if (!isCoordinatorPartition(manifest, options)) return startPartition(manifest, store, options);
+  if (isStorePartition(manifest)) {
+    assert(options.keyValueStore !== undefined, "the broker can host the key-value store");
+    return options.keyValueStore.start(
+      manifest,
+      (machine) => openReplica(manifest, { machine, store, compaction: "previous" }, options),
+    );
+  }
+  const machine = new GroupMachine(options.limits, options.memory?.detailsPool);
+  // A snapshot of the group state replaces the log entries before it.
+  const storage = {
+    machine,
+    store,
+    compaction: "previous",
+    storesDueTimes: true,
+    quiescentWritesLevel: QUIESCENT_COORDINATORS_LEVEL,
+  } as const;
+  const replica = openReplica(manifest, storage, options);
+  return new CoordinatorPartition(manifest, machine, replica, options.clock);
+}
+
+function openReplica(
+  manifest: ReplicaManifest,
+  storage: Pick<
+    Parameters<Host["open"]>[0],
+    "machine" | "store" | "compaction" | "storesDueTimes" | "quiescentWritesLevel"
+  >,
+  options: ReplicaStartOptions,
+): Replica {
+  const { memory } = options;
+  return options.host.open({
+    ...storage,
+    group: raftGroupName(manifest),
+    raft: { ...raftOptions(options), cacheRoomBytes: memory && (() => memory.entryCacheBytes) },
+    batchesFollower: true,
+    rejoinFence: manifest.rejoinFence.term === 0 ? undefined : manifest.rejoinFence,
+  });
+}
+
+function startPartition(
+  manifest: ReplicaManifest,
+  store: LogStore,
+  options: ReplicaStartOptions,
+): ServedPartition {
+  const machine = new PartitionMachine(options.limits);
+  // The log holds the messages, so only retention may delete its entries.
+  const storage = {
+    machine,
+    store,
+    compaction: "manual",
+    quiescentWritesLevel: QUIESCENT_WRITES_LEVEL,
+  } as const;
+  const replica = openReplica(manifest, storage, options);
+  const partition = new ServedPartition(manifest, machine, replica, options.clock);
+  partition.compaction = () =>
+    options.assignments.replica(manifest.raftGroupId)?.compaction ?? null;
+  partition.isUntilDone = () =>
+    options.assignments.replica(manifest.raftGroupId)?.untilDone ?? false;
+  let { holdsIds } = manifest;
+  partition.holdsIds = () =>
+    holdsIds = options.assignments.replica(manifest.raftGroupId)?.holdsIds ?? holdsIds;
+  partition.retention = () =>
+    options.assignments.replica(manifest.raftGroupId)?.settings ?? NO_RETENTION_LIMITS;
+  // The managers report whether a topic is being restored from a backup. Until their first report
+  // arrives, a partition counts as being restored if all its messages came from a restore.
+  partition.isRestoring = () =>
+    options.assignments.replica(manifest.raftGroupId)?.isRestoring ??
+      (machine.endOffset > 0 && machine.endOffset === machine.backups.restoredTo);
+  partition.isAssigned = () => options.assignments.replica(manifest.raftGroupId) !== undefined;
+  partition.producerOwners.access = options.access ?? null;
+  if (options.coordinators !== undefined) {
+    partition.participant.coordinators = options.coordinators;
+  }
+  const { coordinators, clusterLevel, validations } = options;
+  if (clusterLevel !== undefined) partition.clusterLevel = clusterLevel;
+  if (coordinators !== undefined && validations !== undefined) {
+    const raisedLimit = () =>
+      options.assignments.replica(manifest.raftGroupId)?.maxMessageBytes ?? null;
+    partition.largeBatches.host = { raisedLimit, coordinators, validations };
+  }
+  replica.onApplied(() => dropTrimmed(partition));
+  // A new replica may catch up before the first retention check.
+  const assigned = options.assignments.replica(manifest.raftGroupId);
+  if (assigned?.isRestoring === false) configureSegments(partition, assigned.settings);
+  return partition;
+}

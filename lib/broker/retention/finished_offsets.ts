@@ -1,0 +1,82 @@
+/**
+ * This module asks all coordinators which messages of a partition their groups have finished, so
+ * that those messages can be deleted.
+ */
+
+import { OPEN_JOB_COMPACTION_LEVEL } from "../../base/levels.ts";
+import {
+  COORDINATOR_PARTITIONS,
+  finishedOffsetMethod,
+  finishedRangesMethod,
+} from "../../protocol/mod.ts";
+import { OffsetRanges } from "../../partition/offset_ranges.ts";
+import type { CoordinatorLink } from "../links/coordinator_link.ts";
+import type { ServedPartition } from "../served_partition.ts";
+import { usesCoordinators } from "../compat/partition_offsets.ts";
+import { partitionRefOf } from "../../partition/replica/served_replica.ts";
+
+/** The offsets of a partition that all groups have finished. */
+export interface FinishedRanges {
+  readonly finished: OffsetRanges;
+  /** The largest number of pages that a coordinator needed to list them. */
+  readonly pages: number;
+}
+
+export class FinishedOffsets {
+  constructor(private readonly coordinators: CoordinatorLink) {}
+
+  prepare(): Promise<void> {
+    return this.coordinators.prepare();
+  }
+
+  /**
+   * Returns the offset before which all groups have finished the partition's messages, or null if
+   * no group consumes the partition. Rejects if any coordinator does not respond.
+   */
+  async finishedIn(partition: ServedPartition): Promise<number | null> {
+    // If the partition is idle and still at feature level 1, the requests below make it raise its
+    // feature level. The requests are therefore sent as soon as the coordinators are ready.
+    if (!usesCoordinators(partition) && !this.coordinators.isReady) return null;
+    const request = { partitionRef: partitionRefOf(partition) };
+    const responses = await Promise.all(
+      Array.from(
+        { length: COORDINATOR_PARTITIONS },
+        (_, coordinatorPartition) =>
+          this.coordinators.call(coordinatorPartition, finishedOffsetMethod, request),
+      ),
+    );
+    const offsets = responses.map(({ offset }) => offset).filter((offset) => offset !== null);
+    return offsets.length === 0 ? null : Math.min(...offsets);
+  }
+
+  /**
+   * Returns the offsets that all groups have finished. Returns null if no group consumes the
+   * partition, and below feature level 3. Rejects if any coordinator does not respond.
+   */
+  async finishedRangesIn(partition: ServedPartition): Promise<FinishedRanges | null> {
+    if (this.coordinators.level() < OPEN_JOB_COMPACTION_LEVEL) return null;
+    const { startOffset, endOffset: to } = partition.machine;
+    const partitionRef = partitionRefOf(partition);
+    let pages = 0;
+    const collectFrom = async (coordinatorPartition: number) => {
+      const finished = new OffsetRanges();
+      for (let from = startOffset, page = 1;; page += 1) {
+        const request = { partitionRef, from, to };
+        const { bounds, next } = await this.coordinators.call(
+          coordinatorPartition,
+          finishedRangesMethod,
+          request,
+        );
+        pages = Math.max(pages, page);
+        if (bounds === null && page === 1) return [];
+        finished.appendAll(bounds ?? []);
+        if (next === null) return [finished];
+        from = next;
+      }
+    };
+    const requests = Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => collectFrom(at));
+    const responses = (await Promise.all(requests)).flat();
+    if (responses.length === 0) return null;
+    return { finished: responses.reduce((common, next) => common.intersection(next)), pages };
+  }
+}

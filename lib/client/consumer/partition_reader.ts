@@ -1,0 +1,230 @@
+/**
+ * This module reads one partition in offset order. It prefetches the next messages while the caller
+ * processes the current ones. Leader changes and lost connections only cause a delay.
+ */
+
+import { awaitedLater } from "../../base/async/deferred.ts";
+import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
+import { readBatchHeader } from "../../protocol/batch/batch_header.ts";
+import { type BatchRecord, recordsOf } from "../../protocol/batch/batch_reader.ts";
+import type { PartitionPin, PartitionRequests } from "../connection/access.ts";
+import { type Message, messageOf } from "./message.ts";
+import { choiceOption, integerOption } from "../options.ts";
+import type { FetchResponse } from "../../protocol/mod.ts";
+import { PartitionReads } from "./partition_reads.ts";
+
+/** The options of a partition reader. Only `from` is required. */
+export interface ReaderOptions {
+  /** The offset of the first message to read. */
+  readonly from: number;
+  /**
+   * What to do if retention has deleted the next message. `fail`, the default, rejects with
+   * `offset_out_of_range`. `earliest` and `latest` continue at the start or the end of the
+   * partition.
+   */
+  readonly onBehind?: "earliest" | "latest" | "fail";
+  /** The number of bytes to fetch in one request. Defaults to 1 MiB. */
+  readonly maxBytes?: number;
+  /** How long the broker may wait for a message to arrive, in milliseconds. Defaults to 500. */
+  readonly maxWaitMs?: number;
+  /**
+   * How long `next` retries without any response before it fails, in milliseconds. Defaults to
+   * 30,000.
+   */
+  readonly patienceMs?: number;
+  /** After this signal is aborted, failed attempts are not retried. */
+  readonly signal?: AbortSignal;
+  /**
+   * What to do if the topic was deleted and created again. `fail`, the default, rejects with
+   * `topic_replaced`. `restart` continues at the first message of the new topic.
+   */
+  readonly onReplaced?: "restart" | "fail";
+  /**
+   * Called when the messages from offset `from` up to but excluding `to` were lost in an unclean
+   * recovery. Reading continues after them.
+   */
+  readonly onLoss?: (from: number, to: number) => void;
+  /**
+   * The partition's Raft group id, if the caller knows it.
+   *
+   * @internal
+   */
+  readonly groupId?: string;
+}
+
+/**
+ * Consecutive messages, and the start and end offsets of their partition at the time of the fetch.
+ */
+export interface Fetched {
+  /** The messages. The list is empty if none arrived in time. */
+  readonly records: readonly BatchRecord[];
+  /** The partition number. */
+  readonly partition: number;
+  /** The offset of the oldest retained message. */
+  readonly startOffset: number;
+  /** The offset that the next message will get. */
+  readonly endOffset: number;
+}
+
+const MAX_BYTES = 1024 * 1024;
+const MAX_WAIT_MS = 500;
+const DEFAULT_TIMEOUT_MS = 30_000;
+/**
+ * Reading the clock for every message would slow a fast loop by a fifth. A loop that has taken this
+ * many steps within one slice therefore reads it only once in `STEPS_PER_CHECK` steps.
+ */
+const FAST_LOOP_STEPS = 1_000;
+const STEPS_PER_CHECK = 16;
+
+/** Reads one partition in offset order. Use `client.reader` to create it. */
+export class PartitionReader implements AsyncIterable<Message> {
+  private position: number;
+  private prefetched: Promise<FetchResponse> | null = null;
+  private readonly pin: PartitionPin;
+
+  /** @internal */
+  constructor(
+    private readonly client: Pick<PartitionRequests, "partitionRequest" | "clock">,
+    readonly topic: string,
+    readonly partition: number,
+    private readonly options: ReaderOptions,
+  ) {
+    this.position = integerOption("from", options.from, 0);
+    choiceOption("onBehind", options.onBehind ?? "fail", ["earliest", "latest", "fail"]);
+    choiceOption("onReplaced", options.onReplaced ?? "fail", ["restart", "fail"]);
+    this.pin = { raftGroupId: options.groupId ?? null };
+  }
+
+  /** The offset at which {@link next} continues. */
+  get offset(): number {
+    return this.position;
+  }
+
+  /** Continues at another offset. */
+  seek(offset: number): void {
+    this.position = integerOption("offset", offset, 0);
+    this.prefetched = null;
+  }
+
+  /**
+   * Returns the next messages. Do not call it again before it has settled. Rejects with
+   * `offset_out_of_range` (see `onBehind`, or call `seek`), `no_such_topic`, `topic_replaced` (see
+   * `onReplaced`), or `unavailable` if no broker answered within `patienceMs`. After an error, the
+   * next call tries again.
+   */
+  async next(): Promise<Fetched> {
+    const requestedOffset = this.position;
+    const response = await this.responseAt(requestedOffset);
+    const { startOffset, endOffset } = response;
+    const records: BatchRecord[] = [];
+    const fetched = { records, partition: this.partition, startOffset, endOffset };
+    const { onLoss = () => {} } = this.options;
+    // A seek was made during the fetch, so the response is discarded.
+    if (this.position !== requestedOffset) return fetched;
+    for (const batch of response.batches) {
+      const { baseOffset, offsets } = readBatchHeader(batch);
+      // Offsets that compaction removed still belong to a batch, so a gap between batches means
+      // loss.
+      if (baseOffset > this.position) onLoss(this.position, baseOffset);
+      for (const record of recordsOf(batch)) {
+        if (record.offset >= requestedOffset) records.push(record);
+      }
+      this.position = Math.max(this.position, baseOffset + offsets);
+    }
+    // An empty response before the end offset means that the remaining offsets were lost. Skip
+    // them, so that a reader that waits for the end reaches it.
+    if (
+      response.batches.length === 0 && startOffset <= requestedOffset && requestedOffset < endOffset
+    ) {
+      onLoss(requestedOffset, endOffset);
+      this.position = endOffset;
+    }
+    if (this.position < endOffset) {
+      this.prefetched = this.fetch(this.position);
+      awaitedLater(this.prefetched);
+    }
+    return fetched;
+  }
+
+  /**
+   * Returns the prefetched response or fetches one. Moves the position if it is in a lost range
+   * before the first message, or if `onBehind` or `onReplaced` applies.
+   */
+  private async responseAt(requestedOffset: number): Promise<FetchResponse> {
+    const { prefetched } = this;
+    this.prefetched = null;
+    try {
+      return await (prefetched ?? this.fetch(requestedOffset));
+    } catch (thrown) {
+      const { code } = toTrilogError(thrown);
+      if (code === "offset_out_of_range" && await this.passLostRange(requestedOffset)) {
+        return { batches: [], startOffset: this.position, endOffset: this.position };
+      }
+      const at = this.resumePoint(code);
+      if (at === null) throw thrown;
+      // Keep the old topic's Raft group id until the new topic has responded, so that the next call
+      // can try again.
+      const pin = code === "topic_replaced" ? { raftGroupId: null } : this.pin;
+      const offset = await this.partitionReads(0, pin).offset(at);
+      this.pin.raftGroupId = pin.raftGroupId;
+      if (this.position === requestedOffset) this.position = offset;
+      return { batches: [], startOffset: offset, endOffset: offset };
+    }
+  }
+
+  /**
+   * Moves behind the lost range that contains `offset`, and returns whether there is one. If a
+   * recovery has lost the oldest messages, the partition starts behind the gap, and the broker
+   * refuses its offsets like those that retention has deleted.
+   */
+  private async passLostRange(offset: number): Promise<boolean> {
+    const ranges = await this.partitionReads(0).lostRanges();
+    const lost = ranges.find(({ from, to }) => from <= offset && offset < to);
+    if (lost === undefined) return false;
+    // A seek during the requests takes precedence.
+    if (this.position !== offset) return true;
+    this.options.onLoss?.(offset, lost.to);
+    this.position = lost.to;
+    return true;
+  }
+
+  /** Returns where reading resumes after an error, or null if it does not resume. */
+  private resumePoint(code: ErrorCode): "earliest" | "latest" | null {
+    const { onBehind = "fail", onReplaced = "fail" } = this.options;
+    if (code === "offset_out_of_range" && onBehind !== "fail") return onBehind;
+    return code === "topic_replaced" && onReplaced === "restart" ? "earliest" : null;
+  }
+
+  /** Iterates over single messages indefinitely. Rejects in the same cases as {@link next}. */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Message, void, undefined> {
+    let stepsInSlice = 0;
+    for (;;) {
+      const { records } = await this.next();
+      for (const record of records) {
+        yield messageOf(this.topic, this.partition, record);
+        stepsInSlice += 1;
+        if (stepsInSlice > FAST_LOOP_STEPS && stepsInSlice % STEPS_PER_CHECK !== 0) continue;
+        const turn = this.client.clock.yieldIfBusy?.();
+        if (!turn) continue;
+        await turn;
+        stepsInSlice = 0;
+      }
+    }
+  }
+
+  /** Fetches from an offset, and retries until a broker responds. */
+  private async fetch(offset: number): Promise<FetchResponse> {
+    const { maxBytes = MAX_BYTES, maxWaitMs = MAX_WAIT_MS } = this.options;
+    return await this.partitionReads(maxWaitMs).fetch(offset, maxBytes, { maxWaitMs });
+  }
+
+  /**
+   * Returns a helper for requests that are retried until a broker responds or `patienceMs` has
+   * elapsed.
+   */
+  private partitionReads(extraMs: number, pin = this.pin): PartitionReads {
+    const { patienceMs: timeoutMs = DEFAULT_TIMEOUT_MS, signal } = this.options;
+    const requestOptions = { deadlineMs: timeoutMs + extraMs, signal, pin };
+    return new PartitionReads(this.client, this, () => requestOptions);
+  }
+}

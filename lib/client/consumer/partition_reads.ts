@@ -1,0 +1,106 @@
+/**
+ * This module sends single fetch and offset requests to a partition, for `PartitionReader` and for
+ * one-off reads.
+ */
+
+import { toTrilogError } from "../../base/errors.ts";
+import { readBatchHeader } from "../../protocol/batch/batch_header.ts";
+import { HAS_ZSTD } from "../../protocol/batch/compression.ts";
+import { type BatchRecord, recordsOf } from "../../protocol/batch/batch_reader.ts";
+import {
+  fetchMethod,
+  type FetchResponse,
+  fetchWithoutZstdMethod,
+  type Isolation,
+  listOffsetsMethod,
+  lostOffsetsMethod,
+  type LostRange,
+} from "../../protocol/mod.ts";
+import type { PartitionRequests, RequestOptions } from "../connection/access.ts";
+
+const UNREPORTED_CODES = ["unsupported_version", "unknown_method", "not_authorized"];
+
+export class PartitionReads {
+  /** `requestOptions` is called for each request and returns its options. */
+  constructor(
+    private readonly client: Pick<PartitionRequests, "partitionRequest">,
+    private readonly partitionRef: { readonly topic: string; readonly partition: number },
+    private readonly requestOptions: () => RequestOptions,
+    private readonly hasZstd: boolean = HAS_ZSTD,
+  ) {}
+
+  /**
+   * Fetches whole batches, starting with the one that contains `offset`. `maxWaitMs` is how long to
+   * wait for the first batch.
+   */
+  async fetch(
+    offset: number,
+    maxBytes: number,
+    { isolation = "committed" as Isolation, maxWaitMs = 0 } = {},
+  ): Promise<FetchResponse> {
+    const { client, partitionRef: { topic, partition }, requestOptions } = this;
+    const request = { offset, maxBytes, minBytes: 1, maxWaitMs, isolation };
+    const send = (method: typeof fetchMethod) =>
+      client.partitionRequest(topic, partition, method, request, requestOptions());
+    const response = await send(fetchMethod);
+    if (this.hasZstd) return response;
+    const first = response.batches.findIndex((batch) =>
+      readBatchHeader(batch).compression === "zstd"
+    );
+    if (first < 0) return response;
+    // The batches before it are returned first, because an older broker cannot decompress it.
+    if (first > 0) return { ...response, batches: response.batches.slice(0, first) };
+    return await send(fetchWithoutZstdMethod).catch((thrown) => {
+      if (toTrilogError(thrown).code === "unknown_method") return response;
+      throw thrown;
+    });
+  }
+
+  /**
+   * Returns the first offset, the end offset, or the offset of the first message at or after a
+   * time.
+   */
+  async offset(at: "earliest" | "latest" | "time", timeMs = 0): Promise<number> {
+    const { client, partitionRef: { topic, partition }, requestOptions } = this;
+    const request = { at, timeMs };
+    const response = client.partitionRequest(
+      topic,
+      partition,
+      listOffsetsMethod,
+      request,
+      requestOptions(),
+    );
+    return (await response).offset;
+  }
+
+  /**
+   * Returns the ranges that were lost in unclean recoveries, in ascending order. The list is empty
+   * if the broker is too old to report them, or if the caller may not ask.
+   */
+  async lostRanges(): Promise<readonly LostRange[]> {
+    const { client, partitionRef: { topic, partition }, requestOptions } = this;
+    try {
+      const options = requestOptions();
+      return (await client.partitionRequest(topic, partition, lostOffsetsMethod, {}, options))
+        .ranges;
+    } catch (thrown) {
+      if (!UNREPORTED_CODES.includes(toTrilogError(thrown).code)) throw thrown;
+      return [];
+    }
+  }
+}
+
+/**
+ * Returns the records of a response from an offset on. The first batch may begin before that
+ * offset.
+ */
+export function recordsFrom(
+  { batches }: Pick<FetchResponse, "batches">,
+  from: number,
+): BatchRecord[] {
+  const records: BatchRecord[] = [];
+  for (const batch of batches) {
+    for (const record of recordsOf(batch)) if (record.offset >= from) records.push(record);
+  }
+  return records;
+}

@@ -1,0 +1,12 @@
+/** PURE. This module words the refusal to retry dead jobs that have sent their messages at the end. */
+
+import { counted } from "../../base/text/units.ts";
+
+export const CLEANED_UP_REASON = "its death has sent a message with ifDead, so its resources may " +
+  "be gone. Add a new job instead, and cancel this one";
+
+export function cleanedUpWarning(count: number): string {
+  if (count === 1) return `1 dead job was not retried, because ${CLEANED_UP_REASON}`;
+  return `${counted(count, "dead job")} were not retried, because their deaths have sent ` +
+    "messages with ifDead, so their resources may be gone. Add new jobs instead, and cancel these";
+}

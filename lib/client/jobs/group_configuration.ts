@@ -1,0 +1,194 @@
+/** This module sends the settings of a work group, and looks after the topics of its history. */
+
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { errorReason } from "../../base/async/failures.ts";
+import { isUnsupportedVersion } from "../../base/levels.ts";
+import { formatDuration, formatSize } from "../../base/text/units.ts";
+import {
+  type ConfigureRequest,
+  configureWorkMethod,
+  type HistorySetting,
+  metadataMethod,
+  type TopicMetadata,
+  topicsOfHistory,
+  type WorkSettings,
+} from "../../protocol/mod.ts";
+import { withoutRetention } from "../../protocol/jobs/work_features.ts";
+import type { PartitionRequest } from "../connection/access.ts";
+import {
+  callCoordinatorPartition,
+  type CoordinatorAccess,
+  coordinatorPartitionOf,
+} from "../connection/coordinators.ts";
+import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
+import { printWarning, type WarningAccess } from "../system_stderr.ts";
+import { ADMIN_TIMEOUT_MS, TopicAdmin, type TopicAdminAccess } from "../topic_admin.ts";
+import { defaultHistoryTopic, defaultLogTopic, FEATURE_NAMES } from "./feature_options.ts";
+import { limitsForFourthLevel, limitsForSixthLevel } from "./job_group_options.ts";
+import { argumentWord } from "../../base/text/shell_words.ts";
+
+export type ConfigurationAccess = CoordinatorAccess & TopicAdminAccess & WarningAccess;
+type Configuration = Omit<ConfigureRequest, keyof PartitionRequest>;
+
+export interface ConfigurationOptions {
+  readonly deadlineMs: number;
+  /** Is told if a topic of the history keeps another retention. The default prints a line. */
+  readonly onWarning?: ((warning: string) => void) | undefined;
+}
+
+const DEFAULT_HISTORY_MS = 7 * 24 * 3_600_000;
+const DEFAULT_HISTORY_BYTES = 2 ** 30;
+const RETENTION_TIMEOUT_MS = 2_000;
+
+/**
+ * Sends a group's settings. The topics of a history are created only once the coordinator has
+ * asked for them, so that a refused request leaves none behind. If the user may not create them,
+ * it rejects with `no_such_topic`.
+ */
+export async function sendConfiguration(
+  client: ConfigurationAccess,
+  request: Configuration,
+  { deadlineMs, onWarning = client.warn ?? printWarning }: ConfigurationOptions,
+): Promise<void> {
+  const { group, topics } = request;
+  const history = request.limits.history?.value;
+  const limits = {
+    ...request.limits,
+    ...history && { history: { value: withoutRetention(history) } },
+  };
+  const call = (limits: Configuration["limits"]) =>
+    callCoordinatorPartition(
+      client,
+      coordinatorPartitionOf(group),
+      configureWorkMethod,
+      { ...request, limits },
+      { deadlineMs },
+      topics,
+    );
+  const send = () =>
+    call(limits).catch((thrown) => {
+      if (limits.workflow !== false || !isUnsupportedVersion(thrown)) throw thrown;
+      return call(limitsForSixthLevel(limits));
+    }).catch((thrown) => {
+      const removesFeature = FEATURE_NAMES.some((name) => limits[name]?.value === null);
+      if (!removesFeature || !isUnsupportedVersion(thrown)) throw thrown;
+      return call(limitsForFourthLevel(limits));
+    });
+  if (!history) return void await send();
+  await send().catch(async (thrown) => {
+    const isMissing = underlyingRefusal(toTrilogError(thrown)).code === "no_such_topic";
+    if (!isMissing || !await hasOtherTopics(client, request)) throw thrown;
+    await createHistory(new TopicAdmin(client), group, history);
+    await send();
+  });
+  if (!request.ifMissing) await applyRetention(client, history, onWarning);
+}
+
+/**
+ * Returns the settings with the retention that the topics of their history have. A limit is null
+ * unless both topics have it, so that sending the settings back changes neither topic.
+ */
+export async function withTopicRetention(
+  client: Pick<TopicAdminAccess, "managers">,
+  settings: WorkSettings,
+  deadlineMs: number = RETENTION_TIMEOUT_MS,
+): Promise<WorkSettings> {
+  const { history } = settings;
+  if (!history) return settings;
+  const timeoutMs = Math.min(deadlineMs, RETENTION_TIMEOUT_MS);
+  const topics = await readTopics(client, topicsOfHistory(history), timeoutMs).catch(
+    ignoreBecause("a queue must be described without the managers too", []),
+  );
+  const common = (name: "retentionMs" | "retentionBytes") => {
+    const [first, ...others] = new Set(topics.map((topic) => topic.settings[name]));
+    return first > 0 && others.length === 0 ? first : null;
+  };
+  const retention = { keepMs: common("retentionMs"), keepBytes: common("retentionBytes") };
+  return { ...settings, history: { ...history, ...retention } };
+}
+
+/**
+ * Returns the topics of a history that belong to the queue of this name. A topic with another name
+ * may also serve other groups.
+ */
+export function ownHistoryTopics(queue: string, history: HistorySetting | undefined): string[] {
+  const topic = defaultHistoryTopic(queue);
+  return topicsOfHistory(history).filter((one) => one === topic || one === defaultLogTopic(topic));
+}
+
+/** Unlike a listing, this does not fetch the options of all topics of the cluster. */
+async function readTopics(
+  { managers }: Pick<TopicAdminAccess, "managers">,
+  topics: readonly string[],
+  deadlineMs: number = ADMIN_TIMEOUT_MS,
+): Promise<readonly TopicMetadata[]> {
+  const request = { topics, consistency: "linearizable" } as const;
+  return (await managers.request(metadataMethod, request, deadlineMs)).topics;
+}
+
+/** Returns whether all topics exist that a request names, apart from those of its history. */
+async function hasOtherTopics(client: TopicAdminAccess, request: Configuration): Promise<boolean> {
+  const { topics, settings: { deadLetters }, limits: { outcomes } } = request;
+  const names = new Set([...topics, deadLetters, outcomes].flatMap((name) => name || []));
+  return (await readTopics(client, [...names])).length === names.size;
+}
+
+function retentionOf({ keepMs, keepBytes }: HistorySetting) {
+  return {
+    retentionMs: keepMs ?? DEFAULT_HISTORY_MS,
+    retentionBytes: keepBytes ?? DEFAULT_HISTORY_BYTES,
+  };
+}
+
+/** Without these flags a history would grow for ever, and its worker may not set them later. */
+export function historyRetentionFlags(history: HistorySetting): string {
+  const { retentionMs, retentionBytes } = retentionOf(history);
+  return `--retention-time ${formatDuration(retentionMs)} ` +
+    `--retention-bytes ${formatSize(retentionBytes)}`;
+}
+
+async function createHistory(admin: TopicAdmin, group: string, history: HistorySetting) {
+  const refusals = new Map<string, unknown>();
+  for (const topic of topicsOfHistory(history)) {
+    await admin.create(topic, { ...retentionOf(history), ifNotExists: true }).catch((cause) => {
+      if (underlyingRefusal(toTrilogError(cause)).code !== "not_authorized") throw cause;
+      refusals.set(topic, cause);
+    });
+  }
+  if (refusals.size === 0) return;
+  const flags = historyRetentionFlags(history);
+  const commands = Array.from(
+    refusals.keys(),
+    (topic) => `trilog topic create ${argumentWord(topic)} ${flags}`,
+  );
+  const reason = `creating its missing topics needs the admin permission. ` +
+    `Run ${commands.join(" && ")}`;
+  const [cause] = refusals.values();
+  throw new TrilogError("no_such_topic", `Cannot keep the history of ${group}: ${reason}`, {
+    cause,
+  });
+}
+
+/** A failure is only a warning, because the group has its settings, and its workers must start. */
+async function applyRetention(
+  client: TopicAdminAccess,
+  history: HistorySetting,
+  onWarning: (warning: string) => void,
+): Promise<void> {
+  const { keepMs, keepBytes } = history;
+  if (keepMs === null && keepBytes === null) return;
+  try {
+    for (const { name, settings } of await readTopics(client, topicsOfHistory(history))) {
+      const changes = {
+        ...keepMs !== null && keepMs !== settings.retentionMs && { retentionMs: keepMs },
+        ...keepBytes !== null && keepBytes !== settings.retentionBytes &&
+          { retentionBytes: keepBytes },
+      };
+      if (Object.keys(changes).length > 0) await new TopicAdmin(client).alter(name, changes);
+    }
+  } catch (thrown) {
+    const reason = errorReason(toTrilogError(thrown));
+    onWarning(`Cannot change the retention of the history in topic ${history.topic}: ${reason}`);
+  }
+}

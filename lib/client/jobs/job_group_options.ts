@@ -1,0 +1,172 @@
+/** This module validates the settings and filters that applications pass to `client.jobs`. */
+
+import { utf8 } from "../../base/encoding/bytes.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { JOB_STATES, type JobQuery, type LimitsUpdate } from "../../protocol/jobs/jobs.ts";
+import type { SettingsUpdate, WorkSettings } from "../../protocol/jobs/work.ts";
+import { FEATURE_NAMES, featureUpdatesOf } from "./feature_options.ts";
+import type { JobFilter, JobGroupOptions, JobGroupSettings } from "./job_types.ts";
+import { choiceOption, integerOption, nameOption } from "../options.ts";
+import { warnAboutUnknownFields } from "../warnings.ts";
+
+const FILTER_NAMES = ["state", "topic", "error", "key"];
+export const SETTING_NAMES: readonly string[] = [
+  ...["topics", "retries", "backoffMs", "longestBackoffMs", "leaseMs", "deadLetters", "ordered"],
+  ...["timeoutMs", "rate", "concurrency", "keepDeadMs", "keepResultsMs", "steps", "outcomes"],
+  ...["from", "workflow"],
+  ...["earlyDelivery", ...FEATURE_NAMES, "resetOmitted"],
+];
+/** No stored error is longer than this, so a longer text could match nothing. */
+const MAX_ERROR_CHARACTERS = 2_048;
+
+/** Returns the request fields that change a group's settings. Throws `invalid_argument`. */
+export function settingsRequestOf(
+  group: string,
+  options: JobGroupOptions,
+): { topics: readonly string[]; settings: SettingsUpdate; limits: LimitsUpdate } {
+  requireKnownNames(options, SETTING_NAMES);
+  const { topics = [], deadLetters, ordered = null, rate, concurrency, steps = null, outcomes } =
+    options;
+  const { earlyDelivery = null, resetOmitted = null, workflow = null } = options;
+  const integer = (name: string, value: number | undefined, min = 0) =>
+    value === undefined ? null : integerOption(name, value, min);
+  if (!Array.isArray(topics)) throw invalid("topics", "it is not a list of names");
+  const flags = { ordered, steps, workflow, earlyDelivery, resetOmitted };
+  for (const [name, value] of Object.entries(flags)) {
+    if (value !== null && typeof value !== "boolean") {
+      throw invalid(name, "it is neither true nor false");
+    }
+  }
+  warnAboutUnknownFields("option rate", rate, { limit: true, periodMs: true });
+  const removesDeadLetters = deadLetters === null || deadLetters === "";
+  return {
+    topics: [...new Set(topics.map((topic) => nameOption("topics", topic)))],
+    settings: {
+      retries: integer("retries", options.retries),
+      backoffMs: integer("backoffMs", options.backoffMs),
+      longestBackoffMs: integer("longestBackoffMs", options.longestBackoffMs),
+      leaseMs: integer("leaseMs", options.leaseMs, 1_000),
+      deadLetters: deadLetters === undefined
+        ? null
+        : removesDeadLetters
+        ? ""
+        : nameOption("deadLetters", deadLetters),
+      ordered,
+      begins: startOption(options.from),
+    },
+    limits: {
+      timeoutMs: integer("timeoutMs", options.timeoutMs),
+      rate: rate === undefined ? null : {
+        limit: rate === null ? 0 : integerOption("rate.limit", rate.limit, 1),
+        periodMs: rate === null ? 0 : integerOption("rate.periodMs", rate.periodMs, 1),
+      },
+      concurrency: concurrency === undefined
+        ? null
+        : { limit: concurrency === null ? null : integerOption("concurrency", concurrency, 0) },
+      keepDeadMs: integer("keepDeadMs", options.keepDeadMs),
+      keepResultsMs: integer("keepResultsMs", options.keepResultsMs),
+      steps,
+      outcomes: outcomes === undefined ? null : outcomes ? nameOption("outcomes", outcomes) : "",
+      earlyDelivery,
+      ...featureUpdatesOf(group, options),
+      workflow,
+    },
+  };
+}
+
+/** Returns the limits without `workflow: false`, which a server of an earlier release does not know. */
+export function limitsForSixthLevel(limits: LimitsUpdate): LimitsUpdate {
+  return { ...limits, workflow: limits.workflow || null };
+}
+
+/**
+ * Returns the limits without the settings of feature level 5 that are switched off. A server of an
+ * earlier release does not know them, and has them switched off anyway.
+ */
+export function limitsForFourthLevel(limits: LimitsUpdate): LimitsUpdate {
+  return {
+    ...limitsForSixthLevel(limits),
+    perKey: limits.perKey?.value ? limits.perKey : null,
+    debounce: limits.debounce?.value ? limits.debounce : null,
+    history: limits.history?.value ? limits.history : null,
+  };
+}
+
+/** Returns the limits without the settings of feature levels 4 and 5 that are switched off. */
+export function limitsForEarlierServers(limits: LimitsUpdate): LimitsUpdate {
+  return {
+    ...limitsForFourthLevel(limits),
+    keepResultsMs: limits.keepResultsMs || null,
+    steps: limits.steps || null,
+    outcomes: limits.outcomes || null,
+    earlyDelivery: limits.earlyDelivery || null,
+  };
+}
+
+/** Validates the option `from` of a group or a worker, and returns it as the setting `begins`. */
+export function startOption(from: JobGroupOptions["from"]): SettingsUpdate["begins"] {
+  return from === undefined ? null : choiceOption("from", from, ["earliest", "latest"] as const);
+}
+
+/** Converts stored settings to the form that {@link settingsRequestOf} accepts. */
+export function publicSettingsOf(settings: WorkSettings): JobGroupSettings {
+  const { retries, backoffMs, longestBackoffMs, leaseMs, deadLetters, ordered } = settings;
+  const { timeoutMs, rateLimit, ratePeriodMs, concurrency, keepDeadMs } = settings;
+  const rate = rateLimit === 0 ? null : { limit: rateLimit, periodMs: ratePeriodMs };
+  const retrySettings = { retries, backoffMs, longestBackoffMs };
+  return {
+    ...retrySettings,
+    leaseMs,
+    deadLetters,
+    ordered,
+    timeoutMs,
+    rate,
+    concurrency,
+    keepDeadMs,
+    keepResultsMs: settings.keepResultsMs ?? 0,
+    steps: settings.steps,
+    outcomes: settings.outcomes,
+    earlyDelivery: settings.earlyDelivery,
+    ...settings.workflow && { workflow: true },
+    ...settings.perKey && { perKey: { fair: true, ...settings.perKey } },
+    ...settings.debounce && { debounce: settings.debounce },
+    ...settings.history && { history: settings.history },
+  };
+}
+
+/**
+ * Returns the query for a filter, without its key. Unknown fields are refused, because a misspelt condition would
+ * otherwise make a bulk action change more jobs than intended.
+ */
+export function queryOf(filter: JobFilter): Omit<JobQuery, "after"> {
+  requireKnownNames(filter, FILTER_NAMES);
+  const { state, topic, error } = filter;
+  const isText = typeof error === "string" && error !== "" && error.length <= MAX_ERROR_CHARACTERS;
+  if (error !== undefined && !isText) {
+    throw invalid("error", `it is not a text of 1 to ${MAX_ERROR_CHARACTERS} characters`);
+  }
+  return {
+    state: state === undefined ? null : choiceOption("state", state, JOB_STATES),
+    topic: topic === undefined ? null : nameOption("topic", topic),
+    error: error ?? null,
+  };
+}
+
+/** Returns the key of a filter, or null if it has none. */
+export function keyOf({ key }: JobFilter): Uint8Array | null {
+  if (key === undefined) return null;
+  if (typeof key === "string") return utf8(key);
+  if (key instanceof Uint8Array) return key;
+  throw invalid("key", "it is neither a text nor bytes");
+}
+
+function requireKnownNames(options: object, names: readonly string[]): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || names.includes(name)) continue;
+    throw invalid(name, `it is unknown. The options are ${names.join(", ")}`);
+  }
+}
+
+function invalid(name: string, reason: string): TrilogError {
+  return new TrilogError("invalid_argument", `Cannot use option ${name}: ${reason}`);
+}

@@ -1,0 +1,28 @@
+/** PURE. This module words the warning and the error about repaired children whose parents know of their deaths. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { counted } from "../../base/text/units.ts";
+
+const OPTION = "the option skipReported";
+
+/** `option` is the name that the caller's interface has for `skipReported`. */
+export function reportedWarning(
+  count: number,
+  verb: "retried" | "run again",
+  isSkipped: boolean,
+  option = OPTION,
+): string {
+  const [were, their, parents] = count === 1
+    ? ["was", "its", "parent has"]
+    : ["were", "their", "parents have"];
+  const reason = `${their} ${parents} been told of the death, and may have compensated for it`;
+  const children = counted(count, "dead child job");
+  if (isSkipped) return `${children} ${were} not ${verb}, because ${reason}`;
+  return `${children} ${were} ${verb}, although ${reason}. To leave out such jobs, use ${option}`;
+}
+
+export function unsupportedSkipError(cause: unknown, option = OPTION): TrilogError {
+  const message = "Cannot retry jobs: leaving out the children whose parents have been told of " +
+    `their deaths needs feature level 7. Upgrade the servers, or retry without ${option}`;
+  return new TrilogError("unsupported_version", message, { cause });
+}

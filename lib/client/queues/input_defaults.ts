@@ -1,0 +1,132 @@
+/**
+ * This module keeps the values that a validator adds to a job's input, such as a generated default,
+ * equal in all runs of a workflow. `../workflows/DESIGN.md` gives the reasons.
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import { toTrilogError } from "../../base/errors.ts";
+import { visible } from "../../base/text/visible.ts";
+import { exceededLimitOf, MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
+import type { JobSteps } from "../workflows/job_steps.ts";
+
+export const DEFAULTS_CURSOR = "trilog-defaults";
+/** Each of a plain queue's checks costs a call of the validator, and a list has a path for each item. */
+const MAX_CHECKED_PATHS = 100;
+
+type Path = readonly string[];
+type Scalar = string | number | boolean;
+type AddedValue = readonly [Path, Scalar];
+type Fields = Record<string, unknown>;
+
+/** Returns `data` with the added values of earlier runs, once those that are new are stored. */
+export async function withStableDefaults<Data>(
+  steps: JobSteps,
+  input: unknown,
+  data: Data,
+): Promise<Data> {
+  const added = addedValues(input, data);
+  if (added.length === 0) return data;
+  const cursor = steps.ownCursor(DEFAULTS_CURSOR);
+  const stored = Array.isArray(cursor) ? cursor as AddedValue[] : [];
+  const earlier = new Map(stored.map(([path, value]) => [JSON.stringify(path), value]));
+  const fresh: AddedValue[] = [];
+  for (const [path, value] of added) {
+    const first = earlier.get(JSON.stringify(path));
+    if (first === undefined) fresh.push([path, value]);
+    else if (first !== value && typeof first === typeof value) {
+      data = withValue(data, path, first) as Data;
+    }
+  }
+  if (fresh.length === 0) return data;
+  const text = JSON.stringify([...stored, ...fresh]);
+  const excess = exceededLimitOf(text, MAX_RESULT_BYTES);
+  if (excess === null) await steps.saveOwnCursor(DEFAULTS_CURSOR, text);
+  else {
+    steps.hooks.advice.once(
+      "defaults",
+      `cannot store what its validator has added to the input: ${excess}. A generated default ` +
+        "changes between its runs, so generate such a value in a step",
+    );
+  }
+  return data;
+}
+
+/** Makes a plain queue validate a suspended job's input again, and warn if it gets other values. */
+export function watchDefaults(
+  steps: JobSteps,
+  input: unknown,
+  data: unknown,
+  validate: () => Promise<unknown>,
+  checkedPaths: Set<string>,
+): void {
+  if (checkedPaths.size >= MAX_CHECKED_PATHS) return;
+  const added = addedValues(input, data);
+  if (added.every(([path]) => checkedPaths.has(path.join(".")))) return;
+  const warn = (predicate: string) => steps.hooks.advice.once("defaults", predicate);
+  const compare = (again: unknown) => {
+    const values = addedValues(input, again);
+    const [path] = added.find((one, at) => !isDeepStrictEqual(one, values[at])) ?? [];
+    if (path === undefined) return;
+    warn(
+      `gets another value for ${visible(["data", ...path].join("."))} in each run, because its ` +
+        "validator generates it. Generate it in a step, or use a workflow, which stores it",
+    );
+  };
+  steps.hooks.onSuspended = () => {
+    for (const [path] of added) checkedPaths.add(path.join("."));
+    validate().then(
+      compare,
+      (thrown) => warn(`may fail after its wait: ${toTrilogError(thrown).message}`),
+    );
+  };
+}
+
+/** Returns the scalars and dates of `output` in whose place `input` has no value. */
+function addedValues(
+  input: unknown,
+  output: unknown,
+  path: Path = [],
+  outer: readonly unknown[] = [],
+): AddedValue[] {
+  if (input === output || outer.includes(output)) return [];
+  const scalar = scalarOf(output);
+  if (scalar !== null) return input == null ? [[path, scalar]] : [];
+  // An instance of a class is searched only as far as the input reaches.
+  if (!isObject(output) || !(input == null ? isPlain(output) : isObject(input))) return [];
+  return Object.entries(output).flatMap(([key, value]) => {
+    const given = isObject(input) && Object.hasOwn(input, key) ? input[key] : undefined;
+    return given === value ? [] : addedValues(given, value, [...path, key], [...outer, output]);
+  });
+}
+
+function scalarOf(value: unknown): Scalar | null {
+  if (value instanceof Date) return value.toJSON();
+  if (typeof value === "bigint") return String(value);
+  const isScalar = typeof value === "string" || typeof value === "boolean" ||
+    Number.isFinite(value);
+  return isScalar ? value as Scalar : null;
+}
+
+/** A plain object is copied, because a validator may freeze it, or share it between jobs. */
+function withValue(data: unknown, [key, ...rest]: Path, stored: Scalar): unknown {
+  if (key === undefined) {
+    if (data instanceof Date) return new Date(stored as string);
+    return typeof data === "bigint" ? BigInt(stored) : stored;
+  }
+  const fields = data as Fields;
+  const value = withValue(fields[key], rest, stored);
+  if (Array.isArray(data)) return Object.assign([...data], { [key]: value });
+  if (isPlain(fields)) return { ...fields, [key]: value };
+  const instance = Object.isFrozen(data) ? Object.create(Object.getPrototypeOf(data)) : data;
+  return Object.assign(instance, { ...fields, [key]: value });
+}
+
+function isObject(value: unknown): value is Fields {
+  return typeof value === "object" && value !== null;
+}
+
+/** Jest runs a program in a realm that has another `Object.prototype`. */
+function isPlain(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value);
+  return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
+}

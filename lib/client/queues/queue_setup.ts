@@ -1,0 +1,337 @@
+/** This module creates the topic and the work group of a queue or a subscription. */
+
+import { errorReason } from "../../base/async/failures.ts";
+import { sleep } from "../../base/time/clock.ts";
+import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { isUnsupportedVersion } from "../../base/levels.ts";
+import { describeWorkMethod, type WorkSettings } from "../../protocol/mod.ts";
+import type { QueueAccess } from "./queue_access.ts";
+import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import { restoreInstead, UNDELETE_PAGE } from "../connection/missing_topics.ts";
+import { limitedOf } from "../connection/request_limit.ts";
+import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
+import { underlyingRefusal } from "../connection/unknown_outcomes.ts";
+import { FEATURE_NAMES } from "../jobs/feature_options.ts";
+import { sendConfiguration } from "../jobs/group_configuration.ts";
+import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_options.ts";
+import { omissionLines, omittedSettings, withResets } from "../jobs/omitted_settings.ts";
+import type { QueueSettings } from "./queue_types.ts";
+import { queueError } from "./queue_errors.ts";
+import { inQueueTerms, type QueueKind, withMessage } from "../../protocol/jobs/queue_terms.ts";
+import type { JobRetryOptions } from "../jobs/job_types.ts";
+import { type CreateTopicOptions, TopicAdmin } from "../topic_admin.ts";
+import { warnOnce } from "../warnings.ts";
+import { workerNeeds } from "./worker_needs.ts";
+import { storedWorkflowDefaults } from "./workflow_defaults.ts";
+import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
+
+export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
+/** The timeout allows for the creation of the coordinator partitions in a new cluster. */
+const CONFIGURE_TIMEOUT_MS = 15_000;
+const RETRY_DELAY_MS = 1_000;
+
+/** The event whose topic a subscription reads. */
+export interface EventSource {
+  readonly event: string;
+  readonly from: "earliest" | "latest";
+}
+
+export function undeleteAdvice(topic: string): string {
+  return `If it was deleted by mistake, \`trilog cluster restore FILE ` +
+    `${flagWord("only", topic)}\` brings it ` +
+    `back (see ${UNDELETE_PAGE})`;
+}
+
+/** The general advice for a missing topic would create one that keeps finished jobs for ever. */
+export function missingTopicError(label: string, topic: string, cause: unknown): TrilogError {
+  const reason = "it has no topic, and creating one needs the admin permission. " +
+    `Run trilog topic create ${argumentWord(topic)} --until-done. If it was deleted by mistake, ` +
+    `${restoreInstead(topic)} (see ${UNDELETE_PAGE})`;
+  return new TrilogError("no_such_topic", `Cannot use ${label}: ${reason}`, { cause });
+}
+
+/** Returns the topics of a work group, or none if it does not exist or the user may not see it. */
+export async function topicsOfGroup(client: QueueAccess, group: string): Promise<string[]> {
+  return (await visibleGroup(client, group))?.topics ?? [];
+}
+
+/** Returns null if the user may not see the group. A missing group has no topics and no settings. */
+function visibleGroup(
+  client: QueueAccess,
+  group: string,
+): Promise<{ topics: string[]; settings: WorkSettings | null } | null> {
+  const limited = limitedOf(client);
+  return callCoordinatorOf(limited, group, describeWorkMethod, { group }, CONFIGURE_TIMEOUT_MS)
+    .then(
+      ({ lanes, settings }) => ({ topics: lanes.map(({ topic }) => topic), settings }),
+      (thrown) => {
+        const { code } = toTrilogError(thrown);
+        if (code === "not_authorized") return null;
+        if (code === "no_such_group" || isCoordinatorTopicMissing(thrown)) {
+          return { topics: [], settings: null };
+        }
+        throw thrown;
+      },
+    );
+}
+
+/** Refuses an event with the name of a queue, whose deletion would delete the events too. */
+export async function requireNoQueue(client: QueueAccess, event: string): Promise<void> {
+  if (!(await topicsOfGroup(client, event)).includes(event)) return;
+  const reason = "a queue has this name. Choose another one";
+  throw new TrilogError("invalid_argument", `Cannot use event ${event}: ${reason}`);
+}
+
+export class QueueSetup {
+  readonly topic: string;
+  /** The subject of its errors, such as `queue mail`. */
+  readonly label: string;
+  private readonly kind: QueueKind;
+  private readonly request: ReturnType<typeof settingsRequestOf>;
+  private created: Promise<void> | null = null;
+  /** The view of the cluster in which the queue was created. A restored cluster may lack the queue. */
+  private createdIn: QueueAccess | null = null;
+  /** Whether the last check found no work group. It is false if the user may not see the group. */
+  private wasGroupMissing = false;
+  private staleReads = 0;
+
+  /** Throws `invalid_argument` for invalid settings. */
+  constructor(
+    private readonly client: QueueAccess,
+    private readonly name: string,
+    private readonly settings: QueueSettings,
+    private readonly partitions: number,
+    readonly source: EventSource | null,
+  ) {
+    this.topic = source?.event ?? name;
+    this.kind = source === null ? "queue" : "subscription";
+    this.label = `${this.kind} ${name}`;
+    this.request = this.requestOf({ ...settings, ...storedWorkflowDefaults(settings, null) });
+  }
+
+  /** Returns an error that names this queue. `verb` is what the call does to it. */
+  ownError<Thrown>(thrown: Thrown, verb?: string): Thrown | TrilogError {
+    return queueError(this.kind, this.name, thrown, verb);
+  }
+
+  /** Returns a warning in the terms of this queue. */
+  ownWarning(text: string): string {
+    return inQueueTerms(this.kind, this.name, text);
+  }
+
+  /** Returns options whose callback `onWarning`, if they have one, gets warnings about this queue. */
+  withOwnWarnings<Options extends Pick<JobRetryOptions, "onWarning">>(options: Options): Options {
+    const onWarning = options?.onWarning;
+    if (typeof onWarning !== "function") return options;
+    return { ...options, onWarning: (text) => onWarning(this.ownWarning(text)) };
+  }
+
+  /**
+   * Creates what is missing and what the user may create, and changes no existing settings. A worker
+   * creates the rest.
+   */
+  create(): Promise<void> {
+    if (this.createdIn !== pinnedOf(this.client)) this.reset();
+    this.createdIn = pinnedOf(this.client);
+    return this.created ??= this.createMissing().catch((thrown) => {
+      this.created = null;
+      throw thrown;
+    });
+  }
+
+  /** Like {@link create}, but always checks, and rejects if the user lacks a permission. */
+  async createOrFail(): Promise<void> {
+    await this.requireOwnGroup();
+    await this.createTopic();
+    await this.createOutputTopics();
+    await this.configure(this.request, true);
+  }
+
+  /** Throws `invalid_argument` if one of the work group's topics is not its own. */
+  requireNoOtherTopic(action: string, topics: readonly string[]): void {
+    const other = topics.find((topic) => topic !== this.topic);
+    if (other === undefined) return;
+    const whole = this.source === null ? "queue" : "event";
+    const reason = `its work group reads topic ${other}, which is not part of the ${whole}. ` +
+      "Choose another name, or use client.jobs for that group";
+    throw new TrilogError("invalid_argument", `Cannot ${action} ${this.label}: ${reason}`);
+  }
+
+  /** Makes the next call of {@link create} check again, because the queue was deleted. */
+  reset(): void {
+    this.created = null;
+  }
+
+  /**
+   * Creates the queue and applies its settings. It waits while the cluster is unavailable, and for
+   * each topic that the user may not create, and says which. After any refusal it lists all that the
+   * worker needs. It gives up silently once `signal` has aborted.
+   */
+  async prepareWorker(signal: AbortSignal, print: (line: string) => void): Promise<void> {
+    const { label, settings } = this;
+    const printed = new Set<string>();
+    let omitted: string[] = [];
+    while (!signal.aborted) {
+      let hasTopics = false;
+      const { staleReads } = this;
+      try {
+        const current = await this.requireOwnGroup();
+        const defaults = storedWorkflowDefaults(settings, current);
+        // A request whose response was lost may have reset the settings already.
+        if (omitted.length === 0) omitted = omittedSettings(settings, current);
+        await this.createTopic().catch((thrown) => {
+          if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
+          const { message } = missingTopicError(this.label, this.topic, thrown);
+          throw new TrilogError("not_authorized", message, { cause: thrown });
+        });
+        await this.createOutputTopics();
+        hasTopics = true;
+        await this.configure(
+          this.requestOf({ ...withResets(settings, current), ...defaults }),
+          false,
+        );
+        for (const line of omissionLines(label, omitted, settings.resetOmitted ?? false)) {
+          print(line);
+        }
+        return;
+      } catch (thrown) {
+        const error = toTrilogError(thrown);
+        if (isCausedByClosedClient(error)) return;
+        if (error instanceof ClusterRestoredError) continue;
+        // A single manager may still have known a deleted topic.
+        if (error.code === "no_such_topic" && this.staleReads > staleReads) continue;
+        const mayNotCreate = (error.code === "not_authorized" && !hasTopics) ||
+          this.lacksHistoryTopic(error);
+        const isOutage = error.retryable || ["unavailable", "outcome_unknown"].includes(error.code);
+        const needs = workerNeeds(this.topic, this.partitions, this.request);
+        if (!mayNotCreate && !isOutage) {
+          const isRefused = error.code === "not_authorized";
+          throw isRefused ? withMessage(error, `${error.message}. ${needs}`) : error;
+        }
+        // The messages of one outage vary, whereas each missing topic needs its own remedy.
+        const obstacle = mayNotCreate ? error.message : "outage";
+        if (!printed.has(obstacle)) {
+          const awaited = mayNotCreate ? "a topic that it may not create" : "the cluster";
+          print(`The worker of ${this.label} is waiting for ${awaited}. ${error.message}`);
+        }
+        printed.add(obstacle);
+        if (mayNotCreate && !printed.has(needs)) {
+          print(needs);
+          printed.add(needs);
+        }
+        await sleep(this.client.clock, RETRY_DELAY_MS);
+      }
+    }
+  }
+
+  private async createMissing(): Promise<void> {
+    try {
+      await this.createOrFail();
+    } catch (thrown) {
+      const error = toTrilogError(thrown);
+      const isRefused = underlyingRefusal(error).code === "not_authorized";
+      if (isRefused || this.lacksHistoryTopic(error)) return this.warnAboutMissedEvents();
+      // A subscription that is created later would miss the events until then, and a worker that
+      // does not declare a feature would create the group without it.
+      const hasFeature = this.settings.workflow ||
+        FEATURE_NAMES.some((name) => this.request.limits[name]?.value);
+      if (isUnsupportedVersion(error) && this.source === null && !hasFeature) return;
+      if (error.code !== "outcome_unknown") throw thrown;
+      // The caller's own request has not been sent, so the caller may safely repeat it.
+      const text = `Cannot create ${this.label}: ${error.message}`;
+      throw new TrilogError("unavailable", text, { cause: thrown });
+    }
+  }
+
+  /**
+   * Refuses to take over a group that another application runs on other topics. The queue would
+   * change that group's settings, and would count and cancel its jobs. Returns the group's settings.
+   */
+  private async requireOwnGroup(): Promise<WorkSettings | null> {
+    const { topics, settings = null } = await visibleGroup(this.client, this.name) ?? {};
+    this.wasGroupMissing = topics?.length === 0;
+    if (topics?.includes(this.topic)) return settings;
+    this.requireNoOtherTopic("use", topics ?? []);
+    // An existing subscription is not checked, so that a queue created by mistake stops nothing.
+    if (this.source !== null) await requireNoQueue(this.client, this.topic);
+    return settings;
+  }
+
+  /** A queue needs no warning, because its first worker also runs the earlier jobs. */
+  private warnAboutMissedEvents(): void {
+    if (!this.wasGroupMissing || this.source?.from !== "latest") return;
+    warnOnce(
+      `Subscription ${this.name} does not exist, and this user may not create it. It misses all ` +
+        "events until its first worker starts, or a user with the permission calls create",
+    );
+  }
+
+  private lacksHistoryTopic({ code }: TrilogError): boolean {
+    return code === "no_such_topic" && Boolean(this.request.limits.history?.value);
+  }
+
+  private async createTopic(): Promise<void> {
+    const options = { partitions: this.partitions, untilDone: true };
+    if (!this.settings.workflow || this.source !== null) {
+      return await this.ensure(this.topic, options);
+    }
+    // The coordinator sets the option too, but only if this user may create the group.
+    await this.ensure(this.topic, { ...options, holdIds: true }).catch((thrown) => {
+      throw isUnsupportedVersion(thrown) ? this.unsupportedWorkflow(thrown) : thrown;
+    });
+  }
+
+  private async createOutputTopics(): Promise<void> {
+    for (const topic of [this.settings.deadLetters, this.settings.outcomes]) {
+      if (topic) await this.ensure(topic, {});
+    }
+  }
+
+  private async ensure(topic: string, options: CreateTopicOptions): Promise<void> {
+    if (!await new TopicAdmin(limitedOf(this.client)).ensure(topic, options)) this.staleReads += 1;
+  }
+
+  private requestOf(settings: QueueSettings): QueueSetup["request"] {
+    const { name, topic, source } = this;
+    return settingsRequestOf(name, { ...settings, topics: [topic], from: source?.from });
+  }
+
+  private async configure(request: QueueSetup["request"], ifMissing: boolean): Promise<void> {
+    const { client, name } = this;
+    try {
+      return await this.send({
+        ...request,
+        ifMissing,
+        defaultKeepResultsMs: DEFAULT_KEEP_RESULTS_MS,
+      });
+    } catch (thrown) {
+      if (!isUnsupportedVersion(thrown)) throw thrown;
+      if (this.settings.workflow) throw this.unsupportedWorkflow(thrown);
+    }
+    // Below feature level 4 the queue keeps no results, and a server may not know `ifMissing`.
+    if (ifMissing && await client.jobs(name).exists()) return;
+    const limits = limitsForEarlierServers({ ...request.limits, keepResultsMs: null });
+    try {
+      await this.send({ ...request, limits, ifMissing: false, defaultKeepResultsMs: 0 });
+    } catch (thrown) {
+      // Below level 3, the worker's first request creates the group. It cannot set limits.
+      const hasLimits = Object.values(limits).some((limit) => limit !== null);
+      if (hasLimits || this.source !== null || !isUnsupportedVersion(thrown)) throw thrown;
+    }
+  }
+
+  /** Running as a plain queue would bring back the faults that a workflow promises to prevent. */
+  private unsupportedWorkflow(cause: unknown): TrilogError {
+    const message = `Cannot use workflow ${this.name}: ${errorReason(toTrilogError(cause))}. ` +
+      `Until then, declare a ${this.kind} with steps: true`;
+    return new TrilogError("unsupported_version", message, { cause });
+  }
+
+  private async send(
+    fields: QueueSetup["request"] & { ifMissing: boolean; defaultKeepResultsMs: number },
+  ) {
+    // A worker must be able to start on disks that are slower than the client's timeout.
+    const [client, group] = [fields.ifMissing ? limitedOf(this.client) : this.client, this.name];
+    await sendConfiguration(client, { group, ...fields }, { deadlineMs: CONFIGURE_TIMEOUT_MS });
+  }
+}

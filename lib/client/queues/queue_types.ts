@@ -1,0 +1,128 @@
+/** This module declares the options of `client.queue` and of the queue's methods. */
+
+import type { EnqueueOptions } from "../jobs/enqueue_options.ts";
+import type { JobDetails, JobGroupOptions, JobPage } from "../jobs/job_types.ts";
+import type { QueueJob, Requeued } from "./queue_job.ts";
+import type { Schedule, ScheduleOptions, Schedules } from "../jobs/schedule_options.ts";
+import type { StandardSchema } from "./standard_schema.ts";
+import type { Stored } from "../workflows/step_types.ts";
+import type { ValueOptions } from "../values/value_options.ts";
+
+/**
+ * The settings of a queue, which all of its workers share. `concurrency` limits the running jobs of
+ * all workers together. `keepResultsMs` defaults to one hour.
+ */
+export type QueueSettings = Omit<JobGroupOptions, "topics" | "from">;
+
+/**
+ * The options of a queue. Its settings apply when the queue is created, and whenever a worker starts.
+ * A program that only adds jobs never changes the settings of an existing queue.
+ */
+export interface QueueOptions<
+  Input = unknown,
+  Output = unknown,
+  Data = Stored<Input>,
+  Result = Stored<Output>,
+> extends QueueSettings, ValueOptions {
+  /**
+   * Checks the input, as it is after a conversion to JSON, in `add`, `addMany` and `schedules.set`,
+   * and again in the worker.
+   */
+  readonly input?: StandardSchema<Input, Data> | undefined;
+  /**
+   * For this long after a job was due, a worker whose validator refuses the input releases the job,
+   * so that a worker of another release can run it. That costs no attempt. Afterwards the job becomes
+   * dead. Choose more than a rolling deployment takes. Defaults to 0, and to an hour for a
+   * workflow. A worker warns about such releases at most once a minute.
+   */
+  readonly invalidInputGraceMs?: number | undefined;
+  /** Checks the handler's value, as it is after a conversion to JSON, in the worker and in `result`. */
+  readonly output?: StandardSchema<Output, Result> | undefined;
+  /**
+   * The version of a workflow's code, from 1. Raise it whenever a release adds, removes, renames or
+   * reorders steps or waits, and keep the old path for jobs with a lower `job.version`. A worker
+   * receives no job in which a higher version has done anything new. It needs feature level 8.
+   */
+  readonly version?: number | undefined;
+  /** The number of partitions if the topic is created. Defaults to 1, which serves any number of workers. */
+  readonly partitions?: number | undefined;
+}
+
+/** The options of one job. */
+export interface AddOptions extends Omit<EnqueueOptions, "headers"> {
+  /** Headers for the worker, by name. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+}
+
+/** One job for `addMany`. */
+export interface JobToAdd<Input> extends AddOptions {
+  /** The input of the job. */
+  readonly data: Input;
+}
+
+/**
+ * Processes one job of a queue. Its value becomes the job's result. If it throws, the attempt has
+ * failed and the job is retried. A `PermanentError` makes the job dead at once.
+ */
+export type QueueHandler<Data, Output> = (
+  job: QueueJob<Data>,
+) => Output | Promise<Output | Requeued>;
+
+/** The options of a queue's worker. */
+export interface QueueProcessOptions<Data = unknown> {
+  /** The number of jobs that this worker runs at a time, up to 10,000. Defaults to 1. */
+  readonly concurrency?: number | undefined;
+  /** The maximum number of jobs to fetch before they can start. Defaults to 1,000. */
+  readonly prefetch?: number | undefined;
+  /**
+   * Whether a job's signal aborts once the worker has been unable to renew its lease for `leaseMs`.
+   * That also happens during an outage of the whole cluster, and can cost the job an attempt.
+   * Defaults to false, with which a handler continues until the worker reaches the cluster again.
+   */
+  readonly abortWhenCutOff?: boolean | undefined;
+  /** The name of this worker in lists and stored errors. Defaults to the client's name. */
+  readonly name?: string | undefined;
+  /**
+   * Is called after each failed attempt in this worker, and with `outcome_unknown` for each job whose
+   * outcome an outage keeps `stop` from reporting. Without it, the worker prints one line. If the
+   * input was invalid, `job.data` is undefined.
+   */
+  readonly onError?: ((error: Error, job: QueueJob<Data | undefined>) => unknown) | undefined;
+  /**
+   * Is called once it is durable that a failed attempt in this worker has made its job dead. No
+   * worker observes a job that dies because its workers crash.
+   */
+  readonly onDead?: ((error: Error, job: QueueJob<Data | undefined>) => unknown) | undefined;
+  /**
+   * Whether the worker calls `stop` at SIGTERM and SIGINT. Afterwards, or at a second signal, the
+   * signal ends the process, unless the application listens for it too. Defaults to true for a
+   * workflow, and to false otherwise.
+   */
+  readonly stopOnSignal?: boolean | undefined;
+}
+
+/** The definition of a schedule of a queue. */
+export type QueueScheduleOptions<Input> =
+  & Omit<ScheduleOptions, "value">
+  & (undefined extends Input ? { readonly data?: Input } : { readonly data: Input });
+
+/** The schedules of a queue. */
+export interface QueueSchedules<Input> extends Omit<Schedules, "set"> {
+  /** Creates or changes a schedule whose jobs have the input `data`. Repeating it has no effect. */
+  set(name: string, options: QueueScheduleOptions<Input>): Promise<Schedule>;
+}
+
+/** An unfinished job of a queue, with its input and its failed attempts. */
+export interface QueueJobDetails<Input = unknown> extends JobDetails {
+  /**
+   * The input in its JSON form, which no validator has checked or converted. It is undefined if
+   * `value` is null or is not JSON.
+   */
+  readonly data: Input | undefined;
+}
+
+/** A page of the unfinished jobs of a queue, ordered by address. */
+export interface QueueJobPage<Input = unknown> extends Omit<JobPage, "jobs"> {
+  /** The jobs of this page. */
+  readonly jobs: QueueJobDetails<Input>[];
+}

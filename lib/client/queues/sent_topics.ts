@@ -1,0 +1,40 @@
+/** This module prepares the queues and events to which a job is about to send messages. */
+
+import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
+import { prepareEvents } from "../events/declarations.ts";
+import type { MessageList } from "../workflows/message_list.ts";
+import { warnOnce } from "../warnings.ts";
+import { isQueueDeclared } from "./child_queues.ts";
+
+/** Creates those that the job has passed as objects, and the declared events that it has named. */
+export async function prepareSentTopics(
+  client: object,
+  { messages, recipients }: MessageList,
+  mayBeDeleted: boolean,
+): Promise<void> {
+  warnUnlessJson(client, messages);
+  await prepareEvents(client, messages.filter(({ topic }) => !recipients.has(topic)), mayBeDeleted);
+  await Promise.all(Array.from(recipients.values(), (one) => one.prepareForJob(mayBeDeleted)));
+}
+
+export function warnUnlessJson(
+  client: object,
+  messages: readonly Pick<SentMessage, "topic" | "value">[],
+): void {
+  for (const { topic, value } of messages) {
+    if (!value?.length || !isQueueDeclared(client, topic) || isJson(value)) continue;
+    warnOnce(
+      `A job has sent queue ${topic} a message that is not JSON, which makes a dead job. ` +
+        "Pass the queue itself to send, instead of its name",
+    );
+  }
+}
+
+function isJson(bytes: Uint8Array): boolean {
+  try {
+    JSON.parse(new TextDecoder().decode(bytes));
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,88 @@
+/** This module decides which groups and which jobs can be run again, and words the refusals. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { describeWorkMethod, hasEnded } from "../../protocol/mod.ts";
+import { childHeaderIn, isRepairable } from "../../protocol/jobs/parent_link.ts";
+import { callCoordinatorOf } from "../connection/coordinators.ts";
+import type { EnqueueAccess } from "../jobs/enqueue.ts";
+import type { SearchAccess } from "../search/search_sources.ts";
+import type { SearchedJob } from "../search/source_reads.ts";
+import type { FoundInput } from "../search/search_types.ts";
+import type { LeftOutReason } from "./rerun_types.ts";
+
+export type RerunAccess = EnqueueAccess & SearchAccess;
+
+export type Obstacle = LeftOutReason | "awaited" | "restarted";
+
+/** Released programs know no further reason, so only the message of a report tells these apart. */
+export function reportedReasonOf(obstacle: Obstacle): LeftOutReason {
+  return obstacle === "awaited" ? "unfinished" : obstacle === "restarted" ? "no_input" : obstacle;
+}
+
+const REQUEST_TIMEOUT_MS = 5_000;
+
+const INPUT_PROBLEMS: Readonly<Record<Exclude<FoundInput, "kept">, string>> = {
+  shortened: "only a part of its input is stored, because that exceeded 256 KiB",
+  omitted: "its history keeps no inputs",
+  never_ran: "it never ran, and its history has no input for it",
+  missing: "its input is no longer stored. Only a queue with a history keeps inputs",
+};
+
+export type GroupTopics = ReadonlySet<string>;
+
+/** Rejects with `invalid_argument` if the group is debounced. */
+export async function describeForRerun(
+  client: RerunAccess,
+  group: string,
+): Promise<{ readonly topics: GroupTopics; readonly isWorkflow: boolean }> {
+  const { settings, lanes } = await callCoordinatorOf(
+    client,
+    group,
+    describeWorkMethod,
+    { group },
+    REQUEST_TIMEOUT_MS,
+  );
+  if (settings.debounce === null) {
+    return { topics: new Set(lanes.map(({ topic }) => topic)), isWorkflow: settings.workflow };
+  }
+  const reason = "it is debounced, so an old input could supersede a newer one";
+  throw new TrilogError("invalid_argument", `Cannot run jobs of ${group} again: ${reason}`);
+}
+
+/**
+ * Returns whether a job is a dead child whose parent has been told of its death. The headers decide
+ * for a job that has left the list of dead jobs, and for a server of an earlier release.
+ */
+export function isReportedChild(
+  { state, queue, headers, deathStamp, isReported }: SearchedJob,
+): boolean {
+  const child = state === "dead" ? childHeaderIn(headers, queue) : null;
+  return isReported || (child !== null && (deathStamp === null || !isRepairable(child.link)));
+}
+
+/** Returns why a job cannot be run again, or null if it can. */
+export function obstacleOf(
+  job: SearchedJob,
+  topics: GroupTopics,
+): { readonly reason: Obstacle; readonly text: string } | null {
+  const { state, input, topic, queue, headers } = job;
+  if (!hasEnded(state)) {
+    return { reason: "unfinished", text: `it is still ${state}. Wait for its end, or cancel it` };
+  }
+  if (state === "dead" && childHeaderIn(headers, queue) !== null && !isReportedChild(job)) {
+    const text = "its parent waits for it, and a new job would not continue that. Retry it instead";
+    return { reason: "awaited", text };
+  }
+  if (job.restarts > 0) {
+    const text =
+      "it has restarted, so a new job with its first input would repeat all its earlier " +
+      `runs. ${state === "dead" ? "Retry it, or add" : "Add"} a job with the state that it needs`;
+    return { reason: "restarted", text };
+  }
+  if (input !== "kept") {
+    const reason = input === "shortened" ? "shortened_input" : "no_input";
+    return { reason, text: INPUT_PROBLEMS[input] };
+  }
+  if (topics.has(topic)) return null;
+  return { reason: "other_topic", text: `its group no longer reads topic ${topic}` };
+}

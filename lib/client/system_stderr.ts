@@ -1,0 +1,17 @@
+/** This module prints the few lines with which a worker informs the operator of its program. */
+
+import { printable } from "../base/text/visible.ts";
+
+export function printWarning(line: string): void {
+  console.error(`trilog: ${printable(line)}`);
+}
+
+/** Prints a line of a job whose group does not store lines. Stack traces may contain tabs. */
+export function printJobLine(line: string): void {
+  console.error("%s", printable(line, "\t"));
+}
+
+export interface WarningAccess {
+  /** Receives the warnings that would otherwise be printed. */
+  readonly warn?: ((line: string) => void) | undefined;
+}

@@ -1,0 +1,767 @@
+/**
+ * This module handles a worker's communication with its group's coordinator. It prefetches jobs,
+ * reports their outcomes, and renews their leases while they are being processed.
+ */
+
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
+import { BUSY_SLICE_MS } from "../../base/async/busy_loops.ts";
+import { type Clock, sleep, type Timer } from "../../base/time/clock.ts";
+import {
+  isCausedByClosedClient,
+  isErrorCode,
+  toTrilogError,
+  TrilogError,
+} from "../../base/errors.ts";
+import { utf8Length } from "../../base/encoding/bytes.ts";
+import { every } from "../../base/async/periodic.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
+import {
+  bytesOfAllSent,
+  COORDINATOR_TOPIC,
+  createCoordinatorTopicMethod,
+  type Delivery,
+  describeWorkMethod,
+  EARLY_REPORT_MS,
+  type SentMessage,
+  type SettingsUpdate,
+  type StepResponse,
+  versionedWorkMethod,
+  type WorkJob,
+  workMethod,
+  type WorkRequest,
+  type WorkResponse,
+  type WorkResult,
+} from "../../protocol/mod.ts";
+import {
+  callCoordinatorOf,
+  coordinatorPartitionOf,
+  isCoordinatorTopicMissing,
+} from "../connection/coordinators.ts";
+import { ClusterRestoredError } from "../connection/succession.ts";
+import { startOption } from "../jobs/job_group_options.ts";
+import { Job, type JobContext, type JobReport } from "./job.ts";
+import { JobProgress } from "./job_progress.ts";
+import { WorkerLogs } from "../logs/worker_logs.ts";
+import { flagOption, integerOption, labelOption, nameOption } from "../options.ts";
+import { valueOptionsOf } from "../values/json_values.ts";
+import { JobSteps } from "../workflows/job_steps.ts";
+import type { StepCall } from "../workflows/step_host.ts";
+import { type StepClock, withSharedTurns } from "../workflows/step_order.ts";
+import { RunningJobs } from "./running_jobs.ts";
+import { printWarning } from "../system_stderr.ts";
+import { StepSender } from "../workflows/step_sender.ts";
+import { versionOf, type WorkAccess, type WorkOptions } from "./work_options.ts";
+import { FairPrefetch } from "./fair_prefetch.ts";
+import { LeaseDeadlines } from "./lease_deadlines.ts";
+
+interface PendingOutcome extends WorkResult {
+  readonly job: WorkJob;
+  /** The job that the application has received, or null if it was only prefetched. */
+  readonly started: Job | null;
+  readonly onDead: JobReport["onDead"];
+  readonly onRefused: JobReport["onRefused"];
+  readonly resolve: () => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+interface JobWaiter {
+  readonly maxJobs: number;
+  readonly resolve: (jobs: readonly WorkJob[]) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+interface PrefetchedJob {
+  readonly job: WorkJob;
+  readonly sinceMs: number;
+}
+
+/** The fields of a request that fetches no jobs. */
+const NO_JOBS = { sequence: 0, maxJobs: 0, maxWaitMs: 0, immediate: null, progress: null };
+/** The long-poll time of a request for jobs. */
+const LONG_WAIT_MS = 10_000;
+/**
+ * The long-poll time of the first request. It is shorter than `LONG_WAIT_MS`, because the worker
+ * does not know that its group exists until the first response arrives.
+ */
+const FIRST_WAIT_MS = 3_000;
+/**
+ * The long-poll time of a request that only prefetches, which is sent while the application is not
+ * waiting for a job. Such a request cannot receive the jobs that the coordinator delivers only for
+ * an immediate start. The wait is short so that the worker can soon send a request for those jobs
+ * if the application becomes idle.
+ */
+const PREFETCH_WAIT_MS = 50;
+/** The timeout of a request in addition to its long-poll time. It allows for a leader change. */
+const REQUEST_TIMEOUT_MS = 15_000;
+/** The timeout of the request that a worker sends when it leaves. */
+const LEAVE_TIMEOUT_MS = 500;
+/** The interval at which a worker that holds jobs checks their leases and their progress. */
+const CHECK_INTERVAL_MS = 100;
+const MAX_FETCH_BYTES = 1024 * 1024;
+const MAX_RESULTS = 5_000;
+/** The size of the errors and values in one request, so that it fits into a frame. */
+const MAX_REPORT_BYTES = 500 * 1024;
+const ERROR_BYTES = 2_048;
+const DEFAULT_RETRIES = 12;
+/** How long the first jobs wait until their worker knows which attempt is their last. */
+const RETRIES_WAIT_MS = 500;
+const WARNING_INTERVAL_MS = 3_600_000;
+const NO_MESSAGES: readonly SentMessage[] = [];
+const RELEASE: JobReport = { outcome: "release", delayMs: 0, error: null, isAbandoned: false };
+/**
+ * If prefetched jobs have waited this long without being started, the prefetch window (the number
+ * of jobs fetched at a time) is too large.
+ */
+const SHRINK_WINDOW_AFTER_MS = 200;
+/**
+ * Prefetched jobs are released after this time, because other workers may be idle. No lease is
+ * shorter than this time, so the worker does not start a job whose lease has expired.
+ */
+export const RELEASE_UNSTARTED_AFTER_MS = 1_000;
+
+export class JobPrefetcher {
+  private readonly id: string;
+  private readonly settings: SettingsUpdate;
+  private readonly prefetch: number;
+  private readonly coordinatorPartition: number;
+  private readonly clock: Clock;
+  /** The jobs that have been fetched but not yet passed to the application. */
+  private fetched: PrefetchedJob[] = [];
+  /** All jobs that are leased to this worker. */
+  private readonly leasedJobs = new Set<WorkJob>();
+  private readonly runningJobs: RunningJobs;
+  private readonly deadlines: LeaseDeadlines | null;
+  private readonly stepSender: StepSender;
+  private readonly stepClock: StepClock;
+  private readonly progress = new JobProgress();
+  private readonly logs: WorkerLogs;
+  private warnedAtMs = -Infinity;
+  private isSendingProgress = false;
+  private readonly context: { -readonly [Name in keyof JobContext]: JobContext[Name] };
+  /** Whether the coordinator runs a release that knows results, progress and the times of jobs. */
+  private knowsResults = false;
+  private readonly name: string;
+  private waiters: JobWaiter[] = [];
+  private pendingOutcomes: PendingOutcome[] = [];
+  private outcomesInFlight: readonly PendingOutcome[] = [];
+  /** The outcomes that the worker has stopped waiting for, because it was stopped during an outage. */
+  private readonly unreported = new Set<PendingOutcome>();
+  private sequence = 0;
+  private isFetching = false;
+  private mayHaveMissedJobs = false;
+  private isReporting = false;
+  /** The turn of the event loop that interrupts a series of quick jobs, or null if there is none. */
+  private interruption: Promise<void> | null = null;
+  /**
+   * The number of jobs to fetch at a time. It doubles if the last jobs were used up quickly and
+   * halves otherwise, because prefetched jobs are unavailable to other workers. A window of 1
+   * disables prefetching.
+   */
+  private window = 1;
+  /** It exists while the group has the setting `perKey`. */
+  private fairPrefetch: FairPrefetch | null = null;
+  private fetchedMs = 0;
+  /** Whether the last fetch returned as many jobs as it requested. */
+  private wasLastFetchFull = false;
+  private isStopped = false;
+  private leaving: Promise<unknown> | null = null;
+  private failure: unknown = null;
+  private checkTimer: Timer | null = null;
+  /** The time at which the full list of leased jobs was last sent to the coordinator. */
+  private lastRenewalMs = 0;
+  /** The time by which that list must be sent again, because jobs were delivered early. */
+  private reportByMs = Infinity;
+  private leaseMs = 30_000;
+  private timeoutMs = 0;
+  private mayPrefetch = true;
+  /** Whether the coordinator has responded at least once. */
+  isConnected = false;
+
+  /** With `onConnected`, the first request does not wait for jobs. */
+  constructor(
+    private readonly access: WorkAccess,
+    private readonly topics: readonly string[],
+    private readonly options: WorkOptions,
+    private readonly onConnected?: () => void,
+  ) {
+    nameOption("group", options.group);
+    for (const topic of topics) nameOption("topics", topic);
+    this.clock = access.clock;
+    this.coordinatorPartition = coordinatorPartitionOf(options.group);
+    this.runningJobs = new RunningJobs(access.clock);
+    this.stepSender = new StepSender(access, options.group);
+    this.stepClock = withSharedTurns(access.clock);
+    this.logs = new WorkerLogs(access, options.group);
+    this.id = access.newRequestId();
+    this.prefetch = integerOption("prefetch", options.prefetch ?? 1_000, 0);
+    const hasDeadlines = flagOption("abortWhenCutOff", options.abortWhenCutOff ?? false);
+    this.deadlines = hasDeadlines ? new LeaseDeadlines() : null;
+    if (options.deadLetters) nameOption("deadLetters", options.deadLetters);
+    const optionalInteger = (
+      name: "retries" | "backoffMs" | "longestBackoffMs" | "leaseMs",
+      min: number,
+    ) => options[name] === undefined ? null : integerOption(name, options[name], min);
+    this.settings = {
+      retries: optionalInteger("retries", 0),
+      backoffMs: optionalInteger("backoffMs", 0),
+      longestBackoffMs: optionalInteger("longestBackoffMs", 0),
+      leaseMs: optionalInteger("leaseMs", 1_000),
+      deadLetters: options.deadLetters ?? null,
+      ordered: options.ordered ?? null,
+      begins: startOption(options.from),
+    };
+    this.name = labelOption(
+      "name",
+      options.name ?? access.name ?? "",
+    );
+    const retries = this.settings.retries ?? DEFAULT_RETRIES;
+    this.context = {
+      group: options.group,
+      retries,
+      keepsResults: false,
+      values: valueOptionsOf(options),
+    };
+  }
+
+  get hasFailed(): boolean {
+    return this.failure !== null;
+  }
+
+  /** Returns between one and `maxJobs` jobs, or none if the worker was stopped. */
+  async next(maxJobs: number): Promise<Job[]> {
+    const turn = this.clock.yieldIfBusy?.();
+    if (turn) {
+      const areJobsQuick = this.clock.monotonicMs() - this.fetchedMs < BUSY_SLICE_MS;
+      if (areJobsQuick && this.fetched.length > 0) this.interruption = turn;
+      await turn;
+      this.interruption = null;
+    }
+    let startedMs = this.clock.monotonicMs();
+    let jobs = this.take(maxJobs, startedMs);
+    if (jobs instanceof Promise) {
+      jobs = await jobs;
+      startedMs = this.clock.monotonicMs();
+    }
+    return jobs.map((delivered) => {
+      const job: Job = new Job(delivered, this.context, (report) => {
+        this.runningJobs.remove(delivered);
+        this.progress.remove(delivered);
+        return this.reportOutcome(delivered, report, startedMs, job);
+      }, (value) => {
+        if (this.leasedJobs.has(delivered)) this.progress.set(delivered, value);
+      }, this.logs);
+      this.runningJobs.add(delivered, job, this.timeoutMs);
+      if (delivered.steps !== null) job.steps = this.stepsOf(delivered, job);
+      return job;
+    });
+  }
+
+  private stepsOf(delivered: WorkJob, job: Job): JobSteps {
+    return new JobSteps({
+      clock: this.stepClock,
+      values: this.context.values,
+      job,
+      isInWait: delivered.isInWait,
+      interruptedAfter: delivered.interruptedAfter,
+      versioned: delivered.versioned,
+      workerVersion: versionOf(this.options),
+      store: (call) => this.storeStep(delivered, job, call),
+      warn: this.access.warn ?? printWarning,
+    }, delivered.steps!);
+  }
+
+  private async storeStep(delivered: WorkJob, job: Job, call: StepCall): Promise<StepResponse> {
+    const { sharePartition, offset, delivery } = delivered;
+    const request = { ...call, sharePartition, offset, delivery };
+    const response = await this.stepSender.store(
+      request,
+      () => this.failure !== null || job.isGivenUp,
+    );
+    const { status, attempt } = response;
+    if (status === "stored") {
+      for (const one of [delivered, job]) {
+        Object.assign(one, { attempt });
+      }
+      if (call.restartsTimeout) job.timeout?.restart();
+    }
+    if (status === "fenced") this.runningJobs.abortLost(delivered);
+    if (status !== "suspended") return response;
+    this.leasedJobs.delete(delivered);
+    this.runningJobs.remove(delivered);
+    this.progress.remove(delivered);
+    job.markSuspended();
+    if (this.isStopped) void this.leave();
+    return response;
+  }
+
+  /**
+   * Stops delivering jobs, reports pending outcomes, and releases the jobs that were not started.
+   */
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    for (const { resolve } of this.waiters.splice(0)) resolve([]);
+    for (const { job } of this.fetched.splice(0)) this.release(job);
+    await this.flushOutcomes();
+    await this.leave();
+    // A long poll may have received jobs just before the worker left. Report their release too.
+    await this.flushOutcomes();
+    await this.access.logWriter?.flush();
+  }
+
+  /** Returns each started job once whose outcome a stop has failed to report. */
+  takeUnreported(): Job[] {
+    const jobs = [...this.unreported].flatMap(({ started }) => started ?? []);
+    this.unreported.clear();
+    return jobs;
+  }
+
+  /**
+   * Leaves the group, unless this worker still has leased jobs. Leaving earlier would end the
+   * leases of jobs that are still running.
+   */
+  private async leave(): Promise<void> {
+    if (this.leasedJobs.size > 0) return;
+    this.checkTimer?.cancel();
+    if (!this.isConnected && !this.isFetching) return;
+    // Without this request, the group would list the worker until its lease expires. If a fetch is
+    // in flight or has failed, the request carries the next sequence number, which makes the
+    // coordinator release any jobs that it has sent in response to that fetch.
+    const mayHaveJobs = this.isFetching || this.mayHaveMissedJobs;
+    const request = { ...NO_JOBS, sequence: mayHaveJobs ? this.sequence + 1 : 0 };
+    await (this.leaving ??= this.sendRequest(request, [], [], LEAVE_TIMEOUT_MS));
+  }
+
+  /** Resolves when all outcomes have been reported, or when no coordinator was found in time. */
+  private async flushOutcomes(): Promise<void> {
+    const endMs = this.clock.monotonicMs() + REQUEST_TIMEOUT_MS;
+    while (
+      (this.pendingOutcomes.length > 0 || this.isReporting) && this.clock.monotonicMs() < endMs
+    ) {
+      await sleep(this.clock, 5);
+    }
+    for (const one of [...this.outcomesInFlight, ...this.pendingOutcomes]) this.unreported.add(one);
+  }
+
+  /** Returns a promise only if no job has been prefetched. */
+  private take(maxJobs: number, nowMs: number): readonly WorkJob[] | Promise<readonly WorkJob[]> {
+    if (this.failure !== null) throw this.failure;
+    if (this.isStopped) return [];
+    this.releaseUnstarted(nowMs);
+    const jobs = maxJobs === 1 && this.fetched.length > 0
+      ? [this.fetched.shift()!.job]
+      : this.fetched.splice(0, maxJobs).map(({ job }) => job);
+    this.fairPrefetch?.recordRequest(nowMs);
+    this.fairPrefetch?.recordTaken(jobs.length, nowMs);
+    if (nowMs - this.fetchedMs > SHRINK_WINDOW_AFTER_MS) {
+      this.window = Math.max(1, Math.floor(this.window / 2));
+      this.fetchedMs = nowMs;
+      this.wasLastFetchFull = false;
+    } else if (jobs.length === 0 && this.wasLastFetchFull) {
+      this.window = Math.min(this.prefetch, this.window * 2);
+      this.wasLastFetchFull = false;
+    }
+    const result = jobs.length > 0
+      ? jobs
+      : new Promise<readonly WorkJob[]>((resolve, reject) =>
+        this.waiters.push({ maxJobs, resolve, reject })
+      );
+    this.fetchMore();
+    return result;
+  }
+
+  private releaseUnstarted(nowMs: number): void {
+    const { fetched } = this;
+    while (fetched.length > 0 && nowMs - fetched[0].sinceMs >= RELEASE_UNSTARTED_AFTER_MS) {
+      this.release(fetched.shift()!.job);
+      this.window = 1;
+    }
+  }
+
+  private release(job: WorkJob): void {
+    this.reportOutcome(job, RELEASE).catch(ignoreBecause("the worker handles a failed report"));
+  }
+
+  private fetchMore(): void {
+    if (this.isFetching || this.isStopped || this.failure !== null) return;
+    if (!this.mayPrefetch || this.prefetch === 0) this.window = 1;
+    if (this.fairPrefetch !== null) {
+      this.window = Math.min(this.window, this.fairPrefetch.maxWindow);
+    }
+    // Prefetch when fewer than half a window of jobs remain.
+    const isLow = this.window > 1 && this.fetched.length * 2 < this.window;
+    if (this.waiters.length === 0 && !isLow) return;
+    this.isFetching = true;
+    void this.fetch().finally(() => {
+      this.isFetching = false;
+      if (this.waiters.length > 0) this.fetchMore();
+    });
+  }
+
+  private async fetch(): Promise<void> {
+    // The first request carries the group's settings, so its sequence number is reused until the
+    // coordinator responds.
+    this.sequence = this.isConnected ? this.sequence + 1 : 1;
+    const requested = this.waiters.reduce((sum, { maxJobs }) => sum + maxJobs, 0);
+    const capacity = Math.min(this.prefetch || requested, Math.max(this.window, requested));
+    // Outcomes are sent in separate requests, because this one is a long poll and callers wait for
+    // their outcomes to be confirmed.
+    const firstWaitMs = this.onConnected === undefined ? FIRST_WAIT_MS : 0;
+    const longWaitMs = this.isConnected ? LONG_WAIT_MS : firstWaitMs;
+    const maxWaitMs = requested === 0 ? PREFETCH_WAIT_MS : longWaitMs;
+    const immediate = requested < capacity ? requested : null;
+    const request = {
+      sequence: this.sequence,
+      maxJobs: capacity,
+      maxWaitMs,
+      immediate,
+      progress: null,
+    };
+    const isFirst = !this.isConnected;
+    const response = await this.sendRequest(
+      request,
+      [],
+      this.mayHaveMissedJobs ? [...this.leasedJobs.values()] : null,
+    );
+    // A lost response may have contained jobs for this worker.
+    this.mayHaveMissedJobs = response === null;
+    if (response === null) return;
+    this.deadlines?.confirm(response.jobs, this.clock.monotonicMs(), response.leaseMs);
+    if (isFirst) {
+      if (response.retries === null && this.settings.retries === null) {
+        await resolvesWithin(this.clock, RETRIES_WAIT_MS, this.askForRetries());
+      }
+      this.onConnected?.();
+    }
+    const sinceMs = this.fetchedMs = this.clock.monotonicMs();
+    this.wasLastFetchFull = response.jobs.length >= capacity;
+    // A job is a suspect if an earlier delivery of it ended without an outcome. Such a job may
+    // crash this worker, and any prefetched jobs would then be stuck until their leases expired.
+    if (response.jobs.some(({ isSuspect }) => isSuspect)) {
+      this.window = 1;
+      this.wasLastFetchFull = false;
+    }
+    if (response.isEarly) this.reportByMs = Math.min(this.reportByMs, sinceMs + EARLY_REPORT_MS);
+    const jobs = [...response.jobs];
+    for (const job of jobs) this.leasedJobs.add(job);
+    if (jobs.length > 0 && !this.isStopped && this.failure === null) {
+      this.checkTimer ??= every(this.clock, CHECK_INTERVAL_MS, () => this.check());
+    }
+    while (jobs.length > 0 && this.waiters.length > 0) {
+      const { maxJobs, resolve } = this.waiters.shift()!;
+      resolve(jobs.splice(0, maxJobs));
+    }
+    if (jobs.length < response.jobs.length) {
+      this.fairPrefetch?.recordTaken(response.jobs.length - jobs.length, sinceMs);
+    }
+    for (const job of jobs) {
+      if (this.isStopped) this.release(job);
+      else this.fetched.push({ job, sinceMs });
+    }
+  }
+
+  /** A server of an earlier release does not send the group's retries with its jobs. */
+  private async askForRetries(): Promise<void> {
+    const { group } = this.options;
+    const described = await callCoordinatorOf(
+      this.access,
+      group,
+      describeWorkMethod,
+      { group },
+      REQUEST_TIMEOUT_MS,
+    )
+      .catch(ignoreBecause("the known number of retries stays in use", null));
+    this.context.retries = described?.settings.retries ?? this.context.retries;
+  }
+
+  private reportOutcome(
+    job: WorkJob,
+    report: JobReport,
+    startedMs = 0,
+    started: Job | null = null,
+  ): Promise<void> {
+    const steps = started?.steps as JobSteps | null | undefined;
+    const sent = steps?.messages ?? NO_MESSAGES;
+    const { sharePartition, offset, delivery } = job;
+    const { outcome, delayMs, error, isAbandoned, value = null, onDead, onRefused } = report;
+    const completion = outcome === "done" && this.knowsResults
+      ? {
+        value,
+        runMs: Math.round(this.clock.monotonicMs() - startedMs),
+        messages: sent.length > 0 ? sent : null,
+      }
+      : null;
+    return new Promise((resolve, reject) => {
+      this.pendingOutcomes.push({
+        job,
+        started,
+        sharePartition,
+        offset,
+        delivery,
+        outcome,
+        delayMs,
+        error,
+        isAbandoned,
+        completion,
+        stepsEnded: outcome !== "done" && job.steps !== null && !steps?.mayHaveUnstoredEffects,
+        awaitsRepair: report.awaitsRepair ?? false,
+        isMismatch: report.isMismatch ?? false,
+        onDead,
+        onRefused,
+        resolve,
+        reject,
+      });
+      this.scheduleReport();
+    });
+  }
+
+  /**
+   * Sends outcomes at the end of this event-loop turn. Outcomes that arrive while a request is in
+   * flight are batched.
+   */
+  private scheduleReport(): void {
+    if (this.isReporting) return;
+    this.isReporting = true;
+    const send = () => {
+      void this.sendOutcomes().finally(() => {
+        this.isReporting = false;
+        if (this.pendingOutcomes.length > 0) this.scheduleReport();
+        else if (this.isStopped) void this.leave();
+      });
+    };
+    this.clock.nextTurn(() => {
+      // The outcomes of the rest of the series would otherwise need a second request.
+      if (this.interruption === null) send();
+      else void this.interruption.then(() => this.clock.nextTurn(send));
+    });
+  }
+
+  private async sendOutcomes(): Promise<void> {
+    let bytes = 0;
+    const end = this.pendingOutcomes.findIndex(({ error, completion }, at) => {
+      bytes += error === null ? utf8Length(completion?.value ?? "") : ERROR_BYTES;
+      // Messages count twice, which also bounds the number of values in the frame.
+      bytes += 2 * bytesOfAllSent(completion?.messages);
+      return at === MAX_RESULTS || (at > 0 && bytes > MAX_REPORT_BYTES);
+    });
+    const results = this.pendingOutcomes.splice(0, end === -1 ? MAX_RESULTS : end);
+    this.outcomesInFlight = results;
+    if (results.length > 0) await this.sendRequest(NO_JOBS, results);
+    this.outcomesInFlight = [];
+  }
+
+  /**
+   * Sends one request, and returns null if it failed. Unconfirmed outcomes are queued to be sent
+   * again.
+   */
+  private async sendRequest(
+    request: Pick<WorkRequest, "sequence" | "maxJobs" | "maxWaitMs" | "immediate" | "progress">,
+    results: readonly PendingOutcome[],
+    leasedJobs: WorkRequest["leased"] = null,
+    timeoutMs: number = REQUEST_TIMEOUT_MS,
+  ): Promise<WorkResponse | null> {
+    const { access, topics, settings, id: worker, name: client, options: { group } } = this;
+    // Spread syntax is avoided here, because it takes V8 longer than encoding the request.
+    const fullRequest = {
+      sequence: request.sequence,
+      maxJobs: request.maxJobs,
+      maxWaitMs: request.maxWaitMs,
+      immediate: request.immediate,
+      progress: request.progress,
+      knowsSteps: true,
+      acceptsEarly: true,
+      knowsFailures: true,
+      version: versionOf(this.options),
+      // Request jobs from all partitions, starting at the first message.
+      topics,
+      partitionRefs: null,
+      fromEnd: false,
+      settings,
+      maxBytes: MAX_FETCH_BYTES,
+      group,
+      worker,
+      client,
+      results,
+      leased: leasedJobs,
+    };
+    const deadlineMs = request.maxWaitMs + timeoutMs;
+    if (leasedJobs !== null) {
+      this.lastRenewalMs = this.clock.monotonicMs();
+      this.reportByMs = Infinity;
+    }
+    const renewalMs = this.lastRenewalMs;
+    try {
+      const response = await access.partitionRequest(
+        COORDINATOR_TOPIC,
+        this.coordinatorPartition,
+        fullRequest.version > 0 ? versionedWorkMethod : workMethod,
+        fullRequest,
+        { deadlineMs },
+      );
+      this.applyResponse(response);
+      if (leasedJobs !== null) this.deadlines?.confirm(leasedJobs, renewalMs, response.leaseMs);
+      for (const result of results) {
+        if (result.onDead !== undefined && this.hasDied(result, response)) result.onDead();
+        this.leasedJobs.delete(result.job);
+        if (this.unreported.size > 0) this.unreported.delete(result);
+        if (response.refused !== null) this.reportRefusal(result, response);
+        result.resolve();
+      }
+      return response;
+    } catch (thrown) {
+      // Renew the leases at the next check, because a renewal may have failed, or the lost response
+      // may have announced a shorter lease.
+      this.lastRenewalMs = -Infinity;
+      return await this.handleFailure(thrown, results);
+    }
+  }
+
+  private reportRefusal(result: PendingOutcome, response: WorkResponse): void {
+    const refusal = response.refused!.find((one) => keyOf(one) === keyOf(result));
+    if (refusal === undefined) return;
+    const { code, message } = refusal;
+    const error = new TrilogError(isErrorCode(code) ? code : "invalid_argument", message);
+    result.onRefused?.(error, this.hasDied(result, response));
+    result.reject(error);
+  }
+
+  private hasDied({ job, outcome }: PendingOutcome, { dead }: WorkResponse): boolean {
+    if (!this.knowsResults) {
+      // A job that is no longer leased may have been cancelled.
+      const isFinal = outcome === "reject" || job.attempt > this.context.retries;
+      return isFinal && this.leasedJobs.has(job);
+    }
+    // The attempt is compared, because a late report may find the job dead after a later attempt.
+    return dead?.some(({ sharePartition, offset, attempt }) =>
+      sharePartition === job.sharePartition && offset === job.offset && attempt === job.attempt
+    ) ?? false;
+  }
+
+  private logWarning(line: string): void {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - this.warnedAtMs < WARNING_INTERVAL_MS) return;
+    this.warnedAtMs = nowMs;
+    (this.access.warn ?? printWarning)(line);
+  }
+
+  /** Adopts the group's current limits, and gives up the jobs that this worker must not start. */
+  private applyResponse(response: WorkResponse): void {
+    const { leaseMs, timeoutMs, mayPrefetch, lost, retries, keepsResults } = response;
+    this.knowsResults = retries !== null;
+    this.context.retries = retries ?? this.context.retries;
+    this.context.keepsResults = keepsResults;
+    this.logs.learnFrom(response);
+    if (response.warning) this.logWarning(response.warning);
+    this.isConnected = true;
+    this.leaseMs = leaseMs;
+    this.timeoutMs = timeoutMs;
+    this.mayPrefetch = mayPrefetch;
+    this.fairPrefetch = response.isFair ? this.fairPrefetch ?? new FairPrefetch() : null;
+    if (lost.length > 0) {
+      const lostKeys = new Set(lost.map(keyOf));
+      this.fetched = this.fetched.filter(({ job }) => !lostKeys.has(keyOf(job)));
+      for (const job of this.leasedJobs) {
+        if (!lostKeys.has(keyOf(job))) continue;
+        this.leasedJobs.delete(job);
+        this.progress.remove(job);
+        this.runningJobs.abortLost(job);
+      }
+    }
+    // If the group now forbids prefetching, for example because it was paused, the worker must not
+    // start the jobs that it prefetched earlier.
+    if (!mayPrefetch) { for (const { job } of this.fetched.splice(0)) this.release(job); }
+  }
+
+  private async handleFailure(thrown: unknown, results: readonly PendingOutcome[]): Promise<null> {
+    const error = toTrilogError(thrown);
+    const isCoordinatorMissing = isCoordinatorTopicMissing(error);
+    const isClosed = isCausedByClosedClient(error);
+    if (isClosed) this.endWithClient();
+    const isTransient = isClosed || isCoordinatorMissing || error.retryable ||
+      error.code === "outcome_unknown" ||
+      error.code === "unavailable";
+    if (isTransient && !this.isStopped) {
+      this.pendingOutcomes.unshift(...results);
+      if (isCoordinatorMissing) await this.createCoordinatorTopic();
+      await sleep(this.clock, 100);
+      return null;
+    }
+    for (const result of results) {
+      this.leasedJobs.delete(result.job);
+      if (isTransient && !isClosed) this.unreported.add(result);
+      result.reject(error);
+    }
+    if (!isTransient) this.fail(error);
+    return null;
+  }
+
+  private async createCoordinatorTopic(): Promise<void> {
+    try {
+      await this.access.managers.request(
+        createCoordinatorTopicMethod,
+        { topics: this.topics },
+        REQUEST_TIMEOUT_MS,
+      );
+    } catch (thrown) {
+      if (isCausedByClosedClient(thrown)) this.endWithClient();
+      else if (!toTrilogError(thrown).retryable) this.fail(thrown);
+    }
+  }
+
+  /** Stops delivering jobs because of a fatal error. */
+  private fail(reason: unknown): void {
+    this.failure = reason;
+    this.checkTimer?.cancel();
+    for (const { reject } of this.waiters.splice(0)) reject(reason);
+    const cause = toTrilogError(reason);
+    const message = cause instanceof ClusterRestoredError
+      ? "Cannot finish the job: the cluster was restored. The job runs again if the backup has it"
+      : `Cannot finish the job: its worker has failed (${cause.message})`;
+    this.runningJobs.abortAll(new TrilogError("cancelled", message, { cause }));
+  }
+
+  /** Stops without further requests, which a closed client would refuse for ever. */
+  private endWithClient(): void {
+    this.isStopped = true;
+    this.checkTimer?.cancel();
+    this.fetched = [];
+    for (const { resolve } of this.waiters.splice(0)) resolve([]);
+    const message = "Cannot finish the job: its client was closed";
+    this.runningJobs.abortAll(new TrilogError("cancelled", message));
+  }
+
+  /**
+   * Renews the leases of this worker's jobs when necessary, by sending the full list of those jobs.
+   * Other requests cannot renew the leases, because a new coordinator does not know which jobs this
+   * worker has.
+   */
+  private check(): void {
+    // A busy worker has no request that would fail, and its timer would keep the process alive.
+    if (this.access.isClosed) return this.endWithClient();
+    if (this.leasedJobs.size === 0) {
+      this.checkTimer?.cancel();
+      this.checkTimer = null;
+      this.reportByMs = Infinity;
+      return;
+    }
+    const nowMs = this.clock.monotonicMs();
+    this.releaseUnstarted(nowMs);
+    for (const job of this.deadlines?.takeExpired(this.leasedJobs, nowMs) ?? []) {
+      this.runningJobs.abortUnrenewed(job);
+    }
+    const progress = this.knowsResults && !this.isSendingProgress
+      ? this.progress.take(nowMs)
+      : null;
+    if (progress !== null) {
+      // One request is in flight at a time, so that earlier progress cannot overtake later progress.
+      this.isSendingProgress = true;
+      void this.sendRequest({ ...NO_JOBS, progress }, [], [...this.leasedJobs.values()])
+        .finally(() => this.isSendingProgress = false);
+    }
+    if (nowMs < Math.min(this.lastRenewalMs + this.leaseMs / 3, this.reportByMs)) return;
+    void this.sendRequest(NO_JOBS, [], [...this.leasedJobs.values()]);
+  }
+}
+
+function keyOf({ sharePartition, offset, delivery }: Delivery): string {
+  return `${sharePartition}/${offset}/${delivery}`;
+}

@@ -1,0 +1,144 @@
+/** This module sends signals to one job, and reads its timeline. The library and the HTTP API share it. */
+
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { visible } from "../../base/text/visible.ts";
+import {
+  COORDINATOR_TOPIC,
+  jobTimelineMethod,
+  noSuchWorkGroup,
+  type PinnedAddress,
+  problemOfSignalId,
+  problemOfStepName,
+  type ShownChild,
+  type ShownLifetime,
+  signalJobMethod,
+  type WireTimeline,
+} from "../../protocol/mod.ts";
+import type { PartitionRequests } from "../connection/access.ts";
+import {
+  callCoordinatorOf,
+  coordinatorPartitionOf,
+  isCoordinatorTopicMissing,
+} from "../connection/coordinators.ts";
+import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
+import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import type { JsonReader } from "../jobs/job_json.ts";
+import type { JobTarget } from "../jobs/job_status_reader.ts";
+import type { JobTimeline, TimelineChild } from "./step_types.ts";
+
+type Access = Pick<PartitionRequests, "partitionRequest">;
+
+/** The timeout allows for a change of the coordinator's leader. */
+const REQUEST_TIMEOUT_MS = 15_000;
+
+export interface SignalToSend {
+  readonly name: string;
+  /** The JSON text of the value, or null. */
+  readonly value: string | null;
+  readonly requestId: string;
+  readonly signalId?: string | null;
+}
+
+/** Returns false if the job has a signal of that name that it has not consumed yet. */
+export async function sendSignal(
+  access: Access,
+  group: string,
+  { address, id, createGroup }: JobTarget,
+  signal: SignalToSend,
+): Promise<boolean> {
+  const { signalId = null } = signal;
+  const problem = problemOfStepName(signal.name) ??
+    (signalId === null ? null : problemOfSignalId(signalId));
+  if (problem !== null) {
+    throw new TrilogError("invalid_argument", `Cannot send a signal: ${problem}`);
+  }
+  const request = { group, address, id: address === null ? id : null, ...signal, signalId };
+  let isLost = false;
+  const options = { deadlineMs: REQUEST_TIMEOUT_MS, onUnknownOutcome: () => isLost = true };
+  const partition = coordinatorPartitionOf(group);
+  const send = () =>
+    access.partitionRequest(COORDINATOR_TOPIC, partition, signalJobMethod, request, options).catch(
+      (thrown) => {
+        throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
+      },
+    );
+  const { job, outcome } = await send().catch(async (thrown) => {
+    if (toTrilogError(thrown).code !== "no_such_group" || !await createGroup?.()) throw thrown;
+    return await send();
+  });
+  if (outcome === "stored") return true;
+  if (outcome === "duplicate" && !isLost) return false;
+  const label = address === null ? visible(id!) : formatJobAddress(address);
+  const action = `Cannot send signal ${visible(signal.name)} to job ${label}`;
+  // The delayed attempt is stored if it arrives after a wait has consumed the other signal.
+  if (outcome === "duplicate") {
+    const reason = "it has a signal of that name, but a delayed attempt may still be stored";
+    throw new TrilogError("outcome_unknown", `${action}: ${reason}`);
+  }
+  const reason = `group ${group} knows no such job. It was never added, or is no longer remembered`;
+  const refusal = job === null
+    ? new TrilogError("no_such_job", `${action}: ${reason}`)
+    : new TrilogError("job_finished", `${action}: it is finished`);
+  // A delayed attempt may still reach a job that is added under this id.
+  throw isLost && address === null ? refusalAfterLostAttempt(refusal) : refusal;
+}
+
+/** Returns all pages of a job's timeline, with its values as JSON text. */
+export async function readTimeline(
+  access: Access,
+  group: string,
+  { topic, partition, offset, raftGroupId }: PinnedAddress,
+): Promise<Omit<WireTimeline, "next">> {
+  const address = { topic, partition, offset, raftGroupId };
+  const steps = [];
+  let lifetime: ShownLifetime | null = null;
+  for (let from = 0;;) {
+    const request = { group, address, from };
+    const page = await callCoordinatorOf(
+      access,
+      group,
+      jobTimelineMethod,
+      request,
+      REQUEST_TIMEOUT_MS,
+    );
+    steps.push(...page.steps);
+    lifetime ??= page.lifetime;
+    if (page.next === null) return { parent: page.parent, signals: page.signals, steps, lifetime };
+    from = page.next;
+  }
+}
+
+function publicChildOf(
+  { group, topic, partition, offset, isSent, ending, awaitsRetry }: ShownChild,
+  parse: JsonReader,
+): TimelineChild {
+  const { state = null, value = null, error = null, isOmitted = false } = isSent && ending || {};
+  const address = isSent && offset !== null ? `${topic}/${partition}/${offset}` : null;
+  return {
+    group,
+    address,
+    state,
+    result: parse(value),
+    error,
+    isOmitted,
+    ...awaitsRetry && { awaitsRetry },
+  };
+}
+
+export function publicTimelineOf(
+  { parent, steps, signals, lifetime }: Omit<WireTimeline, "next">,
+  parse: JsonReader,
+): JobTimeline {
+  return {
+    parent: parent && { group: parent.group, address: formatJobAddress(parent) },
+    steps: steps.map(({ error, ...step }) => ({
+      ...step,
+      ...error && { error },
+      value: parse(step.value),
+      signals: step.signals ?? [],
+      children: step.children?.map((child) => publicChildOf(child, parse)) ?? [],
+    })),
+    signals: signals.map((signal) => ({ ...signal, value: parse(signal.value) })),
+    ...lifetime && { lifetime: { ...lifetime, state: parse(lifetime.state) } },
+  };
+}

@@ -1,0 +1,216 @@
+/**
+ * This module decides to which step or attempt a message belongs, and warns about messages that are
+ * discarded although no later run may send them again.
+ */
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { TrilogError } from "../../base/errors.ts";
+import { counted } from "../../base/text/units.ts";
+import { visible } from "../../base/text/visible.ts";
+import type { Requeue } from "../workers/job.ts";
+import { MessageList, type Outgoing } from "./message_list.ts";
+import { invalidCall } from "./step_names.ts";
+
+/** The messages of one step, or of the attempt outside its steps. */
+export class Scope extends MessageList {
+  state: "open" | "returned" | "threw" = "open";
+  /** Whether the step has failed at its timeout, although its function may still be running. */
+  hasTimedOut = false;
+  /** Whether a save has ended the step halfway, because the run is draining. */
+  hasYielded = false;
+  /** The messages of `sendAtEnd`, or null without any. */
+  atEnd: { readonly list: MessageList; readonly ifDead: boolean[] } | null = null;
+  /** The number of messages that were sent after the run had read or saved a cursor. */
+  countAfterCursor = 0;
+  /** The number of those that a save has followed, so that a later run may skip their code. */
+  countBetweenSaves = 0;
+
+  constructor(
+    readonly owner: MessageScopes,
+    readonly stepName: string | null,
+    readonly outer: Scope | null = null,
+  ) {
+    super();
+  }
+}
+
+/** A call of `job.retry` or `job.release`. */
+interface RequeueCall {
+  readonly requeue: Requeue;
+  /** Whether it fails only its step, so that the other branches of the handler go on. */
+  readonly isOfStep: boolean;
+  /** It is null if the caller is unknown. */
+  scope: Scope | null;
+}
+
+/** The scope whose code is running. Steps run in parallel, so a field could not tell. */
+const context = new AsyncLocalStorage<Scope>();
+
+export class MessageScopes {
+  readonly attempt: Scope = new Scope(this, null);
+  private readonly openSteps = new Set<Scope>();
+  /** The steps whose messages are neither stored nor discarded yet. */
+  private readonly unstoredSteps = new Set<Scope>();
+  /** The calls by the values that they have returned. */
+  private readonly requeues = new Map<unknown, RequeueCall>();
+  private hasUsedCursor = false;
+  private isJobDone = false;
+
+  /** `warn` receives the rest of a sentence that begins with the job. */
+  constructor(private readonly warn: (predicate: string) => void) {}
+
+  /**
+   * The scope of the calling code, or null if it is unknown. A limiter or a pool runs a task without
+   * a context, or in that of whichever task has ended before it.
+   */
+  get caller(): Scope | null {
+    const scope = context.getStore();
+    return scope?.owner === this && scope.state === "open" ? scope : null;
+  }
+
+  get isCalledByStep(): boolean {
+    return this.caller !== null && this.caller !== this.attempt;
+  }
+
+  /** The step whose function makes this call after its timeout, or null. */
+  get timedOutCaller(): Scope | null {
+    const scope = context.getStore();
+    return scope?.owner === this && scope.hasTimedOut ? scope : null;
+  }
+
+  /** A caller without a context counts as inside if any step is running. */
+  get isCalledOutsideSteps(): boolean {
+    return this.openSteps.size === 0 || this.caller === this.attempt;
+  }
+
+  get hasUnstoredSteps(): boolean {
+    return this.unstoredSteps.size > 0;
+  }
+
+  get runningStepNames(): string[] {
+    return Array.from(this.openSteps, ({ stepName }) => stepName!);
+  }
+
+  runHandler<Value>(handler: () => Value): Value {
+    return context.run(this.attempt, handler);
+  }
+
+  /** Runs the function of a step in a scope of its own, and then stores its value and messages. */
+  async runStep(
+    name: string,
+    run: (scope: Scope) => unknown,
+    store: (value: unknown, scope: Scope) => Promise<unknown>,
+  ): Promise<unknown> {
+    const scope = new Scope(this, name, this.caller);
+    this.openSteps.add(scope);
+    this.unstoredSteps.add(scope);
+    try {
+      const value = await context.run(scope, run, scope);
+      const call = this.requeues.get(value);
+      if (call !== undefined) call.scope = scope;
+      scope.state = "returned";
+      this.openSteps.delete(scope);
+      return await store(value, scope);
+    } catch (thrown) {
+      scope.state = "threw";
+      this.openSteps.delete(scope);
+      this.warnAboutDiscarded([scope]);
+      throw thrown;
+    } finally {
+      this.unstoredSteps.delete(scope);
+    }
+  }
+
+  /**
+   * Records a call of `job.retry` or `job.release`, and returns its value. A step that returns this
+   * value is the caller, whatever context a limiter has given to the call.
+   */
+  giveUp(requeue: Requeue, isOfStep: boolean): object {
+    const value = {};
+    const scope = this.openSteps.size === 0 ? this.attempt : this.caller;
+    this.requeues.set(value, { requeue, isOfStep, scope });
+    return value;
+  }
+
+  /** Returns the request of such a call that has left a scope without a value to store, or null. */
+  requeueOf(scope: Scope): Requeue | null {
+    for (const { requeue, isOfStep, scope: caller } of this.requeues.values()) {
+      if (scope === this.attempt && !isOfStep) return requeue;
+      for (let one = caller; one?.stepName != null; one = one.outer) {
+        if (one === scope) return requeue;
+      }
+    }
+    return null;
+  }
+
+  get mayAnyStepHaveGivenUp(): boolean {
+    return this.requeues.size > 0 && [...this.requeues.values()].some(({ scope }) => !scope);
+  }
+
+  /** Returns the scope that `job.send` means. Throws `invalid_argument` if that is ambiguous. */
+  implied(): Scope {
+    const { openSteps } = this;
+    const caller = this.caller ?? this.timedOutCaller;
+    if (caller !== null) return caller;
+    const [first = this.attempt, second] = openSteps;
+    if (second === undefined) return first;
+    const reason = `job.send was called through a limiter, a pool or a callback while steps ` +
+      `${visible(first.stepName!)} and ${visible(second.stepName!)} were running. Use the send ` +
+      "that a step's function receives, as in job.step(name, ({ send }) => send(topic, value))";
+    throw new TrilogError("invalid_argument", `Cannot tell which step sends a message: ${reason}`);
+  }
+
+  /** With `atEnd`, the message waits for the end of the job. */
+  add(scope: Scope, outgoing: Outgoing, atEnd?: { readonly ifDead: boolean }): void {
+    const { message } = outgoing;
+    if (this.isJobDone) {
+      return this.warn(`has discarded a message to ${message.topic}, because it was done already`);
+    }
+    if (scope.state === "returned") {
+      const reason = "its function has returned already. Await the code that sends the message";
+      throw invalidCall("send a message in step", scope.stepName!, reason);
+    }
+    if (atEnd !== undefined) {
+      const { list, ifDead } = scope.atEnd ??= { list: new MessageList(), ifDead: [] };
+      list.add(outgoing);
+      return void ifDead.push(atEnd.ifDead);
+    }
+    scope.add(outgoing);
+    if (this.hasUsedCursor) scope.countAfterCursor += 1;
+  }
+
+  noteCursorRead(): void {
+    this.hasUsedCursor = true;
+  }
+
+  noteSave(): void {
+    this.hasUsedCursor = true;
+    const scopes = this.caller === null ? [this.attempt, ...this.openSteps] : [this.caller];
+    for (const scope of scopes) scope.countBetweenSaves = scope.countAfterCursor;
+  }
+
+  /** Is called when the attempt ends without completing its job. */
+  discard(): void {
+    this.warnAboutDiscarded([this.attempt, ...this.unstoredSteps]);
+  }
+
+  /** Is called when the attempt is about to complete its job. */
+  complete(): void {
+    this.isJobDone = true;
+    for (const { stepName, messages: { length } } of this.openSteps) {
+      if (length === 0) continue;
+      const messages = `${counted(length, "message")} of step ${visible(stepName!)}`;
+      this.warn(`has discarded ${messages}, because its handler did not await that step`);
+    }
+  }
+
+  private warnAboutDiscarded(scopes: readonly Scope[]): void {
+    const count = scopes.reduce((sum, scope) => sum + scope.countBetweenSaves, 0);
+    for (const scope of scopes) scope.countBetweenSaves = 0;
+    if (count === 0) return;
+    this.warn(
+      `has discarded ${counted(count, "message")} that it sent between two saves of a cursor. ` +
+        "Pass such messages to job.save, in its option messages",
+    );
+  }
+}

@@ -1,0 +1,189 @@
+/**
+ * This module runs a handler, and decides how its attempt ends: with a result, a retry, a release or
+ * the job's death. DESIGN.md in this folder states the rules.
+ */
+
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { visible } from "../../base/text/visible.ts";
+import type { Requeue } from "../workers/job.ts";
+import { asError, awaitsRepair, MismatchError, PermanentError } from "../workers/job_errors.ts";
+import type { Ending, RunState } from "./run_state.ts";
+import { StepError } from "./step_error.ts";
+
+const ignoreLostReport = ignoreBecause("the cluster delivers a job again if its report is lost");
+
+export class RunEnding {
+  private fatalError: unknown = null;
+
+  constructor(private readonly state: RunState) {}
+
+  /**
+   * Returns why a job with a version must be held instead of failing its attempt, or null. A death may
+   * send the job's clean-up, so it needs a handler that has matched the record and accepted the state.
+   */
+  reasonToHold(error: unknown, isFatal: boolean): string | null {
+    const { uncalled, advice, host: { job, versioned } } = this.state;
+    const refusesState = versioned!.restarts > 0 && job.view === null && awaitsRepair(error);
+    // The job's timeout may be shorter than the time for which calls are held back.
+    const isMismatch = error instanceof MismatchError ||
+      (uncalled.hasHeldCalls && job.signal.aborted && error === job.signal.reason);
+    if (!refusesState && !(uncalled.hasRequired && (isFatal || isMismatch))) return null;
+    const cause = isMismatch ? this.fatalError : error;
+    const reason = cause == null ? uncalled.reason : "its handler fails before it has replayed " +
+      `${uncalled.hasRequired ? visible(uncalled.first.name) : "its state"}. Release code that ` +
+      `gets that far, or cancel the job. The error is: ${asError(cause).message}`;
+    advice.held(reason);
+    return reason;
+  }
+
+  /** Runs a handler, and settles once it has nothing left to start, so that no step runs twice. */
+  async run(handler: () => unknown): Promise<unknown> {
+    const { state } = this;
+    const ending = await new Promise<Ending>((resolve) => {
+      state.endRun = resolve;
+      const finish = (output: unknown) => {
+        const end = () => Promise.resolve(resolve({ output }));
+        if (!state.names.hasCalls) state.uncalled.noteReturnBeforeSteps();
+        const isDone = state.requested === null && state.host.job.endReason === null;
+        return isDone ? state.afterReplay(end) : end();
+      };
+      const fail = (error: unknown) => {
+        const end = () => Promise.resolve(resolve({ error }));
+        const isFatal = error instanceof PermanentError || state.host.job.isLastAttempt;
+        if (!state.version.isStrict || !isFatal || state.hasHandlerEnded) return end();
+        // The job is held instead, unless another branch still calls the remaining entries.
+        this.fatalError = error;
+        return state.afterReplay(end);
+      };
+      state.scopes.runHandler(async () => await handler()).then(finish, fail);
+    });
+    state.uncalled.stop();
+    state.advice.stopWatchingHandler();
+    const followsRequest = state.requested !== null;
+    const hasResult = "output" in ending && !followsRequest;
+    this.checkOpenWait(hasResult);
+    state.phase = hasResult && state.mistake === null ? "returned" : "failed";
+    if (state.isWorkflow) await this.finishWorkflow(ending);
+    else if (state.order.isBusy) await state.idle();
+    state.isOver = true;
+    if (state.mistake !== null) throw state.mistake.error;
+    if ("error" in ending && ending.step !== undefined) {
+      const requeue = state.requested ?? ending.step.requeue;
+      if (requeue === null) throw ending.error;
+      return void requeue.report().catch(ignoreLostReport);
+    }
+    if ("error" in ending || state.requested !== null) {
+      return this.endWithoutResult(ending, followsRequest);
+    }
+    if (state.scopes.attempt.messages.length > 0) await state.prepare(state.scopes.attempt);
+    if (state.host.job.endReason !== null) return ending.output;
+    state.scopes.complete();
+    state.warnIfPathChanged();
+    for (const predicate of [...state.failures.warnings, ...state.failed.warnings]) {
+      state.warn(predicate);
+    }
+    return ending.output;
+  }
+
+  /** Reports a handler that has ended during a wait. */
+  private checkOpenWait(hasResult: boolean): void {
+    const { state } = this;
+    if (state.openWait === null) return;
+    const wait = `wait ${visible(state.openWait.name)}`;
+    if (state.isSuspended) {
+      state.warn(
+        `is suspended, so the end of its handler during ${wait} has no effect. A race cannot ` +
+          "end a wait, so give the wait a timeout of its own",
+      );
+    }
+    if (!hasResult || (state.openWait.followsFailure && state.sentWait === null)) return;
+    const reason =
+      `its handler returned during ${wait}. Await every wait, and pass none to Promise.race`;
+    const error = new TrilogError("invalid_argument", `Cannot finish the job: ${reason}`);
+    state.mistake ??= { error, mayBeInStep: false };
+  }
+
+  /** Lets the branches of a workflow end, and then stores its failures or lets the job die of them. */
+  private async finishWorkflow(ending: Ending): Promise<void> {
+    const { state, state: { failed, host: { job } } } = this;
+    const step = "error" in ending ? ending.step : undefined;
+    const error = "error" in ending ? ending.error ?? `The handler threw ${ending.error}` : null;
+    const dies = error !== null && step === undefined && failed.hasRepairable &&
+      state.mistake === null && (state.requested === null || error instanceof StepError);
+    if (dies) return await this.die(error);
+    if (step === undefined && state.order.isBusy) await state.idle();
+    const storing = state.phase === "returned" ? failed.storeWithSettled() : failed.store();
+    if (storing !== null) await storing;
+    if (error instanceof StepError && state.names.hasStoredFailure(error.step)) {
+      state.advice.endedWithStoredFailure(error.step);
+    }
+    if (state.phase === "returned" || job.endReason !== null || state.mistake?.mayBeInStep) return;
+    if (state.version.isStrict && state.uncalled.hasRequired) return;
+    const isReleased = (state.requested ?? step?.requeue)?.outcome === "release";
+    const isDead = error instanceof PermanentError || (job.isLastAttempt && !isReleased);
+    await (isDead ? failed.forgetDeferred() : failed.defer());
+  }
+
+  /** Stores nothing more, so that a retry of the dead job runs its failed steps again. */
+  private async die(thrown: unknown): Promise<never> {
+    const { state, state: { failed, host: { job } } } = this;
+    state.isOver = true;
+    const error = failed.causeOfDeath(thrown);
+    const forgetting = job.endReason === null ? failed.forgetDeferred() : null;
+    if (forgetting !== null) await forgetting;
+    job.reject({ error }).catch(ignoreLostReport);
+    throw error;
+  }
+
+  /** A `PermanentError` prevails over a requested retry or release, and that over other errors. */
+  private endWithoutResult(ending: Ending, followsRequest: boolean): void {
+    const { state } = this;
+    const error = "error" in ending ? ending.error : state.requested?.error;
+    // A request rejects the step that made it, and a `catch` may answer that with an error of its own.
+    const mayBeReaction = followsRequest && !state.failures.isFromCall(error);
+    if ("error" in ending && error instanceof PermanentError && !mayBeReaction) throw error;
+    const hidden = this.hiddenBy(error);
+    if (hidden !== null) throw hidden;
+    const warning = state.isWorkflow ? null : state.failures.warningAbout(error);
+    if (warning !== null) state.warn(warning);
+    state.requested?.report().catch(ignoreLostReport);
+    if ("error" in ending) throw error;
+  }
+
+  /** No error overtakes that of a workflow's step, which is thrown when the run is idle. */
+  private hiddenBy(error: unknown): PermanentError | null {
+    return this.state.isWorkflow ? null : this.state.failures.hiddenBy(error);
+  }
+
+  /**
+   * Reports a retry or a release once the running steps are stored. Until then it resolves at once,
+   * because one of those steps may be waiting for the caller.
+   */
+  requeue(requeue: Requeue): Promise<unknown> {
+    const { state, state: { scopes, host } } = this;
+    const isOfStep = state.isWorkflow && scopes.isCalledByStep;
+    const value = scopes.giveUp(requeue, isOfStep);
+    if (isOfStep) return Promise.resolve(value);
+    const report = () => state.failed.store()?.finally(requeue.report) ?? requeue.report();
+    const requested = state.requested ??= { ...requeue, report };
+    if (state.isOver || host.job.endReason !== null || this.mayRequeue) return requested.report();
+    // Unless a step returns the value in this turn, none can be stored.
+    host.clock.nextTurn(() => {
+      if (scopes.mayAnyStepHaveGivenUp) requested.report().catch(ignoreLostReport);
+    });
+    return Promise.resolve(value);
+  }
+
+  /** Is called after each result, because a handler that goes on after its request must not keep the job. */
+  reportIfRequested(): void {
+    const { requested } = this.state;
+    if (requested !== null && this.mayRequeue) requested.report().catch(ignoreLostReport);
+  }
+
+  private get mayRequeue(): boolean {
+    const { phase, order, failed, requested } = this.state;
+    return phase === "running" && !order.isBusy && !failed.hasFinal &&
+      this.hiddenBy(requested?.error) === null;
+  }
+}

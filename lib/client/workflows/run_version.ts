@@ -1,0 +1,53 @@
+/** This module sends the writes of a run with the version of its worker. */
+
+import { TrilogError } from "../../base/errors.ts";
+import type { StepResponse } from "../../protocol/jobs/job_steps.ts";
+import type { StepCall, StepHost } from "./step_host.ts";
+import { NO_FIELDS, resultOf } from "./step_requests.ts";
+import type { UncalledSteps } from "./uncalled_steps.ts";
+
+export class RunVersion {
+  /** Whether the job began with a version, so that its handler must match its whole record. */
+  readonly isStrict: boolean;
+  isCancelling = false;
+  private isStored: boolean;
+  private storing: Promise<unknown> | null = null;
+
+  constructor(private readonly host: StepHost, private readonly uncalled: UncalledSteps) {
+    this.isStrict = (host.versioned?.version ?? 0) > 0;
+    this.isStored = !host.versioned?.needsVersion;
+  }
+
+  /** Throws `invalid_argument` unless the worker has a version. */
+  require(action: string): void {
+    if (this.host.versioned) return;
+    const reason = "that needs a workflow with a version. Pass version: 1 to client.workflow";
+    throw new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+  }
+
+  /** Returns the kind of the wait with this name that an earlier run has left open. */
+  kindOfOpenWait(name: string): string | undefined {
+    return this.host.versioned?.openWaits.find((wait) => wait.name === name)?.kind;
+  }
+
+  /** Keeps the job from older workers before a step has its effect. Returns null if that is done. */
+  store(): Promise<unknown> | null {
+    if (this.isStored) return null;
+    return this.storing ??= this.send({ ...NO_FIELDS, kind: "version", name: "" })
+      .then((response) => resultOf(this.host, response));
+  }
+
+  send(call: StepCall): Promise<StepResponse> {
+    const { host } = this;
+    if (!host.versioned) return host.store(call);
+    // A rollback must still reach a job that this worker has only replayed.
+    const isReplay = this.uncalled.hasRequired ||
+      (this.isStrict && this.kindOfOpenWait(call.name) === call.kind);
+    const version = isReplay ? 0 : host.workerVersion!;
+    return host.store({ ...call, version }).then((response) => {
+      this.isStored ||= version > 0 && response.status === "stored";
+      if (response.isCancelling) this.isCancelling = host.job.isDraining = true;
+      return response;
+    });
+  }
+}

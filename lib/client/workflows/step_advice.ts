@@ -1,0 +1,218 @@
+/**
+ * This module warns about handlers that rely on what only a workflow does, and about steps and
+ * limiters that block a run. It prints most warnings once for a declared queue.
+ */
+
+import type { Timer } from "../../base/time/clock.ts";
+import { formatDuration } from "../../base/text/units.ts";
+import { printable, visible } from "../../base/text/visible.ts";
+import { SENT_HEADER } from "../../protocol/jobs/job_messages.ts";
+import { PARENT_HEADER } from "../../protocol/jobs/parent_link.ts";
+import { DEFAULT_UNIQUE_FOR_MS } from "../jobs/job_ids.ts";
+import type { StepCall, StepHost } from "./step_host.ts";
+import { HOLD_MS } from "../../protocol/jobs/job_versions.ts";
+
+/** What the runs of one declared queue share. */
+export class QueueAdvice {
+  readonly printed = new Set<string>();
+  /** Whether a step has failed whose promise may never settle. */
+  hasBlockedStep = false;
+  callCount = 0;
+  /** The time of the last warning about a held job. */
+  heldAtMs = -Infinity;
+}
+
+/** A run that has waited this long for a step or a limiter says so, because either may hang. */
+const STALL_MS = 60_000;
+/** A stack costs half as much as the rest of a step, so later calls get one only in a retry. */
+const TRACED_CALLS = 1_000;
+const LIMITER_PACKAGE =
+  /[/\\](p-limit|p-queue|p-throttle|bottleneck|async-sema|async-mutex|fastq|throat)[/\\]/;
+const LIMITER_FUNCTION = /^ +at [^(\n]*(limit|semaphore|mutex|throttl)[^(\n]* \(/im;
+const LIMITER_REMEDY = "A failed step never settles, so it keeps its place in a limiter that " +
+  "jobs share. Call the limiter inside the step, as in job.step(name, () => limit(work))";
+
+/** Returns the path of a number or a text that has become another one. A change of type is harmless. */
+function changedPath(given: unknown, accepted: unknown, path: string): string | null {
+  if (typeof given !== typeof accepted || given === null || accepted === null) return null;
+  if (typeof given !== "object") return given === accepted ? null : path;
+  for (const [key, value] of Object.entries(given)) {
+    const changed = changedPath(value, Reflect.get(accepted as object, key), `${path}.${key}`);
+    if (changed !== null) return changed;
+  }
+  return null;
+}
+
+export class StepAdvice {
+  private stallTimer: Timer | null = null;
+  private slowStepTimer: Timer | null = null;
+
+  constructor(private readonly host: StepHost, private readonly queue: QueueAdvice) {}
+
+  /** Prints a warning about the job unless the queue has had one on this subject. */
+  once(subject: string, predicate: string): void {
+    if (this.queue.printed.has(subject)) return;
+    this.queue.printed.add(subject);
+    this.host.warn(`Job ${this.host.job.address} ${predicate}`);
+  }
+
+  suspendedAfterFailure(step: string): void {
+    this.once(
+      "caught step",
+      `was suspended although step ${visible(step)} had failed. It runs again after the wait, ` +
+        `even if a catch block has compensated for it. With ${this.declaration}, a step is ` +
+        "retried before its error is thrown, and does not run again afterwards",
+    );
+  }
+
+  /** The id of a child or of a sent job is only a label, and no subscription can hold an id. */
+  suspendedIn({ kind, name, forMs, untilMs }: StepCall): void {
+    const { job, clock } = this.host;
+    const isLabel = job.headers.some(({ key }) => key === PARENT_HEADER || key === SENT_HEADER);
+    if (job.id === null || isLabel || job.groupName !== job.topic) return;
+    const endMs = untilMs ?? clock.wallMs() + (forMs ?? (kind === "children" ? 0 : Infinity));
+    if (endMs - job.timestampMs <= DEFAULT_UNIQUE_FOR_MS) return;
+    this.once(
+      "id",
+      `may still be in wait ${visible(name)} when its id expires, which by default is ` +
+        `${formatDuration(DEFAULT_UNIQUE_FOR_MS)} after it was added. Adding that id again then ` +
+        "starts a second job. With client.workflow, an id lasts until its job has finished",
+    );
+  }
+
+  timerInRace(): void {
+    this.once(
+      "timer",
+      "seems to race a step with a timer, which cannot stop the step. The calls that follow the " +
+        "timer wait for the step, and are dropped if it succeeds. Put the timeout inside the step",
+    );
+  }
+
+  /** A bad release holds thousands of jobs again and again, so one line a minute must do. */
+  held(reason: string): void {
+    const { job, clock, warn } = this.host;
+    if (clock.monotonicMs() - this.queue.heldAtMs < HOLD_MS) return;
+    this.queue.heldAtMs = clock.monotonicMs();
+    warn(`Job ${job.address} is held, and will be tried every minute: ${printable(reason)}`);
+  }
+
+  /** A handler usually builds its next state from `job.data`, which the validator has converted. */
+  validatedState(given: unknown, accepted: unknown): void {
+    const path = changedPath(given, accepted, "state");
+    if (path === null) return;
+    this.once(
+      "converted state",
+      `restarts with a state whose validator changes ${visible(path)}. If that value comes from ` +
+        "job.data, it is converted twice. Pass it in the form that add takes",
+    );
+  }
+
+  ignoredTimeout(step: string): void {
+    this.once(
+      "timeout",
+      `ignores the timeoutMs of step ${visible(step)}, because only the outermost steps of a ` +
+        "workflow have one",
+    );
+  }
+
+  replayedBeforeSave(step: string, cursor: string): void {
+    this.once(
+      "repeated name",
+      `has moved cursor ${visible(cursor)} right after replaying step ${visible(step)}, which ` +
+        "was stored before the cursor's first save. If a loop repeats that name, the step has run " +
+        "only once. Add the item to the name",
+    );
+  }
+
+  /** Every such job warns, because the line is how an operator finds it. */
+  skippedStep(step: string): void {
+    this.host.warn(
+      `Job ${this.host.job.address} has gone on without calling ${visible(step)}, the last step ` +
+        "or wait that it had stored. If that was a compensation, the job may have continued work " +
+        "that it had undone, so check it. Compensate only for a StepError",
+    );
+  }
+
+  endedWithStoredFailure(step: string): void {
+    this.host.warn(
+      `Job ${this.host.job.address} has ended with the stored failure of step ${visible(step)}, ` +
+        "which no retry repeats. A rerun repeats every step, so start one only if the job has " +
+        "undone its other steps",
+    );
+  }
+
+  ignoredRetries(step: string, isWorkflow: boolean): void {
+    const reason = isWorkflow
+      ? "it is nested. Give the option to the outermost step"
+      : `only a workflow retries single steps. Use ${this.declaration}`;
+    this.once("retries", `ignores the retries of step ${visible(step)}, because ${reason}`);
+  }
+
+  excessRetries(step: string, retries: number): void {
+    this.once(
+      "excess retries",
+      `gives step ${visible(step)} only the ${retries} retries of its workflow. Raise that ` +
+        "setting to let the step have more",
+    );
+  }
+
+  /** Returns what {@link blockedStep} needs to know about the code that is calling a step. */
+  traceOfCall(): Error | null {
+    const isDue = (this.queue.callCount += 1) <= TRACED_CALLS || this.host.job.attempt > 1;
+    return isDue && !this.queue.printed.has("limiter") ? new Error() : null;
+  }
+
+  /** A limiter runs a waiting task in the context of another job, or in none. */
+  blockedStep(step: string, trace: Error | null, hadContext: boolean): void {
+    this.queue.hasBlockedStep = true;
+    const stack = trace?.stack ?? "";
+    if (hadContext && !LIMITER_PACKAGE.test(stack) && !LIMITER_FUNCTION.test(stack)) return;
+    this.once("limiter", `seems to call step ${visible(step)} in a limiter. ${LIMITER_REMEDY}`);
+  }
+
+  /** Warns if `activity` stays the same for a minute. It is null while a step is running. */
+  watchForStall(activity: () => number | null): void {
+    if (!this.queue.hasBlockedStep || this.queue.printed.has("stall")) return;
+    const before = activity();
+    this.stallTimer = this.host.clock.after(STALL_MS, () => {
+      if (before === null || activity() !== before) return this.watchForStall(activity);
+      this.once(
+        "stall",
+        `has called no step for a minute, and may be waiting for a limiter. ${LIMITER_REMEDY}`,
+      );
+    });
+  }
+
+  /** Is called while the run waits for its steps without a limit. Every such run warns. */
+  watchSlowSteps(runningSteps: () => readonly string[]): void {
+    const { job, clock, warn } = this.host;
+    this.stopWatchingSteps();
+    if (job.endReason !== null) return;
+    this.slowStepTimer = clock.after(STALL_MS, () => {
+      const [name] = runningSteps();
+      if (name === undefined) return;
+      warn(
+        `Job ${job.address} has waited a minute for step ${visible(name)}, and cannot be ` +
+          "suspended or fail before that ends. If the step can hang, give its work a timeout",
+      );
+    });
+  }
+
+  stopWatchingHandler(): void {
+    this.stallTimer?.cancel();
+  }
+
+  stopWatchingSteps(): void {
+    this.slowStepTimer?.cancel();
+  }
+
+  stop(): void {
+    this.stopWatchingHandler();
+    this.stopWatchingSteps();
+  }
+
+  private get declaration(): string {
+    const { groupName, topic } = this.host.job;
+    return groupName === topic ? "client.workflow" : "event.workflow";
+  }
+}

@@ -1,0 +1,209 @@
+/** This module runs the steps of one attempt, and stores their values and messages. */
+
+import { visible } from "../../base/text/visible.ts";
+import { parsedJson } from "../jobs/job_json.ts";
+import { flagOption, integerOption, numberOption, requireKnownOptions } from "../options.ts";
+import { outgoingOf } from "./message_list.ts";
+import type { Scope } from "./message_scopes.ts";
+import type { RaceWatch } from "./race_watch.ts";
+import { endedError, type RunState, type Task } from "./run_state.ts";
+import { stepArgument } from "./step_argument.ts";
+import { invalidCall } from "./step_names.ts";
+import { storable } from "./step_requests.ts";
+import { StepTry } from "./step_try.ts";
+import type {
+  Destination,
+  SendAtEndOptions,
+  SendOptions,
+  StepOptions,
+  WorkflowStep,
+} from "./step_types.ts";
+import { StepTimeout } from "./step_timeout.ts";
+import { PermanentError } from "../workers/job_errors.ts";
+import type { EndMessage } from "../../protocol/jobs/job_versions.ts";
+import { problemOfEndMessage } from "../../protocol/jobs/end_messages.ts";
+
+export type StepFunction = (step: WorkflowStep) => unknown;
+
+export class StepCalls {
+  /** Whether a step may have had its effect although it has failed. */
+  hasLostValue = false;
+
+  constructor(private readonly state: RunState) {}
+
+  async step(
+    name: string,
+    run: StepFunction,
+    options: StepOptions | undefined,
+    race: RaceWatch,
+  ): Promise<unknown> {
+    const { state } = this;
+    const ended = state.checked(() => {
+      const ended = state.names.claim("run step", name, "step");
+      if (state.version.isStrict && state.scopes.isCalledByStep) {
+        const reason = "it is inside another step, so no replay would call it. Make the outer " +
+          "step a plain function";
+        throw invalidCall("run step", name, reason);
+      }
+      if (ended !== undefined || typeof run === "function") return ended;
+      throw invalidCall("run step", name, "its second argument is not a function");
+    });
+    if (ended !== undefined) return await state.replay(ended);
+    state.host.job.ownLog.endReplay();
+    if (state.setsFailureAside) {
+      const retries = state.checked(() => this.retriesOf(name, options));
+      const timeoutMs = state.checked(() =>
+        numberOption("timeoutMs", options?.timeoutMs ?? Infinity, 1)
+      );
+      const trace = state.advice.traceOfCall();
+      return await state.afterRaces(() => {
+        const { mayHaveReachedCall } = state.interruptions;
+        const tried = new StepTry(state.host.job, retries, mayHaveReachedCall, timeoutMs);
+        return state.afterReplay(() => this.tryStep(name, run, tried, race, trace));
+      });
+    }
+    if (options?.retries !== undefined) state.advice.ignoredRetries(name, state.isWorkflow);
+    if (options?.timeoutMs !== undefined) state.advice.ignoredTimeout(name);
+    const task = { race };
+    return await state.start(name, task, () => this.tracedStep(name, run, task, null));
+  }
+
+  send(topic: Destination, value: unknown, options: SendOptions, scope?: Scope): void {
+    const { state } = this;
+    state.checked(() => {
+      const outgoing = outgoingOf(state.host, topic, value, options);
+      state.scopes.add(scope ?? state.scopes.implied(), outgoing);
+      state.trace?.create(outgoing.message);
+    });
+  }
+
+  private sendAtEnd(topic: Destination, value: unknown, given: SendAtEndOptions, scope: Scope) {
+    const { state } = this;
+    state.checked(() => {
+      state.version.require("send a message at the end");
+      const { ifDead = false, ...options } = given;
+      const outgoing = outgoingOf(state.host, topic, value, options);
+      const problem = problemOfEndMessage(outgoing.message);
+      if (problem !== null) throw invalidCall("send a message in step", scope.stepName!, problem);
+      state.scopes.add(scope, outgoing, { ifDead: flagOption("ifDead", ifDead) });
+      state.trace?.create(outgoing.message);
+    });
+  }
+
+  private async endMessagesOf(
+    { list, ifDead }: NonNullable<Scope["atEnd"]>,
+  ): Promise<EndMessage[]> {
+    await this.state.prepare(list);
+    return this.state.traced(list.messages).map((message, at) => ({ message, ifDead: ifDead[at] }));
+  }
+
+  private retriesOf(name: string, options: StepOptions = {}): number {
+    requireKnownOptions(options, ["retries", "timeoutMs"]);
+    if (options.retries === undefined) return Infinity;
+    const { advice, host: { job } } = this.state;
+    const retries = integerOption("retries", options.retries, 0);
+    if (retries > job.retries) advice.excessRetries(name, job.retries);
+    return retries;
+  }
+
+  /** Runs a step of a workflow, whose handler receives no error but a `StepError` or a mistake. */
+  private async tryStep(
+    name: string,
+    run: StepFunction,
+    tried: StepTry,
+    race: RaceWatch,
+    trace: Error | null,
+  ) {
+    const { state, state: { advice, races } } = this;
+    const hasContext = state.scopes.caller !== null;
+    const task = { race };
+    races.begin(race);
+    try {
+      const begin = () => {
+        tried.begin(state.failed.deferredFailureOf(name));
+        return this.tracedStep(name, run, task, tried);
+      };
+      const beginLater = () => {
+        if (state.mistake !== null) throw state.mistake.error;
+        state.requireAttempt();
+        return begin();
+      };
+      const value = await state.start(
+        name,
+        task,
+        () => state.version.store()?.then(beginLater) ?? begin(),
+      );
+      state.interruptions.noteResult();
+      if (!races.wasBeaten(race, value)) return value;
+      advice.timerInRace();
+      return await state.releaseAt(name);
+    } catch (thrown) {
+      if (state.mistake !== null) throw thrown;
+      advice.blockedStep(name, trace, hasContext);
+      return await state.setAside({ name, race, ...tried.failureOf(thrown) });
+    } finally {
+      races.end(race);
+    }
+  }
+
+  private tracedStep(name: string, run: StepFunction, task: Task, tried: StepTry | null) {
+    const runAndStore = () => this.runAndStore(name, run, task, tried);
+    return this.state.trace?.step(name, runAndStore) ?? runAndStore();
+  }
+
+  private callFunction(run: StepFunction, scope: Scope, timeoutMs = Infinity): unknown {
+    const { host } = this.state;
+    const timeout = timeoutMs === Infinity ? null : new StepTimeout(host, timeoutMs);
+    const step = stepArgument(
+      host.job,
+      scope.stepName!,
+      (to, value, options = {}) => this.send(to, value, options, scope),
+      (to, value, options = {}) => this.sendAtEnd(to, value, options, scope),
+      timeout,
+    );
+    return timeout === null ? run(step) : timeout.run(scope, () => run(step));
+  }
+
+  private async runAndStore(name: string, run: StepFunction, task: Task, tried: StepTry | null) {
+    const { state, state: { scopes, host, host: { clock, job } } } = this;
+    const startedMs = clock.monotonicMs();
+    const isNested = scopes.isCalledByStep;
+    state.caughtSteps.delete(name);
+    let own!: Scope;
+    const runIn = (scope: Scope) => this.callFunction(run, own = scope, tried?.timeoutMs);
+    try {
+      return await scopes.runStep(name, runIn, async (result) => {
+        task.race = null;
+        if (scopes.mayAnyStepHaveGivenUp) await state.nextTurn();
+        if (scopes.requeueOf(own) !== null) throw endedError();
+        const value = storable(host, result, `step ${visible(name)}`);
+        // The branch of a loser has no reason to fail, now that its job is done.
+        if (state.isOver && state.phase === "returned") return parsedJson(value, host.values);
+        const runMs = Math.round(clock.monotonicMs() - startedMs);
+        const endMessages = own.atEnd && await this.endMessagesOf(own.atEnd);
+        return await state.store({ kind: "step", name, value, runMs, endMessages }, own);
+      });
+    } catch (thrown) {
+      state.hasStepFailed = true;
+      const requeue = scopes.requeueOf(own);
+      const hasReturned = task.race === null && requeue === null;
+      this.hasLostValue ||= hasReturned;
+      if (tried === null) {
+        if (!isNested) state.caughtSteps.add(name);
+        state.names.release(name);
+        throw thrown;
+      }
+      tried.requeue = requeue;
+      tried.mayHaveSucceeded ||= hasReturned;
+      // A request that has timed out looks like any other error, and may have had its effect.
+      const isCertain = thrown instanceof PermanentError || requeue?.outcome === "release";
+      if (own.hasTimedOut || own.hasYielded || (state.version.isStrict && !isCertain)) {
+        this.hasLostValue = tried.mayHaveSucceeded = true;
+      }
+      const isStopped = await job.observer?.isCausedByStop?.(thrown) ?? false;
+      this.hasLostValue ||= isStopped;
+      tried.isCutShort = isStopped || (requeue !== null && state.requested !== null);
+      throw thrown;
+    }
+  }
+}

@@ -1,0 +1,115 @@
+/** This module sends the steps of a worker's jobs to their coordinator, in batches and in order. */
+
+import { sleep } from "../../base/time/clock.ts";
+import { isCausedByClosedClient, toTrilogError } from "../../base/errors.ts";
+import {
+  bytesOfAllSent,
+  type StepRequest,
+  type StepResponse,
+  storeStepsMethod,
+} from "../../protocol/mod.ts";
+import type { PartitionRequests } from "../connection/access.ts";
+import { callCoordinatorOf } from "../connection/coordinators.ts";
+
+interface PendingStep {
+  readonly request: StepRequest;
+  /** Whether the worker has given up the job, so that the request need not be repeated. */
+  readonly isAbandoned: () => boolean;
+  readonly resolve: (response: StepResponse) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+const REQUEST_TIMEOUT_MS = 15_000;
+const RETRY_DELAY_MS = 100;
+/** A step that is refused with one of these codes is sent again, so that its work is not repeated. */
+const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(["unavailable", "disk_full"]);
+/** With this overhead, a request stays within the size and the number of values of a frame. */
+const REQUEST_BYTES = 256 * 1024;
+const STEP_OVERHEAD_BYTES = 128;
+const FENCED: StepResponse = {
+  status: "fenced",
+  value: null,
+  attempt: 0,
+  error: null,
+  failure: null,
+  isCancelling: false,
+};
+
+export class StepSender {
+  private pending: PendingStep[] = [];
+  private isSending = false;
+
+  constructor(private readonly access: PartitionRequests, private readonly group: string) {}
+
+  /** Resolves with the coordinator's response. It outlasts a failover and a full disk. */
+  async store(request: StepRequest, isAbandoned: () => boolean): Promise<StepResponse> {
+    for (;;) {
+      const response = await new Promise<StepResponse>((resolve, reject) => {
+        const step = { request, isAbandoned, resolve, reject };
+        // The check of children needs other servers, and must not delay the steps of other jobs.
+        // Nor must they share the refusal of an older server, which a save with messages gets.
+        if (request.kind === "children" || request.sendsWithSave) return void this.sendAll([step]);
+        this.pending.push(step);
+        this.schedule();
+      });
+      if (!TRANSIENT_CODES.has(response.error?.code)) return response;
+      await sleep(this.access.clock, RETRY_DELAY_MS);
+    }
+  }
+
+  private schedule(): void {
+    if (this.isSending) return;
+    this.isSending = true;
+    this.access.clock.nextTurn(() => {
+      let bytes = 0;
+      const end = this.pending.findIndex(({ request }) =>
+        (bytes += bytesOf(request)) > REQUEST_BYTES
+      );
+      const steps = this.pending.splice(0, end < 0 ? this.pending.length : Math.max(1, end));
+      void this.sendAll(steps).finally(() => {
+        // The handlers receive these results in the next turn. Their next steps belong in the next
+        // batch, which would otherwise leave without them and delay them by a round trip.
+        this.access.clock.nextTurn(() => {
+          this.isSending = false;
+          if (this.pending.length > 0) this.schedule();
+        });
+      });
+    });
+  }
+
+  /** Settles all of `steps`, and never rejects. */
+  private async sendAll(steps: readonly PendingStep[]): Promise<void> {
+    const { access, group } = this;
+    for (let remaining = steps;;) {
+      for (const { isAbandoned, resolve } of remaining) if (isAbandoned()) resolve(FENCED);
+      remaining = remaining.filter(({ isAbandoned }) => !isAbandoned());
+      if (remaining.length === 0) return;
+      try {
+        const request = { group, steps: remaining.map(({ request }) => request) };
+        const response = await callCoordinatorOf(
+          access,
+          group,
+          storeStepsMethod,
+          request,
+          REQUEST_TIMEOUT_MS,
+        );
+        response.steps.forEach((one, at) => remaining[at].resolve(one));
+        remaining = remaining.slice(response.steps.length);
+      } catch (thrown) {
+        const error = toTrilogError(thrown);
+        const isTransient = error.retryable || error.code === "unavailable";
+        if (isCausedByClosedClient(error) || !isTransient) {
+          return remaining.forEach(({ reject }) => reject(error));
+        }
+        await sleep(access.clock, RETRY_DELAY_MS);
+      }
+    }
+  }
+}
+
+function bytesOf({ name, value, error, signals, messages, endMessages }: StepRequest): number {
+  const texts = [name, value ?? "", error?.name ?? "", error?.message ?? "", ...signals];
+  // A UTF-16 code unit takes at most three bytes.
+  return texts.reduce((sum, { length }) => sum + 8 + 3 * length, STEP_OVERHEAD_BYTES) +
+    2 * (bytesOfAllSent(messages) + bytesOfAllSent(endMessages?.map(({ message }) => message)));
+}

@@ -1,0 +1,158 @@
+/**
+ * This module holds the new calls of a run back until its handler has called what the job has stored.
+ * A job with a version requires every step and wait, and any other job only the steps that have
+ * failed. "Versions" and "Skipped failures" in DESIGN.md give the reasons.
+ */
+
+import { visible } from "../../base/text/visible.ts";
+import type { Timer } from "../../base/time/clock.ts";
+import { WAKE_SIGNAL } from "../../protocol/jobs/job_steps.ts";
+import { MismatchError } from "../workers/job_errors.ts";
+import type { StepHost } from "./step_host.ts";
+import type { DeliveredStep } from "./step_names.ts";
+
+/** How long a parallel branch may await other things before it calls its stored step. */
+const PATIENCE_MS = 5_000;
+
+export function isEntryOfHandler({ name, kind }: Pick<DeliveredStep, "name" | "kind">): boolean {
+  return kind !== "cursor" && !(kind === "signal" && name.startsWith(`${WAKE_SIGNAL} `));
+}
+
+export class UncalledSteps {
+  /** The entries that the handler must call, and has neither called nor waived. */
+  private readonly required = new Map<string, DeliveredStep>();
+  /** The newest stored step or wait of a job without a version, or null once this run has called it. */
+  last: string | null = null;
+  private readonly version: number;
+  /** A wait that the handler has called, but without accepting the signal that has ended it. */
+  private unaccepted: { readonly wait: string; readonly signal: string } | null = null;
+  private readonly heldCalls: (() => void)[] = [];
+  private regainSlot: (() => Promise<void>) | null = null;
+  private timer: Timer | null = null;
+  private hasWaited = false;
+  private isRefused = false;
+
+  constructor(private readonly host: StepHost, steps: readonly DeliveredStep[]) {
+    this.version = host.versioned?.version ?? 0;
+    const required = this.version > 0
+      ? [...steps.filter(isEntryOfHandler), ...host.versioned!.openWaits]
+      : steps.filter(({ error }) => error);
+    for (const entry of required) this.required.set(entry.name, entry);
+    if (this.version === 0) {
+      this.last = steps.findLast(({ kind }) => kind !== "cursor")?.name ?? null;
+    }
+  }
+
+  get hasRequired(): boolean {
+    return this.required.size > 0;
+  }
+
+  /** The earliest required entry, of which there must be one. */
+  get first(): DeliveredStep {
+    return this.required.values().next().value!;
+  }
+
+  get holdsCallsBack(): boolean {
+    return this.hasRequired || this.regainSlot !== null;
+  }
+
+  get hasHeldCalls(): boolean {
+    return this.heldCalls.length > 0;
+  }
+
+  /** Whether a call has been held back for as long as a branch may take. */
+  get isOverdue(): boolean {
+    return this.hasWaited && this.hasRequired;
+  }
+
+  /**
+   * Resolves once every required entry has been called, and never after a refusal. The run vacates its
+   * slot once `endOfReplay` resolves. No step can be running then, because all are held back.
+   */
+  hold(endOfReplay: () => Promise<void>, onOverdue: () => void): Promise<void> {
+    if (this.timer === null) {
+      this.timer = this.host.clock.after(PATIENCE_MS, () => {
+        this.hasWaited = true;
+        onOverdue();
+      });
+      void endOfReplay().then(() => {
+        if (this.hasRequired) this.regainSlot = this.host.job.vacateSlot?.() ?? null;
+      });
+    }
+    return new Promise((resolve) => this.heldCalls.push(resolve));
+  }
+
+  noteCall(name: string): void {
+    if (name === this.last) this.last = null;
+    if (this.isRefused || !this.required.delete(name) || this.hasRequired) return;
+    this.stop();
+    if (this.regainSlot === null) this.releaseCalls();
+    else void this.regainSlot().then(() => this.releaseCalls());
+  }
+
+  private releaseCalls(): void {
+    this.regainSlot = null;
+    for (const resolve of this.heldCalls.splice(0)) resolve();
+  }
+
+  /** Returns false if the wait may be replayed all the same, because it is not required. */
+  noteUnacceptedSignal(wait: string, signal: string): boolean {
+    if (!this.required.has(wait)) return false;
+    this.unaccepted ??= { wait, signal };
+    return true;
+  }
+
+  /** A stored cursor lets an unchanged handler without a version resume behind any step. */
+  noteCursorRead(): void {
+    this.last = null;
+    this.excuseFailures();
+  }
+
+  /** Such a handler has found that its job is not needed, or has done its work without steps. */
+  noteReturnBeforeSteps(): void {
+    if (this.hasRequired) this.excuseFailures();
+    else this.last = null;
+  }
+
+  private excuseFailures(): void {
+    if (this.version > 0) return;
+    for (const name of this.required.keys()) this.noteCall(name);
+  }
+
+  stop(): void {
+    this.timer?.cancel();
+  }
+
+  /** Returns the error of an attempt whose handler goes on without calling a required entry. */
+  refuse(): MismatchError {
+    this.isRefused = true;
+    return new MismatchError(this.reason);
+  }
+
+  /** Names the first required entry, and the remedy. */
+  get reason(): string {
+    const { version, unaccepted } = this;
+    const { name, kind } = this.first;
+    const waive = `job.waive(${JSON.stringify(name)})`;
+    if (version === 0) {
+      return `it may have compensated for the failure of step ${visible(name)}, but this handler ` +
+        "goes on without calling that step. Restore the call and the code that catches its " +
+        "error, ahead of any new step, and retry the job if it is dead. The step's function may " +
+        "be empty. If other jobs have stored other steps there, " +
+        `${this.host.versioned ? "" : "give the workflow a version and "}branch on ${waive}. ` +
+        "If the handler is unchanged, something that it reads outside steps has changed its path";
+    }
+    if (unaccepted !== null) {
+      return `signal ${visible(unaccepted.signal)} has ended its wait ${
+        visible(unaccepted.wait)
+      }, ` +
+        "but this handler does not accept that signal there. Release code that handles it";
+    }
+    return `it began with version ${version} and has stored ${kind === "step" ? "step" : "wait"} ` +
+      `${visible(name)}, which this handler has not called before doing something new. If a ` +
+      "release has added, renamed or moved steps, raise the version, and keep the old path when " +
+      `job.version is ${version}. Call ${waive} only if that call was removed, because a renamed ` +
+      "step would run again. If the handler is unchanged, something that it reads outside steps " +
+      "has changed its path";
+  }
+}

@@ -1,0 +1,111 @@
+/** This module turns the arguments of waits into requests, and their answers into results. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { visible } from "../../base/text/visible.ts";
+import { validDelayMs } from "../../protocol/jobs/delays.ts";
+import {
+  bytesOfSent,
+  exceededSendLimit,
+  type SentMessage,
+} from "../../protocol/jobs/job_messages.ts";
+import { problemOfStepName } from "../../protocol/jobs/job_steps.ts";
+import { flagOption, requireKnownOptions } from "../options.ts";
+import type { ChildJob, ChildSource } from "./child_job.ts";
+import type { StepCall } from "./step_host.ts";
+import { invalidCall } from "./step_names.ts";
+import type { ChildOutcome, ChildrenOptions, WaitForOptions } from "./step_types.ts";
+
+export type WaitFields = Partial<
+  Pick<StepCall, "forMs" | "untilMs" | "signals" | "messages" | "repairable" | "reportsPermanent">
+>;
+
+const NO_RESULT: Omit<ChildOutcome, "address" | "state"> = {
+  result: undefined,
+  error: null,
+  isOmitted: false,
+};
+
+/**
+ * A negative duration is a deadline that has passed. A job that wakes from a wait for
+ * `deadline - Date.now()` has one, and its delivery does not show that the wait has begun.
+ */
+function durationOf(name: string, durationMs: number): number {
+  return validDelayMs(name, typeof durationMs === "number" ? Math.max(0, durationMs) : durationMs);
+}
+
+function timeoutOf(timeoutMs = Infinity): number | null {
+  return timeoutMs === Infinity ? null : durationOf("option timeoutMs", timeoutMs);
+}
+
+export function sleepFields(durationMs: number): WaitFields {
+  return { forMs: durationOf("the duration of a sleep", durationMs) };
+}
+
+export function sleepUntilFields(name: string, time: Date | number): WaitFields {
+  const timeMs = time instanceof Date ? time.getTime() : time;
+  if (!Number.isFinite(timeMs) || timeMs > Number.MAX_SAFE_INTEGER) {
+    const reason = "its time is neither a valid Date nor a number of milliseconds";
+    throw invalidCall("begin wait", name, reason);
+  }
+  return { untilMs: Math.max(0, Math.ceil(timeMs)) };
+}
+
+export function signalFields(name: string, options: WaitForOptions): WaitFields {
+  requireKnownOptions(options, ["signals", "timeoutMs"]);
+  const { signals = [name], timeoutMs } = options;
+  const isValid = Array.isArray(signals) && signals.length > 0 &&
+    signals.every((signal) => problemOfStepName(signal) === null);
+  if (!isValid) throw invalidCall("begin wait", name, "its signals are not a list of valid names");
+  return { signals, forMs: timeoutOf(timeoutMs) };
+}
+
+/** Returns the sources of those items of a list that are children. */
+export function sourcesOf(children: readonly ChildJob[]): ChildSource<unknown>[] {
+  return (Array.isArray(children) ? children as ChildJob[] : [])
+    .filter((child) => typeof child?.source?.encode === "function").map(({ source }) => source);
+}
+
+/** Returns the fields without the children's messages, whose inputs must first be validated. */
+export function childrenFields(
+  name: string,
+  children: readonly ChildJob[],
+  options: ChildrenOptions,
+  isWorkflow: boolean,
+): WaitFields {
+  requireKnownOptions(options, ["timeoutMs", "repairable"]);
+  if (!Array.isArray(children) || sourcesOf(children).length < children.length) {
+    const reason = "pass a list of the values that queue.child returns";
+    throw invalidCall("create the children of", name, reason);
+  }
+  const { timeoutMs, repairable = isWorkflow } = options;
+  return {
+    forMs: timeoutOf(timeoutMs),
+    repairable: flagOption("repairable", repairable),
+    reportsPermanent: isWorkflow && options.repairable === undefined,
+  };
+}
+
+export function requireRoomForChildren(name: string, messages: readonly SentMessage[]): void {
+  const bytes = messages.reduce((sum, message) => sum + bytesOfSent(message), 0);
+  const exceeded = exceededSendLimit(messages.length, bytes);
+  if (exceeded === null) return;
+  const action = `Cannot create the children of ${visible(name)}`;
+  const reason = `${exceeded}. Let each child create a part of them`;
+  throw new TrilogError("message_too_large", `${action}: ${reason}`);
+}
+
+export function childOutcomesOf(
+  answer: unknown,
+  sources: readonly ChildSource<unknown>[],
+): Promise<ChildOutcome[]> {
+  const outcomes = answer as (Omit<ChildOutcome, "isOmitted"> & { omitted: boolean })[];
+  return Promise.all(outcomes.map(async ({ omitted, ...outcome }, at) => {
+    // A deployment may have changed the list since the children were created.
+    const isOwn = (source?: ChildSource<unknown>) =>
+      source !== undefined && outcome.address?.startsWith(`${source.queue}/`);
+    const source = isOwn(sources[at]) ? sources[at] : sources.find(isOwn);
+    const decode = outcome.state === "done" && !omitted && source?.decode;
+    const result = decode ? await decode(outcome.result) : outcome.result;
+    return { ...NO_RESULT, ...outcome, result, isOmitted: omitted };
+  }));
+}

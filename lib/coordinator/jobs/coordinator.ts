@@ -1,0 +1,742 @@
+/**
+ * This module implements the coordinator of work groups, which delivers jobs and records their
+ * outcomes. It works in dispatch rounds. Each round writes all reported outcomes and new deliveries
+ * as one log entry. Jobs are sent to workers only after that entry is committed, so no other leader
+ * can deliver the same jobs. `dispatch/early_delivery.ts` describes the one exception.
+ *
+ * A coordinator exists for one term as leader. Its in-memory state (leases and the supply of jobs)
+ * can be rebuilt from the replicated tables. The supply is discarded whenever an entry cannot be
+ * replicated.
+ */
+
+import { logFailure } from "../../base/logging/failure_log.ts";
+import { toTrilogError } from "../../base/errors.ts";
+import {
+  JOB_ERRORS_LEVEL,
+  JOB_MANAGEMENT_LEVEL,
+  JOB_SCAN_LEVEL,
+  LOST_DELIVERIES_LEVEL,
+  PASSED_RATES_LEVEL,
+} from "../../base/levels.ts";
+import type { Packable } from "../../base/encoding/msgpack.ts";
+import {
+  type GroupJobCounts,
+  noSuchWorkGroup,
+  type WorkRequest,
+  type WorkResponse,
+} from "../../protocol/jobs/work.ts";
+import { type Change, type ChangeKind, JobChanges } from "./table/changes.ts";
+import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
+import { SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
+import { DeadLetters } from "./failures/dead_letters.ts";
+import { countFitting } from "./failures/failure_batch.ts";
+import { HistoryCopier } from "./history/history_copier.ts";
+import type { HistoryTransport } from "./history/history_writer.ts";
+import { GroupLimits } from "./limits/group_limits.ts";
+import { JobTimeouts } from "./failures/job_timeouts.ts";
+import { type Authorize, BY_SERVER, GroupChanges } from "./group_changes.ts";
+import { GroupRegistration } from "./group_registration.ts";
+import { RecentDeliveries, type Worker, Workers } from "./dispatch/workers.ts";
+import { LeaseExpiry } from "./failures/lease_expiry.ts";
+import { RecentRequests } from "./recent_activity.ts";
+import { jobCounts } from "./job_counts.ts";
+import { blockRevived, separatingVersioned } from "./job_actions.ts";
+import {
+  type JobSource,
+  type JobSourceOptions,
+  JobSupply,
+  type Throttling,
+} from "./dispatch/job_supply.ts";
+import { EarlyDelivery } from "./dispatch/early_delivery.ts";
+import {
+  BackdatedDueTimes,
+  type BackdatedDueTimesOptions,
+} from "./dispatch/backdated_due_times.ts";
+import { LogTimeRecorder } from "./dispatch/log_time_recorder.ts";
+import type { MessageSource } from "./message_source.ts";
+import type { Round } from "./dispatch/round.ts";
+import type { ScanBudget } from "./dispatch/scan_budget.ts";
+import { SecondLevelSupply } from "./compat/second_level_supply.ts";
+import { type CoordinatorLeadership, isTopicDeletedError, leaderLimitsOf } from "../leadership.ts";
+import type { SharePartition } from "../machine.ts";
+import { EMPTY_WORK, ResultTracker } from "./results/result_tracker.ts";
+import { OutboxPauses } from "../workflows/outbox/outbox_pauses.ts";
+import { OutboxSender, type OutboxTransport } from "../workflows/outbox/outbox_sender.ts";
+import { RestoreWatcher } from "../workflows/outbox/restore_watcher.ts";
+import { ChildChecks } from "../workflows/child_checks.ts";
+import { StepTracker } from "../workflows/step_tracker.ts";
+import { checkTables } from "./invariants/tables.ts";
+import { WithheldGroupsCheck } from "./invariants/withheld_groups.ts";
+import { type Collaborator, notLeaderError } from "./life_cycle.ts";
+import { RemovalGuard } from "./removal_guard.ts";
+import { JobAssignment } from "./requests/job_assignment.ts";
+import { RequestIntake } from "./requests/request_intake.ts";
+import { type PendingRequest, RequestQueues } from "./requests/request_queues.ts";
+import { Responses } from "./requests/responses.ts";
+import { mentionsJobs, WorkerReports } from "./requests/worker_reports.ts";
+import { isFair } from "./keys/fair_groups.ts";
+import { type CountedKeys, sampleKeys } from "./keys/key_list.ts";
+import { RateHandover } from "./limits/rate_handover.ts";
+import { TableBounds } from "./limits/table_bounds.ts";
+import { CheckTimer, RELAXED_CHECK_MS } from "./check_timer.ts";
+import { checkWakeUps } from "./invariants/wake_ups.ts";
+
+export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
+  readonly messages: MessageSource;
+  readonly transport: OutboxTransport;
+  readonly historyTransport: HistoryTransport;
+  readonly scanBudget: ScanBudget;
+  /** Returns the feature level of the coordinator partition. */
+  readonly level: () => number;
+  /**
+   * Returns the feature level of the cluster, which the coordinator partition adopts when it writes
+   * its next entry.
+   */
+  readonly clusterLevel: () => number;
+  /** Replicates a command, and also returns the log index of its entry. */
+  readonly propose: (command: Uint8Array) => Promise<{ index: number; response: Packable }>;
+  /** Resolves once it is certain that this broker was still the leader at the time of the call. */
+  readonly barrier: () => Promise<unknown>;
+  /** Yields the commands that were written between a jump of the clocks and its time step. */
+  readonly backdatedCommands: BackdatedDueTimesOptions["backdatedCommands"];
+  /** Returns how many bytes of the values of results the disks can take. */
+  readonly valueRoomBytes?: () => number;
+  /** Brings `leaderLimits` up to date. They stay the same during a round. */
+  readonly refreshLimits?: () => void;
+  /** Called after each round that has been committed, while no other is running. */
+  readonly afterRound?: ((coordinator: WorkGroupCoordinator) => void) | undefined;
+  /** Lets a simulation judge the rounds of a new coordinator. */
+  readonly observeRounds?:
+    | ((coordinator: WorkGroupCoordinator, options: this) => RoundObserver | undefined)
+    | undefined;
+}
+
+/** Gets a round before its entry is proposed. The result is called if the leader commits it. */
+export type RoundObserver = (round: Round) => () => void;
+
+/** Changes that the coordinator or an administrator makes, rather than a worker. */
+interface QueuedChange {
+  readonly record: (changes: JobChanges) => void;
+  readonly resolve: () => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+/**
+ * After a round with this many requests, the next round first reads pending network input, so that
+ * more requests share one entry.
+ */
+const BUSY_ROUND_REQUESTS = 8;
+/** The kinds of changes after which no worker holds the jobs. */
+const ENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
+  ["finish", "cancel", "retry", "release", "reject", "complete", "suspend"],
+);
+
+export class WorkGroupCoordinator {
+  readonly recentDeliveries = new RecentDeliveries();
+  readonly recentRequests: RecentRequests;
+  readonly changes = new GroupChanges({
+    run: (command) => this.run(command),
+    endOfHold: (group) => this.early.endOfHold(group),
+  });
+  readonly registration: GroupRegistration;
+  readonly deadLetters: DeadLetters;
+  readonly history: HistoryCopier;
+  readonly sqs: SqsDispatcher;
+  readonly results: ResultTracker;
+  readonly steps: StepTracker;
+  readonly outbox: OutboxSender;
+  readonly pauses: OutboxPauses;
+  readonly restores: RestoreWatcher;
+  readonly early: EarlyDelivery;
+  readonly removals: RemovalGuard;
+  private readonly workers = new Workers();
+  readonly queues = new RequestQueues({
+    workers: this.workers,
+    nowMs: () => this.options.clock.monotonicMs(),
+    schedule: () => this.schedule(),
+  });
+  private readonly intake: RequestIntake;
+  private readonly reports: WorkerReports;
+  private readonly assignment: JobAssignment;
+  private readonly responses: Responses;
+  private readonly collaborators: readonly Collaborator[];
+  private readonly secondLevelSupply: SecondLevelSupply;
+  private readonly thirdLevelSupply: JobSupply;
+  /** Reads messages and finds the jobs that can be delivered. It changes only between rounds. */
+  private supply: JobSource;
+  private withheldGroups: WithheldGroupsCheck | null = null;
+  private isRaisingLevel = false;
+  private readonly queuedChanges: QueuedChange[] = [];
+  private busy = false;
+  /** Whether new work has arrived since the last round began. */
+  private isRequested = false;
+  private scheduled = false;
+  private stopped = false;
+  /** The revision that the state machine has if only rounds have changed it since the last check. */
+  private knownRevision = -1;
+  /** Whether a sweep is still needed if the last group has been deleted. */
+  private hadWork = false;
+  /** Whether the last round had many requests. */
+  private wasBusyRound = false;
+  /** Whether the writes of steps left no room for the first request in the last round. */
+  private wereRequestsDisplaced = false;
+  private readonly leaseExpiry: LeaseExpiry;
+  private readonly limits: GroupLimits;
+  private readonly handover: RateHandover;
+  private readonly backdated: BackdatedDueTimes;
+  private readonly timeouts: JobTimeouts;
+  private readonly bounds: TableBounds;
+  private readonly checkTimer: CheckTimer;
+  private readonly observer: RoundObserver | undefined;
+
+  constructor(private readonly options: WorkGroupCoordinatorOptions) {
+    const { workers, queues, recentDeliveries } = this;
+    this.checkTimer = new CheckTimer(
+      options.clock,
+      () => this.dueInMs(),
+      (isSweep) => this.check(isSweep),
+    );
+    this.observer = options.observeRounds?.(this, options);
+    const shared = {
+      ...options,
+      workers,
+      queues,
+      run: (command: CoordinatorCommand) => this.run(command),
+      changeInRound: this.changeInRound.bind(this),
+      schedule: () => this.schedule(),
+      updateTimer: () => this.updateTimer(),
+      onUnresponsive: (worker: Worker) => queues.dismissRequestsOf(worker),
+    };
+    this.leaseExpiry = new LeaseExpiry({ ...shared, checkTimer: this.checkTimer });
+    const early = this.early = this.newEarlyDelivery();
+    this.recentRequests = new RecentRequests(options.clock);
+    this.timeouts = new JobTimeouts(shared);
+    this.backdated = new BackdatedDueTimes(options);
+    const bounds = this.bounds = new TableBounds(options, () => this.writeEmptyEntry());
+    const results = this.results = new ResultTracker({ ...shared, bounds });
+    const steps = this.steps = new StepTracker(shared);
+    const outboxOptions = { ...options, writes: steps.writes };
+    this.pauses = new OutboxPauses(outboxOptions);
+    this.outbox = new OutboxSender({ ...outboxOptions, pauses: this.pauses.leases });
+    this.restores = new RestoreWatcher(outboxOptions);
+    const limits = this.limits = new GroupLimits({ ...options, onAvailable: shared.schedule });
+    this.registration = new GroupRegistration({
+      ...options,
+      changes: this.changes,
+      onConfigured: () => {
+        this.schedule();
+        results.waiters.wakeAll();
+      },
+    });
+    const supplyOptions = this.supplyOptions();
+    this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
+    const supply = this.thirdLevelSupply = new JobSupply(supplyOptions);
+    this.handover = new RateHandover({ ...options, limits, fairGroups: supply.fairGroups });
+    this.handover.inherit();
+    this.sqs = new SqsDispatcher({ ...supplyOptions, supply, limits, results });
+    this.deadLetters = new DeadLetters(shared);
+    const history = this.history = new HistoryCopier(shared);
+    const parts = { ...shared, history, recentDeliveries, early, limits, results, steps };
+    this.removals = new RemovalGuard({ ...parts, deadLetters: this.deadLetters, sqs: this.sqs });
+    this.reports = new WorkerReports(parts);
+    this.assignment = new JobAssignment({ ...parts, supply: () => this.supply });
+    this.responses = new Responses(parts);
+    this.intake = new RequestIntake({
+      ...parts,
+      responses: this.responses,
+      registration: this.registration,
+      recentRequests: this.recentRequests,
+      requireRunning: () => this.requireRunning(),
+    });
+    this.collaborators = this.listCollaborators();
+    this.checkTimer.checkSoon();
+  }
+
+  /** Returns the parts that are checked, told of deleted groups, and stopped. */
+  private listCollaborators(): Collaborator[] {
+    const supply = this.thirdLevelSupply;
+    return [
+      this.registration,
+      this.deadLetters,
+      this.history,
+      this.limits,
+      { stop: () => supply.stop(), forget: (group) => supply.forget(group) },
+      new LogTimeRecorder(this.options, () => this.writeEmptyEntry()),
+      this.pauses,
+      this.outbox,
+      this.restores,
+      new ChildChecks(this.options),
+      this.sqs,
+      this.steps.writes,
+      this.results,
+      this.bounds,
+      this.leaseExpiry,
+      this.timeouts,
+      this.queues,
+    ];
+  }
+
+  private supplyOptions(): JobSourceOptions {
+    return {
+      ...this.options,
+      isAwaited: (group) =>
+        this.sqs.isAwaited(group) ||
+        this.queues.waitingRequests.some(({ request }) => request.group === group),
+      withholdsFreshJobs: (group) =>
+        this.early.isOnHold(group.name) || this.steps.limits.withholdsFreshJobs(group),
+      startsOnlyChildren: (group) =>
+        !this.early.isOnHold(group.name) && this.steps.limits.withholdsFreshJobs(group),
+      schedule: () => this.schedule(),
+      updateTimer: () => this.updateTimer(),
+      onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),
+    };
+  }
+
+  private newEarlyDelivery(): EarlyDelivery {
+    return new EarlyDelivery({
+      ...this.options,
+      writeEmptyEntry: () => this.writeEmptyEntry(),
+      changeInRound: (record) => this.changeInRound(record),
+      scanTo: (sharePartition, offset) =>
+        this.catchUp(sharePartition.group, { sharePartition, offset }),
+      isAwaited: () =>
+        this.queues.waitingRequests.some(({ request, isCancelled }) =>
+          this.early.accepts(request) && !isCancelled()
+        ),
+      schedule: () => this.schedule(),
+    });
+  }
+
+  /**
+   * Stops the coordinator, and rejects pending requests so that workers retry at the next leader.
+   */
+  stop(): void {
+    if (this.stopped) return;
+    this.stopped = true;
+    this.checkTimer.stop();
+    const reason = notLeaderError();
+    for (const collaborator of this.collaborators) collaborator.stop?.(reason);
+    for (const { reject } of this.queuedChanges.splice(0)) reject(reason);
+  }
+
+  /**
+   * Throws an `AssertionError` if the tables or the leader's state are inconsistent. It must be
+   * called between two rounds. Returns the number of items that it has examined.
+   */
+  checkInvariants(): number {
+    const { workers, thirdLevelSupply: supply, steps: { limits }, options: { machine } } = this;
+    const partitions = supply.currentPartitions();
+    workers.checkInvariants();
+    for (const { order } of partitions) order?.checkInvariants();
+    for (const { debouncer } of partitions) debouncer?.checkInvariants();
+    (this.withheldGroups ??= new WithheldGroupsCheck(machine, limits)).check(partitions);
+    checkWakeUps({
+      nowMs: this.options.clock.monotonicMs(),
+      logTimeMs: this.options.logTimeMs(),
+      checkDueMs: this.checkTimer.dueMs,
+      requests: this.queues.waitingRequests,
+      workers,
+      partitions,
+    });
+    return supply.checkLines() + checkTables(machine);
+  }
+
+  /**
+   * Proposes an entry with the rate counters for the next leader, or returns null if none is needed.
+   * A failure is only logged, because that leader then starts as after a failover.
+   */
+  passRates(roomBytes: number): Promise<unknown> | null {
+    const { level, isOver } = this.options;
+    if (this.stopped || isOver() || level() < PASSED_RATES_LEVEL) return null;
+    const groups = this.handover.collect(roomBytes);
+    return groups.length === 0 ? null : this.run({ kind: "pass_rates", groups }).catch(
+      logFailure(this.options.logger, "cannot pass the rates to the next leader"),
+    );
+  }
+
+  /** Throws `not_leader` if this coordinator has stopped. */
+  requireRunning(): void {
+    if (this.stopped) throw notLeaderError();
+  }
+
+  /** Resolves when the tables show every change that was acknowledged before this call. */
+  async confirmLeadership(): Promise<void> {
+    await this.options.barrier();
+  }
+
+  /** Changes jobs of one share partition. Resolves when the change is committed. */
+  changeJobs(
+    { number: sharePartition }: SharePartition,
+    kind: ChangeKind,
+    from: number,
+    to: number,
+    details: Partial<Change> = {},
+  ): Promise<void> {
+    return this.changeInRound((changes) => changes.add(sharePartition, kind, from, to, details));
+  }
+
+  /**
+   * Calls `record` at the start of the next round, when the tables show all earlier rounds. Resolves
+   * when the changes that it has added are committed. `record` must not throw. `authorize` is
+   * called just before it, so the check covers exactly the jobs that are changed.
+   */
+  changeInRound(record: (changes: JobChanges) => void, authorize = BY_SERVER): Promise<void> {
+    if (this.stopped) return Promise.reject(notLeaderError());
+    return new Promise((resolve, reject) => {
+      const recordIfAllowed = (changes: JobChanges) => {
+        try {
+          authorize();
+        } catch (refusal) {
+          return reject(refusal);
+        }
+        record(changes);
+      };
+      this.queuedChanges.push({ record: recordIfAllowed, resolve, reject });
+      this.schedule();
+    });
+  }
+
+  /**
+   * Waits briefly until the tables of a group cover the messages that were acknowledged before this
+   * call, unless a long backlog remains to be scanned. With `job`, it waits only for that job, even
+   * behind a backlog. Returns false if a scan that it waited for has not caught up.
+   */
+  async catchUp(
+    name: string,
+    job?: { readonly sharePartition: SharePartition; readonly offset: number },
+  ): Promise<boolean> {
+    this.wake();
+    await this.raiseLevel();
+    const group = this.options.machine.group(name);
+    if (group === undefined || this.options.level() < JOB_SCAN_LEVEL || this.stopped) return true;
+    const sharePartitions = job ? [job.sharePartition] : [...group.sharePartitions.values()];
+    return await this.thirdLevelSupply.catchUp(group, sharePartitions, job?.offset ?? null);
+  }
+
+  /** Returns the counts of an existing group as they are now. See also {@link catchUp}. */
+  countsOf(name: string): GroupJobCounts {
+    const { createdAtMs, sharePartitions } = this.options.machine.group(name)!;
+    const nowMs = this.options.logTimeMs();
+    const counted = [...sharePartitions.values()].map((sharePartition) => ({
+      ...sharePartition,
+      ...this.thirdLevelSupply.endOf(sharePartition),
+    }));
+    const counts = jobCounts(counted, nowMs, createdAtMs);
+    const partitions = counted.map((one) => ({
+      topic: one.topic,
+      partition: one.partition,
+      isFull: one.table.isFull,
+      counts: counted.length === 1 ? counts : jobCounts([one], nowMs, createdAtMs),
+    }));
+    return { counts, partitions };
+  }
+
+  /** Returns the share partitions with due jobs that have found no room in the lines of their keys. */
+  fullLinesOf(name: string): SharePartition[] {
+    return this.options.machine.sharePartitionsOf(name)
+      .filter((sharePartition) => this.thirdLevelSupply.hasFullLines(sharePartition));
+  }
+
+  throttlingOf(sharePartition: SharePartition): Throttling {
+    return this.thirdLevelSupply.throttlingOf(sharePartition);
+  }
+
+  /** Returns an offset that a partition is known to have reached. */
+  knownEndOf(sharePartition: SharePartition): number {
+    const { endOffset } = this.thirdLevelSupply.endOf(sharePartition);
+    return Math.max(sharePartition.table.next, endOffset);
+  }
+
+  /** Returns the waiting and running jobs of each key of a group. Rejects with `no_such_group`. */
+  async countKeys(name: string): Promise<CountedKeys> {
+    const { machine, messages, logTimeMs } = this.options;
+    const hasCaughtUp = await this.catchUp(name);
+    const group = machine.group(name);
+    if (group === undefined) throw noSuchWorkGroup(name);
+    this.requireRunning();
+    const isScanned = hasCaughtUp && this.countsOf(name).counts.unscanned === 0;
+    const counted = isFair(group)
+      ? await this.thirdLevelSupply.countKeys(group)
+      : await sampleKeys(messages, group, logTimeMs());
+    return { keys: counted.keys, isComplete: counted.isComplete && isScanned };
+  }
+
+  /**
+   * Puts the dead jobs of a group back in the queue (`revive`) or discards them (`drop`). A job is
+   * dead if it was rejected or has used up its retries. Resolves with the number of those jobs.
+   */
+  async resolveDead(
+    group: string,
+    operation: "revive" | "drop",
+    authorize = BY_SERVER,
+  ): Promise<number> {
+    const dropKind = this.options.level() >= JOB_MANAGEMENT_LEVEL ? "cancel" : "finish";
+    const kind = operation === "revive" ? "revive" : dropKind;
+    let count = 0;
+    await this.changeInRound((changes) => {
+      const { records } = this.options.machine;
+      for (const { number, table } of this.options.machine.sharePartitionsOf(group)) {
+        for (const jobs of separatingVersioned(records, number, table.listIn(["dead"]))) {
+          if (kind === "revive" && records.get(number, jobs.from)?.lifetime?.isCleanedUp) continue;
+          changes.add(number, kind, jobs.from, jobs.to);
+          count += jobs.to - jobs.from;
+          if (kind !== "revive" || this.options.level() < JOB_SCAN_LEVEL) continue;
+          blockRevived(this.options.machine.group(group)!.settings, number, jobs, changes);
+        }
+      }
+    }, authorize);
+    return count;
+  }
+
+  /** Deletes a group and its progress. Returns whether it existed. */
+  async delete(group: string, timeoutMs = Infinity, authorize = BY_SERVER): Promise<boolean> {
+    await this.removals.prepareRemoval(
+      "delete",
+      group,
+      this.options.machine.sharePartitionsOf(group),
+      timeoutMs,
+    );
+    const commands = await this.changes.change(group, authorize, () => {
+      this.removals.requireIdle("delete", group);
+      return this.options.machine.group(group) ? [{ kind: "delete_group", group }] : [];
+    });
+    for (const collaborator of this.collaborators) collaborator.forget?.(group);
+    return commands.length > 0;
+  }
+
+  /** Requests a prompt check, because something may have given the coordinator work. */
+  wake(): void {
+    this.checkTimer.checkSoon();
+  }
+
+  /** Sets the timer after an event outside the rounds. Each round does that at its end. */
+  updateTimer(): void {
+    if (!this.busy && !this.scheduled) this.checkTimer.update();
+  }
+
+  workersOf(group: string): readonly Worker[] {
+    return this.queues.workersOf(group);
+  }
+
+  /** See {@link RequestIntake.work}. */
+  work(
+    request: WorkRequest,
+    host: string,
+    isCancelled?: () => boolean,
+    authorize?: Authorize,
+  ): Promise<WorkResponse> {
+    return this.intake.work(request, host, isCancelled, authorize);
+  }
+
+  private async run(command: CoordinatorCommand): Promise<number> {
+    const { propose, term } = this.options;
+    if (command.kind === "work") this.handover.onRound();
+    if (command.kind === "work") command = { ...command, bounds: this.bounds.forEntry() };
+    return await this.early.observe(async () => {
+      const { index, response } = await propose(encodeCommand(command, term));
+      if (response !== true) throw notLeaderError();
+      if (command.kind !== "work") this.wake();
+      return index;
+    });
+  }
+
+  private schedule(): void {
+    this.isRequested = true;
+    if (this.busy || this.scheduled || this.stopped) return;
+    this.scheduled = true;
+    this.options.clock.nextTurn(() => {
+      this.scheduled = false;
+      void this.runRound();
+    }, this.wasBusyRound);
+  }
+
+  private async runRound(): Promise<void> {
+    if (this.busy || this.stopped) return;
+    this.busy = true;
+    const { steps: { writes }, queues: { newRequests, waitingRequests } } = this;
+    const writeBytes = this.wereRequestsDisplaced ? 0 : writes.nextBytes;
+    const requests = newRequests.splice(0, countFitting(newRequests, writeBytes));
+    this.wereRequestsDisplaced = requests.length === 0 && newRequests.length > 0;
+    this.wasBusyRound = requests.length >= BUSY_ROUND_REQUESTS;
+    const queuedChanges = this.queuedChanges.splice(0);
+    this.followLevel();
+    const changes = new JobChanges();
+    const { time, marks, refreshLimits } = this.options;
+    refreshLimits?.();
+    const limits = leaderLimitsOf(this.options);
+    const round = { changes, nowMs: this.options.logTimeMs(), time, limits, marks };
+    const isPostponing = this.backdated.collect(round);
+    if (writeBytes > 0) writes.collect(round);
+    this.isRequested = isPostponing || newRequests.length > 0 || !writes.isEmpty;
+    for (const { record } of queuedChanges) record(changes);
+    for (const pending of requests) {
+      this.reports.collectOutcomes(pending, changes);
+      this.reports.releaseUndelivered(pending, changes);
+    }
+    this.leaseExpiry.collect(changes, () => [...requests, ...waitingRequests]);
+    this.timeouts.collect(changes);
+    waitingRequests.push(...requests.filter(({ request }) => request.maxJobs > 0));
+    // A queued change may cancel a job that the same round delivers.
+    if (!isPostponing) {
+      this.deliver(round, queuedChanges.length === 0 ? this.early.availableId() : 0);
+    }
+    const afterCommit = this.observer?.(round);
+    try {
+      const index = changes.isEmpty ? 0 : await this.run(this.entryOf(changes));
+      // Only the leader may renew leases. A round that writes no entry has not confirmed the
+      // leadership, so it needs a read barrier.
+      if (changes.isEmpty && requests.some(mentionsJobs)) await this.options.barrier();
+      else if (changes.isEmpty && this.sqs.hasJudgedReceipts) await this.options.barrier();
+      this.early.endRound(true);
+      this.steps.onCommitted(changes);
+      this.onCommitted(changes);
+      this.sqs.onCommitted();
+      for (const { resolve } of queuedChanges) resolve();
+      this.responses.respondToAll(requests, index);
+      this.supply.onCommitted(changes);
+      this.results.waiters.onCommitted(changes);
+      this.outbox.check();
+      if (!changes.isEmpty) this.knownRevision += 1;
+      this.checkTimer.update();
+      // The tables of a deposed leader may already show the entries of its successor.
+      // A broker that shuts down stops its coordinators and their timers while it still leads.
+      if (this.options.afterRound && !this.options.isOver() && !this.stopped) {
+        afterCommit?.();
+        this.options.afterRound(this);
+      }
+    } catch (thrown) {
+      for (const { reject } of queuedChanges) reject(thrown);
+      writes.onFailed(thrown);
+      this.backdated.reset();
+      this.onReplicationFailed(requests, thrown);
+    } finally {
+      this.busy = false;
+    }
+    if (this.isRequested) this.schedule();
+  }
+
+  private entryOf(changes: JobChanges): CoordinatorCommand {
+    return {
+      kind: "work",
+      sharePartitions: changes.encode(),
+      failures: this.options.level() >= JOB_ERRORS_LEVEL ? changes.failures.encode() : null,
+      receives: this.sqs.servedReceives(),
+      results: changes.results.encode(),
+      steps: changes.steps.encode(),
+      bounds: null,
+      served: this.options.level() >= LOST_DELIVERIES_LEVEL ? changes.served.encode() : null,
+      orphans: changes.orphans,
+    };
+  }
+
+  private deliver(round: Round, earlyId: number): void {
+    this.assignment.serveWaitingRequests(round, earlyId);
+    this.sqs.serve(round);
+    this.supply.endRound(round);
+    if (earlyId > 0 && !round.changes.isEmpty) this.responses.respondEarly(earlyId);
+  }
+
+  /** Switches to the supply of feature level 3 once the log has that level. */
+  private followLevel(): void {
+    if (this.supply === this.thirdLevelSupply) return;
+    if (this.options.level() < JOB_SCAN_LEVEL) return this.thirdLevelSupply.noteSecondLevel();
+    this.thirdLevelSupply.noteRise();
+    this.secondLevelSupply.clear();
+    this.supply = this.thirdLevelSupply;
+  }
+
+  /**
+   * Writes an empty entry if this partition is behind a cluster at feature level 3 or higher. A
+   * partition raises its level only before an entry, and a group without workers writes none.
+   */
+  async raiseLevel(): Promise<void> {
+    const { level, clusterLevel } = this.options;
+    if (level() >= clusterLevel() || clusterLevel() < JOB_SCAN_LEVEL) return;
+    this.isRaisingLevel = true;
+    await this.writeEmptyEntry();
+    this.isRaisingLevel = false;
+  }
+
+  /** A failure is only logged, because a later check writes the entry again. */
+  private async writeEmptyEntry(): Promise<void> {
+    await this.run(EMPTY_WORK).catch(
+      logFailure(this.options.logger, "cannot write an empty entry"),
+    );
+  }
+
+  private onReadFailed(sharePartition: SharePartition, thrown: unknown): void {
+    const reason = toTrilogError(thrown).message;
+    if (!isTopicDeletedError(thrown)) {
+      this.options.logger.debug("Cannot read the messages of jobs yet", { reason });
+    } else {this.run({ kind: "forget", raftGroupIds: [sharePartition.raftGroupId] }).catch(
+        logFailure(this.options.logger, "cannot forget the jobs of a deleted topic"),
+      );}
+  }
+
+  /** Updates the in-memory state after the changes have been committed. */
+  private onCommitted(changes: JobChanges): void {
+    if (!changes.isEmpty) this.limits.onCommitted();
+    for (const [sharePartition, list] of changes.sharePartitions) {
+      for (const { kind, from, to } of list) {
+        if (kind === "cancel") {
+          for (const [worker, job] of this.workers.leasedIn(sharePartition, from, to)) {
+            this.limits.recordCancellation(worker, job, this.thirdLevelSupply.holdKeySlot(job));
+          }
+        }
+        if (ENDING_KINDS.has(kind)) this.workers.unassignRange(sharePartition, from, to);
+      }
+    }
+  }
+
+  /**
+   * Handles a failure to replicate an entry. The supply of jobs is discarded, because the entry may
+   * have been committed or may be committed later.
+   */
+  private onReplicationFailed(requests: readonly PendingRequest[], thrown: unknown): void {
+    this.wake();
+    this.supply.clear();
+    this.options.marks?.reach("round_failed");
+    this.leaseExpiry.recordFailedProposal();
+    this.sqs.onFailed(thrown);
+    this.results.waiters.wakeAll();
+    for (const { reject } of [...requests, ...this.queues.waitingRequests.splice(0)]) {
+      reject(thrown);
+    }
+    // A new request may report an early delivery of that entry, which only its retry would adopt.
+    if (this.early.endRound(false)) {
+      this.queues.newRequests.splice(0).forEach((one) => one.reject(thrown));
+    }
+  }
+
+  private dueInMs(): number | null {
+    const { clock, machine } = this.options;
+    const nowMs = clock.monotonicMs();
+    let delayMs = Infinity;
+    for (let at = 0; at < this.collaborators.length; at += 1) {
+      delayMs = Math.min(delayMs, this.collaborators[at].dueInMs?.(nowMs) ?? Infinity);
+    }
+    if (!machine.hasWork && !this.hadWork && delayMs === Infinity) return null;
+    if (machine.revision !== this.knownRevision || this.backdated.isPending) {
+      delayMs = Math.min(delayMs, RELAXED_CHECK_MS);
+    }
+    return Math.min(delayMs, this.supply.dueInMs(nowMs));
+  }
+
+  private check(isSweep: boolean): void {
+    const { isOver, machine, refreshLimits } = this.options;
+    if (isOver()) return this.stop();
+    if (!this.busy) {
+      this.knownRevision = machine.revision;
+      refreshLimits?.();
+    }
+    this.hadWork = machine.hasWork || (this.hadWork && !isSweep);
+    let needsRound = this.backdated.isPending;
+    this.collaborators.forEach((one) => {
+      if (one.check?.(isSweep)) needsRound = true;
+    });
+    if (!this.isRaisingLevel) void this.raiseLevel();
+    if (!this.busy) this.followLevel();
+    this.supply.check(isSweep);
+    if (needsRound) this.schedule();
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * PURE. This module decides what a delivery costs its job if it ends without a report from the
+ * worker. A job loses no attempt unless its handler was called or it may have crashed its worker.
+ *
+ * The coordinator cannot always tell whether a handler was called. A job that may not have started
+ * is therefore released without losing an attempt, and becomes a suspect. A suspect is delivered
+ * only to a worker that starts it at once, and loses an attempt the next time. A job that crashes or
+ * blocks its workers thus runs at most once more than its retries allow, and then becomes dead.
+ */
+
+import { SUSPECT_JOBS_LEVEL } from "../../../base/levels.ts";
+import { formatDuration } from "../../../base/text/units.ts";
+import type { Delivery, JobError, WorkSettings } from "../../../protocol/jobs/work.ts";
+import type { LeasedJob } from "../dispatch/workers.ts";
+import type { JobChanges } from "../table/changes.ts";
+import type { JobRange } from "../table/job_states.ts";
+import { LEASE_EXPIRED } from "./failure_batch.ts";
+import { changeForOutcome } from "./retries.ts";
+
+/** The way in which a delivery has ended. An orphan is a leased job that no worker has claimed. */
+export type UnreportedEnd =
+  | { readonly cause: "orphan" }
+  | { readonly cause: "expiry"; readonly lease: LeasedJob }
+  | {
+    readonly cause: "timeout";
+    readonly lease: LeasedJob;
+    /** The number of jobs that the same worker has received since, and still holds. */
+    readonly laterJobs: number;
+  };
+
+export interface UnreportedContext {
+  readonly settings: WorkSettings;
+  /** The feature level of the coordinator partition. */
+  readonly level: number;
+  /** The log time. */
+  readonly nowMs: number;
+  readonly changes: JobChanges;
+}
+
+/**
+ * A worker starts its jobs in order, so the one that blocks it precedes those that wait. The jobs of
+ * a blocked worker return in reverse order, this far apart, so that the waiting ones run before that
+ * job blocks the next worker.
+ */
+const REVERSAL_STEP_MS = 2;
+
+/** Adds the changes and the error that end the current delivery of a leased job. */
+export function endUnreported(
+  { sharePartition, offset }: Pick<Delivery, "sharePartition" | "offset">,
+  job: JobRange,
+  end: UnreportedEnd,
+  { settings, level, nowMs, changes }: UnreportedContext,
+): void {
+  const delivery = job.deliveryId;
+  recordInterruption({ sharePartition, offset, delivery }, settings, changes);
+  // Without suspects, nothing would bound the deliveries that cost no attempt.
+  const hasSuspects = level >= SUSPECT_JOBS_LEVEL;
+  if (hasSuspects) changes.add(sharePartition, "suspect", offset, offset + 1, { delivery });
+  if (hasSuspects && !losesAttempt(job, end)) {
+    const untilMs = nowMs + (end.cause === "timeout" ? end.laterJobs * REVERSAL_STEP_MS : 0);
+    changes.add(sharePartition, "release", offset, offset + 1, { delivery, untilMs });
+    return;
+  }
+  // Most workers die of other causes than their jobs, so a first expiry has no backoff. Without a
+  // later one, a job that crashes workers would be due again at each of their restarts.
+  const delayMs = job.isSuspect || end.cause === "timeout" ? null : 0;
+  const change = changeForOutcome("retry", job, { offset, delivery }, {
+    settings,
+    nowMs,
+    delayMs,
+  })!;
+  changes.add(sharePartition, change.kind, offset, offset + 1, change);
+  const worker = end.cause === "orphan" ? null : end.lease.worker;
+  changes.failures.add({ sharePartition, offset, delivery }, worker, errorOf(end, settings));
+}
+
+/** Records in a workflow that a run ends while the outcome of a step may be unknown. */
+export function recordInterruption(
+  { sharePartition, offset, delivery }: Delivery,
+  { workflow }: WorkSettings,
+  changes: JobChanges,
+): void {
+  if (!workflow) return;
+  changes.steps.add("runEnds", { sharePartition, offset, delivery, cause: "interrupted" });
+}
+
+function losesAttempt({ isSuspect, isPrefetched }: JobRange, end: UnreportedEnd): boolean {
+  if (isSuspect) return true;
+  if (isPrefetched) return false;
+  switch (end.cause) {
+    case "orphan":
+      // The coordinator that committed the delivery may have failed before it responded.
+      return false;
+    case "timeout":
+      // The library reports the timeouts of the jobs that it has started, unless it is blocked.
+      return !end.lease.worker.isLibrary && !end.lease.isBehindOthers;
+    case "expiry":
+      // The worker was to start the job at once, and has been silent for a whole lease.
+      return true;
+  }
+}
+
+function errorOf({ cause }: UnreportedEnd, { timeoutMs }: WorkSettings): JobError {
+  if (cause !== "timeout") return LEASE_EXPIRED;
+  return { message: `The job timed out after ${formatDuration(timeoutMs)}`, stack: null };
+}

@@ -1,0 +1,31 @@
+/** This module makes a coordinator's requests to the topics of histories, with the authority of a server. */
+
+import { toTrilogError } from "../../../base/errors.ts";
+import { type Client, REQUEST_TIMEOUT_MS } from "../../../client/client.ts";
+import { produceMethod } from "../../../protocol/mod.ts";
+import type { HistoryTransport } from "./history_writer.ts";
+import { endOf, type MessageSource } from "../message_source.ts";
+
+export function historyTransport(client: Client, messages: MessageSource): HistoryTransport {
+  return {
+    partitions: (topic) => messages.partitions(topic),
+    async isDeleted(topic) {
+      await client.latestMetadata();
+      return await messages.partitions(topic)
+        .then(() => false, (thrown) => toTrilogError(thrown).code === "no_such_topic");
+    },
+    async append({ topic, partition, raftGroupId }, batch, isSingleAttempt) {
+      const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId }, isSingleAttempt };
+      const request = { batch, acks: "quorum" } as const;
+      await client.partitionRequest(topic, partition, produceMethod, request, bounds);
+    },
+    async *tail(target, count) {
+      const end = await messages.offset(target, "latest");
+      for (let offset = Math.max(0, end - count); offset < end;) {
+        const fetched = await messages.read(target, offset, 0);
+        yield* fetched.records;
+        offset = fetched.records.length === 0 ? end : endOf(fetched);
+      }
+    },
+  };
+}

@@ -1,0 +1,98 @@
+/** PURE. This module turns an operator's request to retry or cancel jobs into changes. */
+
+import type { LogMs } from "../../base/time/time_kinds.ts";
+import type { changeJobsMethod } from "../../protocol/jobs/jobs.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
+import type { WorkGroup } from "../machine.ts";
+import { visibleStateOf } from "./search/job_search.ts";
+import type { ChangeKind, JobChanges } from "./table/changes.ts";
+import { type JobRange, spanValueOf } from "./table/job_states.ts";
+import { isVersioned, lifetimeOf } from "../workflows/job_record.ts";
+import type { RecordTable } from "../workflows/record_table.ts";
+
+/** A suspended job only runs its handler again, which repeats the wait unless a deployment has removed it. */
+const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = {
+  dead: "revive",
+  delayed: "defer",
+  suspended: "wake",
+};
+
+/**
+ * Adds the changes for the jobs whose state has not changed since the caller listed them, and
+ * counts them. It runs at the start of a dispatch round, so the states that it checks are those to
+ * which its changes apply.
+ */
+export function applyAction(
+  { settings, sharePartitions }: WorkGroup,
+  records: RecordTable,
+  { action, jobs: expectedJobs, force }: Pick<
+    RequestOf<typeof changeJobsMethod>,
+    "action" | "jobs" | "force"
+  >,
+  nowMs: LogMs,
+  changes: JobChanges,
+): Omit<ResponseOf<typeof changeJobsMethod>, "originals" | "reported"> {
+  // The numbers are looked up within the group, because the caller is authorized only for it.
+  const tables = new Map(sharePartitions.values().map(({ number, table }) => [number, table]));
+  const counts = { changed: 0, refused: 0, mayBeStale: false, cancelling: 0, cleanedUp: 0 };
+  for (const expected of expectedJobs) {
+    const { sharePartition } = expected;
+    const ranges = tables.get(sharePartition)?.list(expected.from, expected.to) ?? [];
+    for (const jobs of separatingVersioned(records, sharePartition, ranges)) {
+      const state = visibleStateOf(jobs, nowMs);
+      const isAsExpected = expected.state === null ||
+        (state === expected.state && spanValueOf(jobs) === expected.stamp);
+      if (state === null || !isAsExpected) continue;
+      const kind = action === "cancel" ? "cancel" : RETRY_KINDS[state];
+      if (kind === undefined) continue;
+      const record = records.get(sharePartition, jobs.from);
+      if (kind === "revive" && lifetimeOf(record).isCleanedUp) {
+        counts.cleanedUp += 1;
+        continue;
+      }
+      if (state === "running" && !force && isVersioned(record)) {
+        changes.steps.add("cancellations", { sharePartition, offset: jobs.from });
+        counts.changed += 1;
+        counts.cancelling += 1;
+        continue;
+      }
+      // Finishing the job would give its key to the next job while a worker still runs this one.
+      const isRefused = state === "running" && settings.ordered;
+      counts[isRefused ? "refused" : "changed"] += jobs.to - jobs.from;
+      if (!isRefused) changes.add(sharePartition, kind, jobs.from, jobs.to);
+      if (kind === "revive") blockRevived(settings, sharePartition, jobs, changes);
+      if (kind === "revive" && settings.debounce) counts.mayBeStale = true;
+    }
+  }
+  return counts;
+}
+
+/** Gives each job with a version a range of its own, because its record decides what happens to it. */
+export function* separatingVersioned(
+  records: RecordTable,
+  sharePartition: number,
+  ranges: Iterable<JobRange>,
+): Generator<JobRange, void, void> {
+  for (const jobs of ranges) {
+    let { from } = jobs;
+    for (const { offset } of records.within(sharePartition, from, jobs.to).filter(isVersioned)) {
+      if (offset > from) yield { ...jobs, from, to: offset };
+      from = offset + 1;
+      yield { ...jobs, from: offset, to: from };
+    }
+    if (from < jobs.to) yield { ...jobs, from };
+  }
+}
+
+/**
+ * Blocks the jobs of an ordered group in the entry that revives them. They would otherwise be
+ * waiting after a delivery, which is a claim to their keys. It needs feature level 3.
+ */
+export function blockRevived(
+  { ordered }: WorkGroup["settings"],
+  sharePartition: number,
+  { from, to }: JobRange,
+  changes: JobChanges,
+): void {
+  if (ordered) changes.add(sharePartition, "block", from, to);
+}

@@ -1,0 +1,56 @@
+/**
+ * This module keeps the results and errors of a coordinator partition within the memory of its
+ * replicas. The leader writes the bounds into its entries, so that all replicas evict the same items.
+ */
+
+import { MEMORY_BOUNDS_LEVEL } from "../../../base/levels.ts";
+import type { EntryBounds } from "../../commands.ts";
+import { type CoordinatorLeadership, leaderLimitsOf } from "../../leadership.ts";
+
+export interface TableBoundsOptions extends CoordinatorLeadership {
+  /** Returns the feature level of the coordinator partition. */
+  readonly level: () => number;
+}
+
+export class TableBounds {
+  private isWriting = false;
+
+  constructor(
+    private readonly options: TableBoundsOptions,
+    private readonly writeEmptyEntry: () => Promise<void>,
+  ) {}
+
+  /** Whether memory, and not the state machine's own limit, bounds the results. */
+  get lowersResults(): boolean {
+    return leaderLimitsOf(this.options).resultsBytes < this.options.machine.limits.resultsBytes;
+  }
+
+  /** Whether new results are omitted at the bound, because the feature level cannot evict old ones. */
+  private get omitsResults(): boolean {
+    return this.lowersResults && this.options.level() < MEMORY_BOUNDS_LEVEL;
+  }
+
+  /** Returns the bounds for the next entry, or null if it needs none or can have none. */
+  forEntry(): EntryBounds | null {
+    const { machine, level } = this.options;
+    const { resultsBytes, failuresBytes } = leaderLimitsOf(this.options);
+    const isLowered = this.lowersResults || failuresBytes < machine.limits.failuresBytes;
+    return isLowered && level() >= MEMORY_BOUNDS_LEVEL ? { resultsBytes, failuresBytes } : null;
+  }
+
+  /** Returns the room for the values of new results. */
+  valueRoomBytes(): number {
+    if (!this.omitsResults) return Infinity;
+    return leaderLimitsOf(this.options).resultsBytes - this.options.machine.results.bytes;
+  }
+
+  /** Evicts from tables whose bounds have fallen while their groups wrote no entry. */
+  check(): void {
+    const { results, failures } = this.options.machine;
+    const bounds = this.forEntry();
+    if (bounds === null || this.isWriting) return;
+    if (results.bytes <= bounds.resultsBytes && failures.bytes <= bounds.failuresBytes) return;
+    this.isWriting = true;
+    void this.writeEmptyEntry().then(() => this.isWriting = false);
+  }
+}

@@ -1,0 +1,76 @@
+/** This module decides when the state of a work group may be deleted or reset. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { unsentLettersError } from "../../protocol/jobs/dead_letters.ts";
+import { type SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
+import { type DeadLetters } from "./failures/dead_letters.ts";
+import type { HistoryCopier } from "./history/history_copier.ts";
+import type { Workers } from "./dispatch/workers.ts";
+import { type EarlyDelivery } from "./dispatch/early_delivery.ts";
+import type { CoordinatorLeadership } from "../leadership.ts";
+import type { SharePartition } from "../machine.ts";
+import { type StepTracker } from "../workflows/step_tracker.ts";
+import type { PendingRequest, RequestQueues } from "./requests/request_queues.ts";
+
+export interface RemovalGuardOptions extends CoordinatorLeadership {
+  readonly queues: RequestQueues;
+  readonly workers: Workers;
+  readonly early: EarlyDelivery;
+  readonly steps: StepTracker;
+  readonly deadLetters: DeadLetters;
+  readonly history: HistoryCopier;
+  readonly sqs: SqsDispatcher;
+}
+
+export class RemovalGuard {
+  constructor(private readonly options: RemovalGuardOptions) {}
+
+  /**
+   * Resolves when some share partitions of a group may be deleted or reset, which forgets their dead
+   * jobs. Rejects if the group has workers, or if dead letters would be lost. `timeoutMs` is
+   * the timeout of the request.
+   */
+  async prepareRemoval(
+    operation: string,
+    group: string,
+    sharePartitions: readonly SharePartition[],
+    timeoutMs: number,
+  ): Promise<void> {
+    const hold = this.options.early.briefEndOfHold(group, `${operation} work group ${group}`);
+    if (hold !== null) await hold;
+    this.requireIdle(operation, group);
+    if (operation === "reset") this.options.steps.requireNoBegunJobs(group, sharePartitions);
+    const [unsent] = await Promise.all([
+      this.options.deadLetters.flush(sharePartitions),
+      this.options.history.flush([group]),
+    ]);
+    const obstacle = unsent.find(({ state }) => state !== "missing");
+    if (obstacle) throw unsentLettersError(`${operation} work group ${group}`, obstacle, timeoutMs);
+    this.requireIdle(operation, group);
+    for (const { count, reason } of unsent) {
+      this.options.marks?.reach("unsent_letters_discarded");
+      this.options.logger.warn("Discarding dead jobs that have no dead letter", {
+        group,
+        count,
+        reason,
+      });
+    }
+  }
+
+  /**
+   * Throws if workers of the group are running jobs or waiting for jobs. After the group is deleted
+   * or reset, such workers would run all finished jobs again.
+   */
+  requireIdle(operation: string, group: string): void {
+    const isWaitingForJobs = ({ worker, isCancelled }: PendingRequest) =>
+      worker.group === group && !worker.hasLeft && !isCancelled();
+    const hasJobs = this.options.workers.of(group).some(({ jobs }) => jobs.size > 0);
+    const isPolled = this.options.sqs.isAwaited(group);
+    if (!hasJobs && !isPolled && !this.options.queues.waitingRequests.some(isWaitingForJobs)) {
+      return;
+    }
+    const reason =
+      "stop its workers first. A dead worker counts as running until its lease expires";
+    throw new TrilogError("group_not_empty", `Cannot ${operation} work group ${group}: ${reason}`);
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * This module finds the jobs of a request whose entry was committed, but whose response was lost or
+ * never sent. See "Lost responses" in `../DESIGN.md`.
+ */
+
+import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import type { Delivery, WorkRequest } from "../../../protocol/jobs/work.ts";
+import type { GroupMachine } from "../../machine.ts";
+import { rangesOf } from "../dispatch/read_ahead.ts";
+import { type AssignedJob, jobOf, type Worker, type Workers } from "../dispatch/workers.ts";
+import { TIMEOUT_GRACE_MS } from "../failures/job_timeouts.ts";
+import type { MessageSource } from "../message_source.ts";
+
+export interface LostResponseOptions {
+  readonly machine: GroupMachine;
+  readonly workers: Workers;
+  readonly messages: MessageSource;
+}
+
+const READ_BYTES = 1024 * 1024;
+
+/** Returns the jobs of a cached response that may be sent again, and restarts their timeouts. */
+export function repeatJobs<Job extends Delivery>(
+  { machine, workers }: Omit<LostResponseOptions, "messages">,
+  group: string,
+  jobs: readonly Job[],
+  nowMs: number,
+): Job[] {
+  const timeoutMs = machine.group(group)?.settings.timeoutMs || Infinity;
+  const repeated = jobs.filter((job) => {
+    const lease = workers.leaseOf(job);
+    return lease?.delivery === job.delivery && nowMs - lease.sinceMs < timeoutMs + TIMEOUT_GRACE_MS;
+  });
+  for (const job of repeated) workers.restartTimeout(job, nowMs);
+  return repeated;
+}
+
+/** Returns the orphans that the worker got with a `same` or an `earlier` request than this one. */
+export function unclaimedDeliveries(
+  { machine, workers }: Omit<LostResponseOptions, "messages">,
+  worker: Worker,
+  { sequence, topics }: WorkRequest,
+  which: "same" | "earlier",
+): Delivery[] {
+  const served = machine.servedRequests.sequenceOf(worker.key) ?? Infinity;
+  if (which === "same" ? served !== sequence : served >= sequence) return [];
+  // Permissions are checked only for the request's topics.
+  return machine.servedRequests.deliveriesOf(worker.key).filter((job) =>
+    !workers.isLeased(job) && topics.includes(machine.sharePartition(job.sharePartition)!.topic)
+  );
+}
+
+/** Returns the jobs of deliveries in the same order, except for those whose messages are gone. */
+export async function readDeliveredJobs(
+  { machine, messages }: LostResponseOptions,
+  deliveries: readonly Delivery[],
+): Promise<AssignedJob[]> {
+  const jobs = new Map<Delivery, AssignedJob>();
+  const byPartition = Map.groupBy(deliveries, ({ sharePartition }) => sharePartition);
+  await Promise.all([...byPartition].map(async ([number, own]) => {
+    const owner = machine.sharePartition(number)!;
+    const byOffset = new Map(own.map((one) => [one.offset, one]));
+    for (let unread = [...byOffset.keys()]; unread.length > 0;) {
+      const { records, readTo } = await messages.readRanges(owner, rangesOf(unread), READ_BYTES);
+      for (const record of records) {
+        const one = byOffset.get(record.offset);
+        const isSuspect = owner.table.at(record.offset)?.isSuspect ?? false;
+        if (one) jobs.set(one, { ...jobOf(owner, record, isSuspect), delivery: one.delivery });
+      }
+      unread = unread.filter((offset) => offset >= readTo);
+    }
+  })).catch((cause) => {
+    const message = `Cannot deliver jobs again: ${toTrilogError(cause).message}. Try again`;
+    throw new TrilogError("unavailable", message, { cause });
+  });
+  return deliveries.flatMap((one) => jobs.get(one) ?? []);
+}

@@ -1,0 +1,110 @@
+/** This module holds the requests of workers from their arrival until their response. */
+
+import { TrilogError } from "../../../base/errors.ts";
+import type { WorkRequest, WorkResponse } from "../../../protocol/jobs/work.ts";
+import type { Worker, Workers } from "../dispatch/workers.ts";
+import type { JobRequest } from "../dispatch/round.ts";
+import type { Collaborator } from "../life_cycle.ts";
+import {
+  RELAXED_CHECK_MS,
+  sharedTimeBefore,
+  SWEEP_INTERVAL_MS,
+  TIMER_ERROR_MS,
+} from "../check_timer.ts";
+
+export interface PendingRequest extends JobRequest {
+  /** A key that is equal for requests that the same jobs could satisfy. */
+  readonly matchKey: string;
+  deadlineMs: number;
+  /** Whether the request ends without jobs. */
+  isDismissed?: boolean;
+  readonly isCancelled: () => boolean;
+  readonly resolve: (response: WorkResponse) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+const LONG_WAIT_MS = 10_000;
+
+/**
+ * Long waits end a little early, at common times, so that those of many idle queues share a wake-up.
+ * The client library repeats its polls, so no user sees when they end.
+ */
+export function deadlineOf({ maxWaitMs }: WorkRequest, worker: Worker, nowMs: number): number {
+  if (maxWaitMs < LONG_WAIT_MS) return nowMs + maxWaitMs;
+  const stepMs = worker.isLibrary ? SWEEP_INTERVAL_MS : RELAXED_CHECK_MS;
+  return sharedTimeBefore(nowMs + maxWaitMs, stepMs) - TIMER_ERROR_MS;
+}
+
+export class RequestQueues implements Collaborator {
+  /** The requests that no round has processed yet. */
+  readonly newRequests: PendingRequest[] = [];
+  readonly waitingRequests: PendingRequest[] = [];
+
+  constructor(
+    private readonly options: {
+      readonly workers: Workers;
+      readonly nowMs: () => number;
+      readonly schedule: () => void;
+    },
+  ) {}
+
+  stop(reason: TrilogError): void {
+    for (const queue of [this.newRequests, this.waitingRequests]) {
+      for (const { reject } of queue.splice(0)) reject(reason);
+    }
+  }
+
+  /** Ends the waits of the cancelled requests, such as those whose permission has been revoked. */
+  endCancelledRequests(): void {
+    const cancelled = this.waitingRequests.filter(({ isCancelled }) => isCancelled());
+    for (const pending of cancelled) pending.deadlineMs = 0;
+    if (cancelled.length > 0) this.options.schedule();
+  }
+
+  /**
+   * Returns the live workers of a group, with the jobs that they hold. An idle worker may wait for
+   * jobs for longer than a lease, and is live for as long as it waits.
+   */
+  workersOf(group: string): readonly Worker[] {
+    const live = new Map(this.options.workers.of(group).map((worker) => [worker.id, worker]));
+    for (const { worker, isCancelled } of this.waitingRequests) {
+      if (worker.group !== group || live.has(worker.id) || worker.hasLeft) continue;
+      if (!isCancelled()) live.set(worker.id, worker);
+    }
+    return [...live.values()];
+  }
+
+  /** Finds a worker that was removed because its request has waited for longer than a lease. */
+  waitingWorker(key: string): Worker | undefined {
+    return this.waitingRequests.find(({ worker }) => worker.key === key && !worker.hasLeft)?.worker;
+  }
+
+  /**
+   * Ends the waiting requests of a worker that may be dead or blocked. They would otherwise receive
+   * the jobs that it has just lost. A worker that can start jobs sends a new request.
+   */
+  dismissRequestsOf({ key }: Worker): void {
+    for (const pending of this.waitingRequests) {
+      if (pending.worker.key === key) dismiss(pending);
+    }
+  }
+
+  check(): boolean {
+    const nowMs = this.options.nowMs();
+    const timedOut = this.waitingRequests.filter(({ deadlineMs }) => deadlineMs <= nowMs);
+    for (const pending of timedOut) pending.deadlineMs = 0;
+    return timedOut.length > 0;
+  }
+
+  /** A request whose deadline is 0 needs no check, because a round is about to end it. */
+  dueInMs(nowMs: number): number {
+    let dueMs = Infinity;
+    for (const { deadlineMs } of this.waitingRequests) dueMs = Math.min(dueMs, deadlineMs || dueMs);
+    return dueMs + TIMER_ERROR_MS - nowMs;
+  }
+}
+
+export function dismiss(pending: PendingRequest): void {
+  pending.isDismissed = true;
+  pending.deadlineMs = 0;
+}

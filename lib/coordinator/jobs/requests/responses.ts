@@ -1,0 +1,196 @@
+/** This module responds to the requests of workers, and records the leases that they receive. */
+
+import { idempotencyKeyOf, restartKeyOf } from "../../../protocol/jobs/idempotency_key.ts";
+import type { Delivery, WorkRequest, WorkResponse } from "../../../protocol/jobs/work.ts";
+import { type GroupLimits, mayPrefetch } from "../limits/group_limits.ts";
+import type { AssignedJob, RecentDeliveries, Worker, Workers } from "../dispatch/workers.ts";
+import { classesOfQueues } from "../table/job_states.ts";
+import { type EarlyDelivery } from "../dispatch/early_delivery.ts";
+import type { CoordinatorLeadership } from "../../leadership.ts";
+import { longestLeaseMs } from "../../machine.ts";
+import { type ResultTracker } from "../results/result_tracker.ts";
+import { DeadRecordWarnings } from "../../workflows/dead_records.ts";
+import { asDelivered } from "../../../protocol/jobs/sent_origin.ts";
+import { type StepTracker } from "../../workflows/step_tracker.ts";
+import { DEFAULT_WORK_SETTINGS } from "../work_rules.ts";
+import type { PendingRequest, RequestQueues } from "./request_queues.ts";
+import { lifetimeOf } from "../../workflows/job_record.ts";
+import { utf8 } from "../../../base/encoding/bytes.ts";
+
+export interface ResponsesOptions extends CoordinatorLeadership {
+  readonly queues: RequestQueues;
+  readonly workers: Workers;
+  readonly recentDeliveries: RecentDeliveries;
+  readonly early: EarlyDelivery;
+  readonly limits: GroupLimits;
+  readonly results: ResultTracker;
+  readonly steps: StepTracker;
+}
+
+const SUSPECTS = classesOfQueues("suspect");
+
+export class Responses {
+  private readonly deadRecords: DeadRecordWarnings;
+
+  constructor(private readonly options: ResponsesOptions) {
+    this.deadRecords = new DeadRecordWarnings(options.machine, options.steps.limits);
+  }
+
+  /** Responds to the requests whose jobs may all be sent before the round's entry is committed. */
+  respondEarly(earlyId: number): void {
+    const isEarly = ({ jobs, earlyId: allowedId }: PendingRequest) =>
+      allowedId === earlyId && jobs.length > 0 &&
+      jobs.every(({ delivery }) => delivery === earlyId);
+    if (!this.options.queues.waitingRequests.some(isEarly)) return;
+    this.options.early.recordSent(earlyId);
+    const nowMs = this.options.clock.monotonicMs();
+    for (const pending of this.options.queues.waitingRequests.splice(0)) {
+      if (!isEarly(pending)) {
+        this.options.queues.waitingRequests.push(pending);
+        continue;
+      }
+      for (const job of pending.jobs) job.attempt = 1;
+      this.recordDeliveries(pending, nowMs);
+      this.finish(pending, nowMs, true);
+    }
+  }
+
+  /** Gives the jobs the headers that their worker gets, and records their leases. */
+  private recordDeliveries({ request, worker, jobs }: PendingRequest, sinceMs: number): void {
+    const wallMs = this.options.clock.wallMs();
+    jobs.forEach((job, index) =>
+      jobs[index] = this.withState(request.group, asDelivered(request.group, job))
+    );
+    for (const job of jobs) this.options.recentDeliveries.record(job, worker, wallMs);
+    const leaseMs = this.leaseMsOf(request.group);
+    // The messages that a job sends need its key, which would otherwise take a read of its partition.
+    const leased = jobs.map((job) => {
+      if (job.steps === null) return job;
+      const { sharePartition, offset, delivery, timestampMs } = job;
+      const idempotencyKey = job.versioned?.idempotencyKey ?? idempotencyKeyOf(request.group, job);
+      return { sharePartition, offset, delivery, timestampMs, idempotencyKey };
+    });
+    this.options.workers.assign(worker, leased, { sinceMs, sequence: request.sequence, leaseMs });
+  }
+
+  /** Gives a restarted job its state as its value, and a key that derives from its original message. */
+  private withState(group: string, job: AssignedJob): AssignedJob {
+    const { sharePartition, offset, versioned } = job;
+    if (!versioned?.restarts) return job;
+    const { state } = lifetimeOf(this.options.machine.records.get(sharePartition, offset));
+    const idempotencyKey = restartKeyOf(idempotencyKeyOf(group, job), versioned.restarts);
+    return { ...job, value: utf8(state!), versioned: { ...versioned, idempotencyKey } };
+  }
+
+  /**
+   * Responds to all requests that are complete. `index` is the log index of the entry that
+   * delivered the jobs.
+   */
+  respondToAll(requests: readonly PendingRequest[], index: number): void {
+    const nowMs = this.options.clock.monotonicMs();
+    for (const { request } of requests) {
+      this.options.limits.recordEnded(request.group, request.results);
+    }
+    for (const pending of requests) if (pending.request.maxJobs === 0) this.finish(pending, nowMs);
+    for (const pending of this.options.queues.waitingRequests.splice(0)) {
+      if (pending.jobs.length === 0 && nowMs < pending.deadlineMs) {
+        this.options.queues.waitingRequests.push(pending);
+        continue;
+      }
+      const { request, jobs } = pending;
+      for (const job of jobs.splice(0)) {
+        const owner = this.options.machine.sharePartition(job.sharePartition);
+        const existing = owner?.table.at(job.offset);
+        job.delivery ||= index;
+        // An earlier entry that appeared to have failed may already have delivered this job.
+        if (existing?.state !== "leased" || existing.deliveryId !== job.delivery) continue;
+        job.attempt = existing.attempts;
+        this.options.steps.addRecord(request, job);
+        jobs.push(job);
+      }
+      this.recordDeliveries(pending, nowMs);
+      if (jobs.length > 0 || nowMs >= pending.deadlineMs) this.finish(pending, nowMs);
+      else this.options.queues.waitingRequests.push(pending);
+    }
+  }
+
+  private finish(pending: PendingRequest, nowMs: number, isEarly = false): void {
+    const { request, worker, jobs, resolve } = pending;
+    const { group, leased, sequence } = request;
+    const sharePartitions = this.options.machine.sharePartitionsOf(group);
+    const lost = (leased ?? []).filter((reportedJob) => {
+      const sharePartition = sharePartitions.find(({ number }) =>
+        number === reportedJob.sharePartition
+      );
+      const job = sharePartition?.table.at(reportedJob.offset);
+      const isCurrentDelivery = job?.state === "leased" && job.deliveryId === reportedJob.delivery;
+      // Permissions are checked only for the request's topics, and delivery ids can be guessed.
+      const mayHold = isCurrentDelivery && request.topics.includes(sharePartition!.topic);
+      if (mayHold && !this.options.workers.isLeased(reportedJob)) {
+        const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
+        this.options.marks?.reach("running_job_reclaimed");
+        this.options.workers.assign(worker, [reportedJob], {
+          sinceMs: nowMs,
+          sequence: 0,
+          leaseMs,
+        });
+      }
+      return !isCurrentDelivery;
+    });
+    this.options.limits.recordEnded(group, lost);
+    this.options.results.recordProgress(worker, request);
+    if (worker.leavesWith(request) && worker.jobs.size === 0) this.options.workers.markLeft(worker);
+    // Only a request with sequence number 0 renews the jobs in `leased`. A request for new jobs
+    // lists them only so that lost responses can be detected.
+    const leaseMs = this.announceLease(worker, sequence === 0 ? leased ?? [] : []);
+    // Suspects go only to workers that start them at once.
+    const settings = this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS;
+    worker.mayPrefetch = mayPrefetch(settings) && sharePartitions.every(({ table }) => {
+      const dueAtMs = table.earliestMs(SUSPECTS);
+      // Reading the log time takes several clocks, which is too slow for every response.
+      return dueAtMs === Infinity || dueAtMs > this.options.logTimeMs();
+    });
+    resolve({
+      jobs,
+      leaseMs,
+      lost,
+      timeoutMs: settings.timeoutMs,
+      mayPrefetch: worker.mayPrefetch,
+      retries: settings.retries,
+      keepsResults: (settings.keepResultsMs ?? 0) > 0,
+      dead: this.options.results.deadAmong(request),
+      refused: null,
+      isEarly,
+      highestSequence: 0,
+      log: this.logOf(settings.history?.logTopic ?? null, jobs),
+      isFair: Boolean(settings.perKey),
+      warning: settings.steps ? this.warningFor(request, nowMs) : null,
+    });
+  }
+
+  private warningFor(request: WorkRequest, nowMs: number): string | null {
+    return this.deadRecords.warningFor(request.group, request.topics, nowMs) ??
+      this.options.steps.postponedJobs.warningFor(request);
+  }
+
+  private logOf(topic: string | null, jobs: readonly Delivery[]): WorkResponse["log"] {
+    if (topic === null || jobs.length === 0) return null;
+    const numbers = new Set(jobs.map(({ sharePartition }) => sharePartition));
+    const partitions = [...numbers].flatMap((sharePartition) => {
+      const raftGroupId = this.options.machine.sharePartition(sharePartition)?.raftGroupId;
+      return raftGroupId === undefined ? [] : [{ sharePartition, raftGroupId }];
+    });
+    return { topic, partitions };
+  }
+
+  /** Returns the lease length for a response, and records that the worker has received it. */
+  announceLease({ key, group }: Worker, renewed: readonly Delivery[] = []): number {
+    const leaseMs = this.leaseMsOf(group);
+    this.options.workers.recordLeaseLength(key, leaseMs, renewed);
+    return leaseMs;
+  }
+
+  leaseMsOf(group: string): number {
+    return (this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS).leaseMs;
+  }
+}

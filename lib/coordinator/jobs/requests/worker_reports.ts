@@ -1,0 +1,130 @@
+/** This module turns what workers report about their jobs into the changes of a round. */
+
+import {
+  SUSPECT_JOBS_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
+  WORKFLOWS_LEVEL,
+} from "../../../base/levels.ts";
+import { deliveryKeyOf, type Workers } from "../dispatch/workers.ts";
+import { JobChanges } from "../table/changes.ts";
+import { changeForOutcome, resolveAbandoned } from "../failures/retries.ts";
+import type { CoordinatorLeadership } from "../../leadership.ts";
+import { type ResultTracker } from "../results/result_tracker.ts";
+import { unclaimedDeliveries } from "./lost_responses.ts";
+import type { PendingRequest } from "./request_queues.ts";
+import { recordInterruption } from "../failures/unreported.ts";
+import { reportsPermanent } from "../../../protocol/jobs/parent_link.ts";
+import type { WorkResult, WorkSettings } from "../../../protocol/jobs/work.ts";
+import { lifetimeOf } from "../../workflows/job_record.ts";
+import { HOLD_NOTE, MAX_MISMATCH_LENGTH } from "../../../protocol/jobs/job_versions.ts";
+
+export interface WorkerReportsOptions extends CoordinatorLeadership {
+  readonly workers: Workers;
+  readonly results: ResultTracker;
+  /** Returns the feature level of the coordinator partition. */
+  readonly level: () => number;
+}
+
+export class WorkerReports {
+  constructor(private readonly options: WorkerReportsOptions) {}
+
+  /**
+   * Turns the outcomes that a worker reports into changes, but only for the topics that its request
+   * names.
+   */
+  collectOutcomes({ request, worker }: PendingRequest, changes: JobChanges): void {
+    const { group, topics, results } = request;
+    const existing = this.options.machine.group(group);
+    if (existing === undefined || results.length === 0) return;
+    const subscribed = [...existing.sharePartitions.values()].filter(({ topic }) =>
+      topics.includes(topic)
+    );
+    const sharePartitions = new Map(
+      subscribed.map((sharePartition) => [sharePartition.number, sharePartition]),
+    );
+    const nowMs = this.options.logTimeMs();
+    const hasSuspects = this.options.level() >= SUSPECT_JOBS_LEVEL;
+    for (const reported of results) {
+      const { sharePartition: number, offset, delivery } = reported;
+      const job = sharePartitions.get(number)?.table.at(offset) ?? null;
+      const { settings } = existing;
+      const result = hasSuspects ? resolveAbandoned(reported, job, settings, changes) : reported;
+      const { outcome, delayMs } = result;
+      const change = changeForOutcome(outcome, job, result, {
+        settings,
+        nowMs,
+        delayMs,
+      });
+      if (change === null) continue;
+      changes.add(number, change.kind, offset, offset + 1, change);
+      const isHeldAgain = settings.steps && this.recordMismatch(result, changes);
+      if (!isHeldAgain) changes.failures.addResult(this.withHoldNote(result, settings), worker);
+      if (outcome === "done") this.options.results.addCompletion(group, result, changes);
+      else if (settings.steps) this.recordRunEnd(result, settings, changes);
+      const messages = change.kind === "complete" ? result.completion?.messages : null;
+      if (messages) {
+        changes.steps.add("sent", { sharePartition: number, offset, delivery, messages });
+      }
+    }
+  }
+
+  /** Returns whether the job is held for the same reason again, which must not displace its errors. */
+  private recordMismatch(result: WorkResult, changes: JobChanges): boolean {
+    const { sharePartition, offset, delivery, outcome, error, isMismatch } = result;
+    if (outcome === "done" || this.options.level() < WORKFLOW_VERSIONS_LEVEL) return false;
+    const isHeld = outcome === "release";
+    // Any other release may be that of a job whose handler has not run.
+    if (isHeld && !isMismatch) return false;
+    const stored = lifetimeOf(this.options.machine.records.get(sharePartition, offset)).mismatch;
+    const mismatch = isMismatch && error !== null
+      ? { reason: error.message.slice(0, MAX_MISMATCH_LENGTH).toWellFormed(), isHeld }
+      : null;
+    if (stored?.reason === mismatch?.reason && stored?.isHeld === mismatch?.isHeld) return isHeld;
+    changes.steps.add("mismatches", { sharePartition, offset, delivery, mismatch });
+    return false;
+  }
+
+  private withHoldNote(result: WorkResult, { steps }: WorkSettings): WorkResult {
+    const { outcome, error, isMismatch } = result;
+    const isHeld = steps && outcome === "release" && isMismatch &&
+      this.options.level() >= WORKFLOW_VERSIONS_LEVEL;
+    if (!isHeld || error === null) return result;
+    return { ...result, error: { ...error, message: HOLD_NOTE + error.message } };
+  }
+
+  private recordRunEnd(result: WorkResult, settings: WorkSettings, changes: JobChanges): void {
+    const { sharePartition, offset, delivery, outcome, stepsEnded, awaitsRepair } = result;
+    if (!stepsEnded) recordInterruption(result, settings, changes);
+    if (outcome !== "reject" || awaitsRepair || this.options.level() < WORKFLOWS_LEVEL) return;
+    const link = this.options.machine.records.get(sharePartition, offset)?.link;
+    if (!link || !reportsPermanent(link)) return;
+    changes.steps.add("runEnds", { sharePartition, offset, delivery, cause: "permanent" });
+  }
+
+  /**
+   * Releases the jobs of a response that never reached the worker. These jobs were delivered to the
+   * worker, but are missing from the list of running jobs in its request.
+   */
+  releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
+    const { leased, results, sequence } = request;
+    if (leased === null || sequence === 0) return;
+    // The list in a copy of a served request is older than the jobs of that request.
+    if (this.options.machine.servedRequests.sequenceOf(worker.key) === sequence) return;
+    const reported = new Set([...leased, ...results].map(deliveryKeyOf));
+    // An earlier coordinator may have delivered a job in response to any request up to the latest.
+    const assigned = [...worker.jobs].filter((job) =>
+      job.sequence > 0 ? job.sequence < sequence : !worker.hasSuperseded(request)
+    );
+    const unclaimed = unclaimedDeliveries(this.options, worker, request, "earlier");
+    for (const job of [...assigned, ...unclaimed]) {
+      if (reported.has(deliveryKeyOf(job))) continue;
+      this.options.marks?.reach("undelivered_job_released");
+      const { sharePartition, offset, delivery } = job;
+      changes.add(sharePartition, "release", offset, offset + 1, { delivery });
+    }
+  }
+}
+
+export function mentionsJobs({ request: { leased, results }, jobs }: PendingRequest): boolean {
+  return results.length + (leased?.length ?? 0) + jobs.length > 0;
+}

@@ -1,0 +1,145 @@
+/**
+ * This module cancels the dead originals of reruns. It decides within a dispatch round, so that no
+ * retry and no signal can arrive between a check and its cancellation.
+ */
+
+import { TrilogError } from "../../../base/errors.ts";
+import {
+  type DeadJob,
+  MAX_RETIRED_JOBS,
+  retireJobsMethod,
+  type Retirement,
+} from "../../../protocol/jobs/reruns.ts";
+import type { GroupMachine, SharePartition } from "../../machine.ts";
+import { noticesForChildren } from "../../workflows/children.ts";
+import { bytesOfSignal, openChildSteps } from "../../workflows/job_record.ts";
+import { groupJobOf, isUnfinished } from "../../workflows/step_context.ts";
+import type { JobChanges } from "../table/changes.ts";
+import { readChildStates } from "../../workflows/service/child_states.ts";
+import { type GroupCall, groupHandler, type JobServiceOptions } from "../service/group_call.ts";
+import { WORKFLOWS_LEVEL } from "../../../base/levels.ts";
+import { forgetHorizon } from "./rerun_horizons.ts";
+import { rerunOf } from "./rerun_lookup.ts";
+import { requireClusterLevel } from "../../../partition/replica/cluster_level.ts";
+
+export function serveRetirements(options: JobServiceOptions): void {
+  groupHandler(options)(retireJobsMethod, async (group, { jobs, always }) => {
+    const { partition: { machine }, coordinator, name } = group;
+    group.requireToConsume();
+    if (jobs.length > MAX_RETIRED_JOBS) {
+      const reason = `one request changes at most ${MAX_RETIRED_JOBS} jobs`;
+      throw new TrilogError("invalid_argument", `Cannot cancel the originals of reruns: ${reason}`);
+    }
+    await coordinator.confirmLeadership();
+    if (always) {
+      const action = "cancel all dead originals";
+      requireClusterLevel(group.partition, options.clusterLevel(), WORKFLOWS_LEVEL, action);
+    }
+    const cancelsAll = always || machine.group(name)!.settings.workflow;
+    // The reruns must be in the tables, where they get the signals and keep their ids held.
+    if (cancelsAll && !await coordinator.catchUp(name)) requireScannedReruns(group, jobs);
+    forgetHorizon(coordinator, name);
+    const ownerOf = (job: DeadJob) => machine.group(name)?.sharePartitions.get(job.partitionId);
+    const children = jobs.map((job) =>
+      cancelsAll ? [] : affectedChildren(machine, ownerOf(job), job.offset)
+    );
+    const states = await readChildStates(options.client, children.flat());
+    let outcomes: Retirement[] = [];
+    await coordinator.changeInRound((changes) => {
+      outcomes = jobs.map((job, at) => {
+        const owner = ownerOf(job);
+        const hasChildren = children[at].some((one) => states.get(one)?.state !== "finished");
+        if (owner === undefined) return "changed";
+        const outcome = outcomeUnlessDead(machine, owner, job) ??
+          (cancelsAll
+            ? transferSignals(group, owner, job.offset, changes)
+            : obstacleOf(machine, owner, job.offset, hasChildren, changes));
+        if (outcome === null) changes.add(owner.number, "cancel", job.offset, job.offset + 1);
+        return outcome ?? "retired";
+      });
+    }, group.checkOf(() => group.requireToConsume()));
+    return { outcomes };
+  });
+}
+
+/** Throws `unavailable` if a job would be cancelled before the table has the rerun that holds its id. */
+function requireScannedReruns(group: GroupCall, jobs: readonly DeadJob[]): void {
+  const context = group.context();
+  for (const job of jobs) {
+    const owner = context.group.sharePartitions.get(job.partitionId);
+    if (owner === undefined || outcomeUnlessDead(group.partition.machine, owner, job)) continue;
+    if (rerunOf(context, owner.number, job.offset) !== null) continue;
+    const reason = `the coordinator of ${group.name} has not read those reruns yet`;
+    throw new TrilogError("unavailable", `Cannot cancel the originals of reruns: ${reason}`);
+  }
+}
+
+/** Returns the children that the cancellation of a job would reach. */
+function affectedChildren(
+  machine: GroupMachine,
+  owner: SharePartition | undefined,
+  offset: number,
+) {
+  const record = owner && machine.records.get(owner.number, offset);
+  return record ? noticesForChildren("check", groupJobOf(owner, offset), record.steps, true) : [];
+}
+
+/** Returns null if the job still has the death that the caller has seen. */
+function outcomeUnlessDead(
+  machine: GroupMachine,
+  owner: SharePartition,
+  { offset, stamp }: DeadJob,
+): Retirement | null {
+  const { group, number, table } = owner;
+  if (!isUnfinished(owner, offset)) {
+    const { outcome = "cancelled" } = machine.results.of(group)?.resultOf(number, offset) ?? {};
+    return outcome === "cancelled" ? "retired" : "changed";
+  }
+  const { state, diedAtMs } = table.at(offset)!;
+  if ((state !== "dead" && state !== "copied") || diedAtMs !== stamp) return "changed";
+  return null;
+}
+
+function obstacleOf(
+  machine: GroupMachine,
+  { group, number, table }: SharePartition,
+  offset: number,
+  hasChildren: boolean,
+  changes: JobChanges,
+): Retirement | null {
+  const record = machine.records.get(number, offset);
+  if (record?.link) return "parent";
+  if (hasChildren || (record && openChildSteps(record).length > 0)) return "children";
+  if (signalsOf(machine, number, offset, changes).length > 0) return "signals";
+  const { state } = table.at(offset)!;
+  if (state === "dead" && machine.group(group)!.settings.deadLetters !== null) return "dead_letter";
+  return null;
+}
+
+/** Passes a job's signals to its rerun. They remain an obstacle if that is unknown or has no room. */
+function transferSignals(
+  group: GroupCall,
+  { number }: SharePartition,
+  offset: number,
+  changes: JobChanges,
+): "signals" | null {
+  const { machine, replica } = group.partition;
+  const own = signalsOf(machine, number, offset, changes);
+  if (own.length === 0) return null;
+  const rerun = rerunOf(group.context(), number, offset);
+  if (rerun === null || replica.level < WORKFLOWS_LEVEL) return "signals";
+  const to = { sharePartition: rerun.sharePartition, offset: rerun.offset };
+  const all = [...own, ...signalsOf(machine, to.sharePartition, to.offset, changes)];
+  const bytes = all.reduce((sum, signal) => sum + bytesOfSignal(signal), 0);
+  const { signalsPerJob, signalBytesPerJob } = machine.limits;
+  if (all.length > signalsPerJob || bytes > signalBytesPerJob) return "signals";
+  changes.steps.add("transfers", { from: { sharePartition: number, offset }, to });
+  return null;
+}
+
+/** Returns the unconsumed signals of a job, including those of the present round. */
+function signalsOf(machine: GroupMachine, number: number, offset: number, changes: JobChanges) {
+  const arriving = changes.steps.encode()?.signals
+    .filter((signal) => signal.sharePartition === number && signal.offset === offset);
+  return [...machine.records.get(number, offset)?.signals ?? [], ...arriving ?? []];
+}

@@ -1,0 +1,91 @@
+/** MACHINE. This module divides the results of a group into pages for a backup, and restores them. */
+
+import * as t from "../../../base/encoding/codec.ts";
+import { JOB_HISTORY_LEVEL } from "../../../base/levels.ts";
+import type { WorkTable } from "../table/work_table.ts";
+import {
+  bytesOfId,
+  bytesOfResult,
+  type GroupResults,
+  type StoredResult,
+  storedResult,
+} from "./group_results.ts";
+import { type OpenId, openId } from "./result_batch.ts";
+
+/** A page ends at this size, so that it fits into a frame and into a log entry with topic names. */
+const PAGE_BYTES = 256 * 1024;
+const UNFINISHED = ["waiting", "leased", "dead", "blocked", "copied", "invisible"] as const;
+
+/** The sequence numbers of restored results are ignored. */
+export const restoredResults = t.record({
+  results: t.list(storedResult),
+  ids: t.list(openId),
+  unrecordedUntilMs: t.since(JOB_HISTORY_LEVEL, t.nullable(t.whole), null),
+});
+export type RestoredResults = t.Decoded<typeof restoredResults>;
+
+function pageOf<Item>(items: Iterable<Item>, bytesOf: (item: Item) => number) {
+  const page: Item[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    if (bytes >= PAGE_BYTES) return { page, next: item };
+    page.push(item);
+    bytes += bytesOf(item);
+  }
+  return { page, next: null };
+}
+
+/** Returns the results from a sequence number on, oldest first, and the first one that does not fit. */
+export function resultPage(results: GroupResults, from: number) {
+  return pageOf<StoredResult>(results.oldestFirst(from), bytesOfResult);
+}
+
+/** Like {@link resultPage}, for the ids of a share partition's unfinished jobs from an offset on. */
+export function idPage(results: GroupResults, sharePartition: number, from: number) {
+  const offsets = Float64Array.from(results.offsetsWithIds(sharePartition)).filter((one) =>
+    one >= from
+  ).sort();
+  return pageOf<OpenId>(
+    offsets.values().map((offset) => results.idOf(sharePartition, offset)!),
+    bytesOfId,
+  );
+}
+
+/**
+ * Restores a page, and is idempotent. A backup reads results after the states of jobs, so it may have
+ * a result for a job that it saved as unfinished. That job runs again, and keeps only its id.
+ */
+export function restoreResults(
+  results: GroupResults,
+  tableOf: (sharePartition: number) => WorkTable | undefined,
+  page: RestoredResults,
+  timeMs: number,
+): void {
+  const isOpen = (table: WorkTable, offset: number, count = 1) =>
+    !table.listIn(UNFINISHED, offset, offset + count).next().done;
+  for (const one of page.ids) {
+    const table = tableOf(one.sharePartition);
+    if (table !== undefined && isOpen(table, one.offset)) results.addId(one);
+  }
+  const first = results.nextSequence;
+  for (const result of page.results) {
+    const { sharePartition, offset, count, id, enqueuedAtMs, isImitation } = result;
+    const table = tableOf(sharePartition);
+    if (table === undefined || offset + count > table.next) continue;
+    if (isOpen(table, offset, count)) {
+      if (id !== null) results.addId({ sharePartition, offset, id, enqueuedAtMs, isImitation });
+    } else if (results.resultOf(sharePartition, offset) === null) {
+      // Results expire in the order of their sequence numbers, so their times must not decrease.
+      const endedAtMs = Math.max(
+        Math.min(result.endedAtMs, timeMs),
+        results.newest?.endedAtMs ?? 0,
+      );
+      results.add({ ...result, sequence: results.nextSequence, endedAtMs });
+    }
+  }
+  const { unrecorded, nextSequence: to } = results;
+  // A repeated page adds no results, and must not change the range.
+  if (page.unrecordedUntilMs === null || (unrecorded !== null && to === first)) return;
+  const from = unrecorded?.to === first ? unrecorded.from : first;
+  results.unrecorded = { from, to, untilMs: Math.min(page.unrecordedUntilMs, timeMs) };
+}

@@ -1,0 +1,296 @@
+/**
+ * This module sends the ticks of the schedules in one coordinator partition, during one term as its
+ * leader. A tick is a time that matches a schedule's cron expression, and sending a tick means
+ * appending the schedule's message to its topic. The scheduler appends the message first and
+ * records the following tick afterwards. After a crash between the two steps, the next leader sends
+ * the tick again, and the topic's partition drops it as a duplicate.
+ */
+
+import { BackgroundTasks } from "../../base/async/background_tasks.ts";
+import { yieldToEventLoop } from "../../base/time/clock.ts";
+import { toTrilogError } from "../../base/errors.ts";
+import { TICK_GAPS_LEVEL } from "../../base/levels.ts";
+import { roundedDuration } from "../../base/text/units.ts";
+import { BatchBuilder } from "../../protocol/batch/batch_writer.ts";
+import type { PartitionRequests } from "../../client/connection/access.ts";
+import { idHashOf } from "../../client/jobs/job_ids.ts";
+import { MIN_GAP_MS } from "../../partition/tick_history.ts";
+import { appendTickMethod } from "../../protocol/mod.ts";
+import { scheduledHeaders } from "../../protocol/jobs/schedules.ts";
+import { type CoordinatorLeadership, isTopicDeletedError, replicate } from "../leadership.ts";
+import { CronTicks } from "./cron.ts";
+import { ScheduleClock } from "./schedule_clock.ts";
+import { type ScheduleCommand, scheduleResponse, type StoredSchedule } from "./schedule_table.ts";
+
+/**
+ * The limits on the schedules that start sending in one step. The others follow in later steps.
+ * Ticks that start together share their writes, syncs and deliveries, but each distinct expression
+ * is parsed and searched, which holds the event loop.
+ */
+const STEP_LIMITS = { schedules: 500, expressions: 100 };
+const REQUEST_MS = 5_000;
+/** The delay after a failure doubles from the first to the longest value. */
+const RETRY_DELAY_MS = { first: 500, longest: 8_000 };
+
+export interface SchedulerOptions extends CoordinatorLeadership {
+  readonly client: Pick<PartitionRequests, "partitionRequest">;
+  readonly clusterLevel: () => number;
+}
+
+/** A period whose ticks the partition drops, because they were sent by a clock that was ahead. */
+interface Silence {
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
+
+interface Failure {
+  readonly reason: string;
+  readonly delayMs: number;
+  readonly retryAtMs: number;
+}
+
+export class Scheduler {
+  private readonly scheduleClock: ScheduleClock;
+  /** The running tasks. A task that sends ticks is identified by the version of its schedule. */
+  private readonly tasks: BackgroundTasks;
+  /**
+   * The last failure of each stored schedule. A success or a change replaces the `StoredSchedule`
+   * object, so the failure is then forgotten.
+   */
+  private readonly failures = new WeakMap<StoredSchedule, Failure>();
+  /** The silences by the versions of their schedules. */
+  private readonly silences = new Map<number, Silence>();
+  private readonly startedMs: number;
+  private hasWarnedOfStart = false;
+  /** How much longer ticks wait because the clock is distrusted. */
+  private waitMs = 0;
+
+  constructor(private readonly options: SchedulerOptions) {
+    this.startedMs = options.clock.monotonicMs();
+    this.scheduleClock = new ScheduleClock(options.clock, options.logTimeMs);
+    this.tasks = new BackgroundTasks(options.logger, "cannot advance schedules");
+  }
+
+  /** Returns the current time for schedules. Ticks at or before this time are due. */
+  nowMs(): number {
+    const { time } = this.options;
+    return this.hasGaps ? time.nowMs() : time.settledMs();
+  }
+
+  /** Whether partitions remember skipped ticks, so that a wrong clock cannot silence a schedule. */
+  private get hasGaps(): boolean {
+    return this.options.clusterLevel() >= TICK_GAPS_LEVEL;
+  }
+
+  /** Starts sending the ticks that are due. Call it several times a second. */
+  step(): void {
+    const { machine: { schedules }, clock } = this.options;
+    if (!this.checkClock()) return;
+    this.forgetSilences();
+    const [nowMs, monotonicMs] = [this.nowMs(), clock.monotonicMs()];
+    const due = schedules.all().filter((schedule) =>
+      ((schedule.nextAtMs ?? Infinity) <= nowMs || isFarAhead(schedule.plannedAtMs, nowMs)) &&
+      !this.tasks.isBusy(schedule.version) &&
+      (this.failures.get(schedule)?.retryAtMs ?? -Infinity) <= monotonicMs
+    ).toArray();
+    due.sort((left, right) =>
+      (left.nextAtMs ?? 0) - (right.nextAtMs ?? 0) || left.version - right.version
+    );
+    if (due.length > 0) this.warnOfStart();
+    for (const schedule of withinStepLimits(due)) {
+      const run = () => this.run(schedule, nowMs).catch((thrown) => this.fail(schedule, thrown));
+      this.tasks.start(run, schedule.version);
+    }
+  }
+
+  /** Returns why a schedule's ticks are not being sent, or null if nothing prevents it. */
+  problemOf(schedule: StoredSchedule): string | null {
+    this.checkClock();
+    if (this.waitMs === 0) return this.failures.get(schedule)?.reason ?? this.silenceOf(schedule);
+    return "The clock has moved forward by more than an hour, or the cluster was down for that " +
+      `long. Ticks resume in ${roundedDuration(this.waitMs)}, or when the clock is corrected`;
+  }
+
+  schedules(): IteratorObject<StoredSchedule> {
+    return this.options.machine.schedules.all();
+  }
+
+  /**
+   * Returns for how long a schedule has sent nothing although a tick was due, or 0. The time before
+   * this term does not count, or every schedule would be overdue for a moment after an outage.
+   */
+  overdueMs({ nextAtMs, version }: StoredSchedule): number {
+    const dueMs = Math.min(nextAtMs ?? Infinity, this.silences.get(version)?.sinceMs ?? Infinity);
+    const leadingMs = this.options.clock.monotonicMs() - this.startedMs;
+    return Math.max(0, Math.min(this.nowMs() - dueMs, leadingMs));
+  }
+
+  /** Replicates a command, and returns whether it had an effect. */
+  async replicate(command: ScheduleCommand): Promise<boolean> {
+    const deposed = "Cannot change schedules: another broker is their coordinator now";
+    return scheduleResponse.decode(await replicate(this.options, command, deposed));
+  }
+
+  private silenceOf({ version }: StoredSchedule): string | null {
+    const silence = this.silences.get(version);
+    if (silence === undefined) return null;
+    const until = new Date(silence.untilMs).toISOString().replace(".000", "");
+    return `Its ticks up to ${until} were sent already, so a clock was ahead or is behind now. ` +
+      "If the clocks are right, create the schedule under another name to resume it sooner";
+  }
+
+  /** Forgets the silences of changed and deleted schedules. */
+  private forgetSilences(): void {
+    const { silences, options: { machine: { schedules } } } = this;
+    if (silences.size === 0) return;
+    const versions = new Set(schedules.all().map(({ version }) => version));
+    for (const version of silences.keys()) if (!versions.has(version)) silences.delete(version);
+  }
+
+  private warnOfStart(): void {
+    const { time, logger, coordinatorPartition } = this.options;
+    if (this.hasWarnedOfStart || !time.isStartInDoubt) return;
+    this.hasWarnedOfStart = true;
+    logger.warn(
+      "sending ticks after an outage of more than an hour; if there was none, correct the clock",
+      { coordinatorPartition },
+    );
+  }
+
+  /** Returns whether there are schedules and the clock is trusted, and records the result. */
+  private checkClock(): boolean {
+    const { machine: { schedules }, time, logger, coordinatorPartition } = this.options;
+    const { scheduleClock } = this;
+    if (schedules.size === 0 || this.hasGaps) {
+      scheduleClock.reset();
+      this.waitMs = 0;
+      return schedules.size > 0;
+    }
+    const wasTrusted = this.waitMs === 0;
+    const waitMs = scheduleClock.check(schedules.clock);
+    this.waitMs = time.isConfirmed ? 0 : waitMs;
+    if (wasTrusted && this.waitMs > 0) {
+      this.options.marks?.reach("schedules_suspended");
+      logger.warn("schedules are suspended: the clock is far ahead of the last recorded time", {
+        coordinatorPartition,
+        resumesIn: roundedDuration(this.waitMs),
+      });
+    }
+    const record = scheduleClock.update(schedules.clock);
+    if (record !== null) {
+      this.tasks.start(() => this.replicate({ kind: "record_clock", ...record }), scheduleClock);
+    }
+    return this.waitMs === 0;
+  }
+
+  /** Sends the due ticks of one schedule, and records its next tick. */
+  private async run(schedule: StoredSchedule, nowMs: number): Promise<void> {
+    const { name, target: { topic }, version } = schedule;
+    const ticks = new CronTicks(schedule.definition);
+    let { lastAtMs } = schedule;
+    for (const tickMs of await this.dueTicks(schedule, ticks, nowMs)) {
+      // The schedule may be changed or deleted while missed ticks are being sent.
+      const current = this.current(schedule);
+      if (current === null || this.options.isOver()) return;
+      const followsGap = this.hasGaps && (lastAtMs === null || ticks.after(lastAtMs) !== tickMs);
+      const { duplicate, lastTickMs } = await this.send(current, tickMs, followsGap);
+      const untilMs = Math.max(lastTickMs, lastAtMs ?? 0);
+      if (duplicate && isFarAhead(untilMs, nowMs)) {
+        const sinceMs = this.silences.get(version)?.sinceMs ?? tickMs;
+        this.silences.set(version, { sinceMs, untilMs });
+      } else {
+        this.silences.delete(version);
+        lastAtMs = tickMs;
+      }
+    }
+    const plannedAtMs = planningTime(lastAtMs, nowMs);
+    const progress = { plannedAtMs, nextAtMs: ticks.after(plannedAtMs), lastAtMs };
+    await this.replicate({ kind: "advance_schedule", topic, name, version, ...progress });
+  }
+
+  /** Returns the ticks to send at `nowMs`, oldest first. */
+  private async dueTicks(
+    { nextAtMs, definition: { missed } }: StoredSchedule,
+    ticks: CronTicks,
+    nowMs: number,
+  ): Promise<number[]> {
+    if (nextAtMs === null || nextAtMs > nowMs) return [];
+    const limit = missed === "all" ? this.options.machine.limits.missedTicks : 1;
+    const due: number[] = [];
+    for (let untilMs = nowMs; due.length < limit;) {
+      const tickMs = ticks.atOrBefore(untilMs);
+      // The stored tick counts even if this server's time zone data does not contain it.
+      if (tickMs === null || tickMs <= nextAtMs) return [nextAtMs, ...due.reverse()];
+      due.push(tickMs);
+      untilMs = tickMs - 1;
+      await yieldToEventLoop(this.options.clock);
+    }
+    return due.reverse();
+  }
+
+  private async send(
+    { name, target, definition }: StoredSchedule,
+    tickMs: number,
+    followsGap: boolean,
+  ) {
+    const { clock, client } = this.options;
+    const builder = new BatchBuilder();
+    const headers = scheduledHeaders(name, definition, tickMs);
+    builder.add(definition.key, definition.value, clock.wallMs(), headers);
+    const request = { batch: builder.finish({}), idHash: idHashOf(name), tickMs, followsGap };
+    const bounds = { deadlineMs: REQUEST_MS, pin: { raftGroupId: target.raftGroupId } };
+    return await client.partitionRequest(
+      target.topic,
+      target.partition,
+      appendTickMethod,
+      request,
+      bounds,
+    );
+  }
+
+  private fail(schedule: StoredSchedule, thrown: unknown): void {
+    const { clock, logger, isOver } = this.options;
+    const current = this.current(schedule);
+    if (current === null || isOver()) return;
+    const { message: reason } = toTrilogError(thrown);
+    const previous = this.failures.get(current);
+    // The schedules of a deleted topic are about to be removed, which needs no warning.
+    if (previous === undefined && !isTopicDeletedError(thrown)) {
+      const fields = { topic: schedule.target.topic, schedule: schedule.name, reason };
+      logger.warn("cannot send the tick of a schedule; retrying", fields);
+    }
+    const { first, longest } = RETRY_DELAY_MS;
+    const delayMs = previous === undefined ? first : Math.min(longest, 2 * previous.delayMs);
+    this.failures.set(current, { reason, delayMs, retryAtMs: clock.monotonicMs() + delayMs });
+  }
+
+  /** Returns the stored state of a schedule, or null if it was deleted or has another version. */
+  private current({ target, name, version }: StoredSchedule): StoredSchedule | null {
+    const current = this.options.machine.schedules.get(target.topic, name);
+    return current?.version === version ? current : null;
+  }
+}
+
+function withinStepLimits(due: readonly StoredSchedule[]): StoredSchedule[] {
+  const expressions = new Set<string>();
+  const starts: StoredSchedule[] = [];
+  for (const schedule of due.slice(0, STEP_LIMITS.schedules)) {
+    expressions.add(`${schedule.definition.zone} ${schedule.definition.cron}`);
+    if (expressions.size > STEP_LIMITS.expressions) break;
+    starts.push(schedule);
+  }
+  return starts;
+}
+
+/**
+ * Returns the time after which a schedule's next tick lies. A last tick in the far future came from
+ * a wrong clock, and is ignored.
+ */
+export function planningTime(lastAtMs: number | null, nowMs: number): number {
+  return lastAtMs === null || isFarAhead(lastAtMs, nowMs) ? nowMs : Math.max(nowMs, lastAtMs);
+}
+
+/** Returns whether a time that should have passed came from a clock that has been set back since. */
+function isFarAhead(timeMs: number, nowMs: number): boolean {
+  return timeMs > nowMs + MIN_GAP_MS;
+}

@@ -1,0 +1,106 @@
+/**
+ * This module keeps jobs from the workers that would misread their records: those with too low a
+ * version, and those that would take a stored failure for a value. A job that is next in line for such
+ * a worker is postponed, so that the jobs behind it still run.
+ */
+
+import type { Delivery, WorkRequest } from "../../protocol/jobs/work.ts";
+import type { GroupMachine, SharePartition } from "../machine.ts";
+import type { Round } from "../jobs/dispatch/round.ts";
+import { roundedDueTime } from "../jobs/work_rules.ts";
+import { hasStoredFailure, lifetimeOf } from "./job_record.ts";
+import type { JobVersions } from "../../protocol/jobs/job_versions.ts";
+
+/** The delay grows with the number of postponed jobs, which bounds the changes per second. */
+const DELAY_PER_JOB_MS = 10;
+const MIN_DELAY_MS = 1_000;
+const MAX_DELAY_MS = 60_000;
+
+type Abilities = Pick<WorkRequest, "version" | "knowsFailures">;
+
+export class PostponedJobs {
+  /**
+   * The jobs that this leader has postponed since their last delivery. Each offset has the version
+   * that its worker lacked, or 0 if the cause was a stored failure.
+   */
+  private readonly postponed = new WeakMap<SharePartition, Map<number, number>>();
+  /** The version that the last postponed job of each share partition needed. */
+  private readonly lastNeeded = new WeakMap<SharePartition, number>();
+
+  constructor(private readonly machine: GroupMachine) {}
+
+  /** Returns whether any unfinished job of a group has a stored failure. */
+  hasFailures(group: string): boolean {
+    const { machine } = this;
+    return !machine.records.isEmpty &&
+      machine.sharePartitionsOf(group).some(({ number }) =>
+        machine.records.of(number)?.failedCount
+      );
+  }
+
+  /** Postpones a due job if a worker must not get it, and returns whether it has done so. */
+  postpone(worker: Abilities, owner: SharePartition, offset: number, round: Round): boolean {
+    const record = this.machine.records.get(owner.number, offset);
+    const { highestVersion } = lifetimeOf(record);
+    const needed = worker.version >= highestVersion ? 0 : highestVersion;
+    if (needed === 0 && (worker.knowsFailures || !hasStoredFailure(record))) return false;
+    const { size } = this.postponed.getOrInsertComputed(owner, () => new Map()).set(offset, needed);
+    this.lastNeeded.set(owner, needed);
+    const delayMs = Math.min(Math.max(size * DELAY_PER_JOB_MS, MIN_DELAY_MS), MAX_DELAY_MS);
+    const untilMs = roundedDueTime(round.nowMs, delayMs);
+    round.changes.add(owner.number, "defer", offset, offset + 1, { untilMs });
+    return true;
+  }
+
+  onDelivered({ sharePartition, offset }: Delivery): void {
+    const owner = this.machine.sharePartition(sharePartition);
+    if (owner !== undefined) this.postponed.get(owner)?.delete(offset);
+  }
+
+  /** Returns the number of jobs that wait for a worker that knows stored failures. */
+  countOf(group: string): number {
+    return this.neededVersions(group).filter((version) => version === 0).length;
+  }
+
+  /** Returns the version that a postponed job waits for, or 0 if it waits for none. */
+  versionAwaitedBy(owner: SharePartition, offset: number): number {
+    return this.postponed.get(owner)?.get(offset) ?? 0;
+  }
+
+  /** Returns the number of jobs that wait for a higher version, and the one that would run all. */
+  awaitingVersion(group: string): Pick<JobVersions, "postponed" | "neededVersion"> {
+    const versions = this.neededVersions(group).filter((version) => version > 0);
+    const neededVersion = versions.reduce((highest, one) => Math.max(highest, one), 0);
+    return { postponed: versions.length, neededVersion };
+  }
+
+  /** Returns the line that a worker should log because it cannot run some jobs, or null. */
+  warningFor({ group, version, knowsFailures }: WorkRequest): string | null {
+    for (const owner of this.machine.sharePartitionsOf(group)) {
+      if (!this.postponed.get(owner)?.size || this.unfinishedOf(owner).next().done) continue;
+      const needed = this.lastNeeded.get(owner)!;
+      if (needed > version) {
+        return `Some jobs of ${group} wait for a worker with version ${needed} or higher, because ` +
+          "that version has run them. After a rollback, release the corrected code with a " +
+          "higher version";
+      }
+      if (knowsFailures || !this.hasFailures(group)) continue;
+      return `Some jobs of ${group} have a failed step, which this worker cannot replay. They wait ` +
+        "for a worker with the library of version 0.8.0 or later";
+    }
+    return null;
+  }
+
+  private neededVersions(group: string): number[] {
+    return this.machine.sharePartitionsOf(group).flatMap((owner) => [...this.unfinishedOf(owner)]);
+  }
+
+  /** Yields what each postponed job needs, and forgets those that have ended without a delivery. */
+  private *unfinishedOf(owner: SharePartition): Generator<number, void, void> {
+    const jobs = this.postponed.get(owner);
+    for (const [offset, needed] of jobs ?? []) {
+      if (this.machine.records.get(owner.number, offset) === undefined) jobs!.delete(offset);
+      else yield needed;
+    }
+  }
+}

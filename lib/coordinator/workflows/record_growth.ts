@@ -1,0 +1,144 @@
+/** This module checks that the steps and signals of one round fit into the records of their jobs. */
+
+import { groupedNumber } from "../../base/text/units.ts";
+import { visible } from "../../base/text/visible.ts";
+import { type StepRequest, WAKE_SIGNAL } from "../../protocol/jobs/job_steps.ts";
+import { MAX_END_MESSAGES_BYTES, MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
+import type { Round } from "../jobs/dispatch/round.ts";
+import { problemOfJson } from "../jobs/results/result_batch.ts";
+import {
+  bytesOfChild,
+  bytesOfEndMessages,
+  bytesOfSignal,
+  bytesOfStep,
+  isOpen,
+  lifetimeOf,
+  SIGNAL_ID_BYTES,
+  stepNamed,
+} from "./job_record.ts";
+import type { SignalWrite } from "./step_batch.ts";
+import type { StepState } from "./step_context.ts";
+import type { StepLimits } from "./step_limits.ts";
+import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
+import { WORKFLOW_VERSIONS_LEVEL } from "../../base/levels.ts";
+
+/** What the writes of one round add to a record, which the table does not show yet. */
+interface Growth {
+  /** What each step adds, by its name, because a request and its repetition may share a round. */
+  readonly steps: Map<string, Readonly<{ count: number; bytes: number; endBytes: number }>>;
+  signals: number;
+  signalBytes: number;
+  /** The first signal with an id that has needed no room, because it ends a wait. */
+  awaited: string | null;
+}
+
+export class RecordGrowth {
+  private readonly growth = new WeakMap<Round, Map<string, Growth>>();
+
+  constructor(
+    private readonly options: { readonly machine: StepState; readonly level: () => number },
+    private readonly limits: StepLimits,
+  ) {}
+
+  /** Returns the limit that a write exceeds, or else counts the write and returns null. */
+  exceededLimitOf(request: StepRequest, round: Round): string | null {
+    const { sharePartition, offset, kind, name, value, messages } = request;
+    const maxBytes = this.options.level() >= WORKFLOW_VERSIONS_LEVEL
+      ? MAX_STEP_VALUE_BYTES
+      : MAX_RESULT_BYTES;
+    const problem = value === null ? null : problemOfJson(value, maxBytes);
+    if (problem !== null) {
+      return `${problem}. Store the data elsewhere, and return a reference to it`;
+    }
+    if (kind === "version" || kind === "restart") return null;
+    const record = this.options.machine.records.get(sharePartition, offset);
+    const stored = stepNamed(record, name);
+    if (stored !== undefined && kind !== "cursor") return null;
+    const children = kind === "children" ? messages : [];
+    const endBytes = bytesOfEndMessages(request.endMessages);
+    const added = {
+      endBytes,
+      count: stored === undefined ? 1 : 0,
+      bytes: children.reduce(
+        (sum, { childGroup, topic }) => sum + bytesOfChild({ group: childGroup!, topic }),
+        endBytes + bytesOfStep(request) - (stored === undefined ? 0 : bytesOfStep(stored)),
+      ),
+    };
+    const { steps } = this.growthOf(request, round);
+    let count = (record?.steps.length ?? 0) + added.count;
+    const { signalIds, endMessages } = lifetimeOf(record);
+    // A job cannot free the ids of its signals, so they must not make it dead.
+    let bytes = (record?.bytes ?? 0) - signalIds.length * SIGNAL_ID_BYTES + added.bytes;
+    let allEndBytes = bytesOfEndMessages(endMessages) + endBytes;
+    for (const [other, step] of steps) {
+      if (other === name) continue;
+      count += step.count;
+      bytes += step.bytes;
+      allEndBytes += step.endBytes;
+    }
+    if (allEndBytes > MAX_END_MESSAGES_BYTES) {
+      return `the messages that a job sends at its end have at most ` +
+        `${
+          groupedNumber(MAX_END_MESSAGES_BYTES)
+        } bytes, and a restart keeps them. Register each once`;
+    }
+    const { stepsPerJob, stepBytesPerJob } = round.limits;
+    const advice = request.version > 0
+      ? "Restart the job more often, or divide the work among child jobs"
+      : "Divide the work among child jobs";
+    if (count > stepsPerJob) {
+      return `a job has at most ${groupedNumber(stepsPerJob)} steps. ${advice}`;
+    }
+    if (bytes > stepBytesPerJob) {
+      return `the steps of a job have at most ${groupedNumber(stepBytesPerJob)} bytes. ${advice}`;
+    }
+    steps.set(name, added);
+    return null;
+  }
+
+  /** Returns why a signal finds no room, or else counts the signal and returns null. */
+  problemOfSignal(signal: SignalWrite, round: Round): string | null {
+    const { records } = this.options.machine;
+    const action = `Cannot send signal ${visible(signal.name)}`;
+    const { signals: stored = [], steps = [] } =
+      records.get(signal.sharePartition, signal.offset) ?? {};
+    const hasName = stored.some(({ name }) => name === signal.name);
+    if (hasName && !signal.digest) return null;
+    // The signal that ends a wait needs no room, or jobs that all wait could never free any.
+    const awaited = steps.findLast((step) => isOpen(step) && step.signals !== null)?.signals ?? [];
+    const wakes = signal.name === WAKE_SIGNAL && (steps.findLast(isOpen)?.untilMs ?? null) !== null;
+    const answers = awaited.includes(signal.name) &&
+      !stored.some(({ name }) => awaited.includes(name));
+    const growth = this.growthOf(signal, round);
+    const endsWait = !hasName && (wakes || answers);
+    if (endsWait && (!signal.digest || (growth.awaited ??= signal.digest) === signal.digest)) {
+      return null;
+    }
+    if (records.bytes >= this.limits.maxRecordsBytes) {
+      round.marks?.reach("early_signal_refused");
+      return `${action}: the records of jobs have reached their limit. See trilog explain`;
+    }
+    const { signalsPerJob, signalBytesPerJob } = round.limits;
+    const bytes = stored.reduce((sum, one) => sum + bytesOfSignal(one), bytesOfSignal(signal));
+    if (
+      stored.length + growth.signals >= signalsPerJob ||
+      bytes + growth.signalBytes > signalBytesPerJob
+    ) {
+      return `${action}: a job holds at most ${signalsPerJob} signals and ` +
+        `${groupedNumber(signalBytesPerJob)} bytes that it has not consumed. Send it again later`;
+    }
+    growth.signals += 1;
+    growth.signalBytes += bytesOfSignal(signal);
+    return null;
+  }
+
+  private growthOf({ sharePartition, offset }: StepRequest | SignalWrite, round: Round): Growth {
+    return this.growth.getOrInsertComputed(round, () => new Map())
+      .getOrInsert(`${sharePartition}/${offset}`, {
+        steps: new Map(),
+        signals: 0,
+        signalBytes: 0,
+        awaited: null,
+      });
+  }
+}

@@ -1,0 +1,317 @@
+/**
+ * This module is the leader's part of steps. It checks the limits of a record, adds steps and signals
+ * to the entries of dispatch rounds, and reads the responses from the committed state.
+ */
+
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import { counted } from "../../base/text/units.ts";
+import { visible } from "../../base/text/visible.ts";
+import {
+  BACKDATED_STATE_LEVEL,
+  levelTooLowError,
+  RESCANNED_CHILDREN_LEVEL,
+  SAVE_MESSAGES_LEVEL,
+} from "../../base/levels.ts";
+import { bytesOfAllSent } from "../../protocol/jobs/job_messages.ts";
+import type { Notice, StepRequest, StepResponse } from "../../protocol/jobs/job_steps.ts";
+import type { Delivery, WorkRequest } from "../../protocol/jobs/work.ts";
+import type { CoordinatorLeadership } from "../leadership.ts";
+import type { SharePartition } from "../machine.ts";
+import type { Round } from "../jobs/dispatch/round.ts";
+import type { AssignedJob, Workers } from "../jobs/dispatch/workers.ts";
+import { bytesOfNotice } from "./outbox/outbox.ts";
+import type { Change, JobChanges } from "../jobs/table/changes.ts";
+import type { JobRange } from "../jobs/table/job_states.ts";
+import { roundedDueTime } from "../jobs/work_rules.ts";
+import {
+  awaitsCancellation,
+  bytesOfEndMessages,
+  bytesOfSignal,
+  isOpen,
+  isVersioned,
+  lifetimeOf,
+  stepNamed,
+} from "./job_record.ts";
+import { RoundWrites } from "./round_writes.ts";
+import type { ChildOrigin, SignalWrite, StepWrite } from "./step_batch.ts";
+import { hasSteps, isUnfinished } from "./step_context.ts";
+import { StepLimits } from "./step_limits.ts";
+import { versionedJobOf } from "./step_views.ts";
+import { isWokenBy, wakeRequestOf } from "./wake_signal.ts";
+import { PostponedJobs } from "./postponed_jobs.ts";
+import { recordInterruption } from "../jobs/failures/unreported.ts";
+import { RecordGrowth } from "./record_growth.ts";
+import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
+import { answerOf, deliveredSteps } from "../../protocol/jobs/delivered_steps.ts";
+
+export interface StepTrackerOptions extends CoordinatorLeadership {
+  readonly workers: Workers;
+  readonly level: () => number;
+  readonly schedule: () => void;
+}
+
+export const FENCED: StepResponse = {
+  status: "fenced",
+  value: null,
+  attempt: 0,
+  error: null,
+  failure: null,
+  isCancelling: false,
+};
+/** An upper bound for the encoded size of a write without its texts and messages. */
+const WRITE_BYTES = 400;
+
+export function refused(code: ErrorCode, message: string): StepResponse {
+  return { ...FENCED, status: "refused", error: { code, message } };
+}
+
+/** Returns the start of an error message about a request. */
+export function actionOf({ kind, name }: Pick<StepRequest, "kind" | "name">): string {
+  if (kind === "version") return "Cannot store the version of the job";
+  if (kind === "restart") return "Cannot restart the job";
+  const verb = { step: "store step", cursor: "save cursor", children: "create the children of" };
+  return `Cannot ${kind === "sleep" || kind === "signal" ? "begin wait" : verb[kind]} ${
+    visible(name)
+  }`;
+}
+
+export class StepTracker {
+  readonly writes: RoundWrites;
+  readonly limits: StepLimits;
+  readonly postponedJobs: PostponedJobs;
+  private readonly growth: RecordGrowth;
+  private derived: [sharePartition: number, change: Change][] = [];
+
+  constructor(private readonly options: StepTrackerOptions) {
+    const { machine, schedule } = options;
+    this.writes = new RoundWrites(schedule);
+    this.limits = new StepLimits(machine, options.leaderLimits);
+    this.growth = new RecordGrowth(options, this.limits);
+    this.postponedJobs = new PostponedJobs(machine);
+    machine.onDerivedChange = (sharePartition, change) => {
+      if (!options.isOver()) this.derived.push([sharePartition, change]);
+    };
+  }
+
+  /**
+   * Responds to the writes of a round. It adds the changes that the entry has caused to those that it
+   * named, so that leases, key locks and waiting callers follow them.
+   */
+  onCommitted(changes: JobChanges): void {
+    for (const [sharePartition, change] of this.derived.splice(0)) {
+      changes.add(sharePartition, change.kind, change.from, change.to, change);
+    }
+    this.writes.onCommitted();
+  }
+
+  /** Throws if a worker that would ignore steps asks for the jobs of a group that has them. */
+  requireSupport({ group, knowsSteps, maxJobs }: WorkRequest): void {
+    if (knowsSteps || maxJobs === 0 || !hasSteps(this.options.machine, group)) return;
+    const reason = "its jobs have steps, which this worker would ignore. Use trilog's current " +
+      "client library or its HTTP API";
+    // Workers take `unsupported_version` for an upgrade in progress, and would retry for ever.
+    throw new TrilogError("invalid_argument", `Cannot work as group ${group}: ${reason}`);
+  }
+
+  /** Throws `unavailable` if a mass cancellation must wait for room in the outbox. */
+  requireRoomForEndMessages(name: string): void {
+    const group = this.options.machine.group(name);
+    if (group === undefined || this.limits.pressureOn(group) !== "outbox_full") return;
+    if (this.limits.total(group, ({ endMessageCount }) => endMessageCount) === 0) return;
+    const reason =
+      "the outbox has no room for the messages that their ends send. See trilog explain";
+    throw new TrilogError("unavailable", `Cannot cancel jobs: ${reason}`);
+  }
+
+  /** Throws if a reset would discard steps, which would then run again, or signals. */
+  requireNoBegunJobs(group: string, sharePartitions: readonly SharePartition[]): void {
+    const { records } = this.options.machine;
+    const count = sharePartitions.reduce(
+      (sum, one) => sum + (records.of(one.number)?.begunCount ?? 0),
+      0,
+    );
+    if (count === 0) return;
+    const reason = `the steps or signals of ${counted(count, "unfinished job")} would be lost. ` +
+      "Finish or cancel those jobs first";
+    throw new TrilogError("group_not_empty", `Cannot reset work group ${group}: ${reason}`);
+  }
+
+  /** Throws if a reset to an offset would report children as lost, and would then run them. */
+  requireNoRescannedChildren({ group, number }: SharePartition, offset: number): void {
+    const { machine, level } = this.options;
+    if (level() >= RESCANNED_CHILDREN_LEVEL) return;
+    const records = machine.records.within(number, offset, Infinity);
+    const count = records.filter(({ link }) => link !== null).length;
+    if (count === 0) return;
+    const reason = `${counted(count, "unfinished job")} would be reported to their parents as ` +
+      "lost, but would still run. Finish or cancel those children first";
+    throw new TrilogError("group_not_empty", `Cannot reset work group ${group}: ${reason}`);
+  }
+
+  /** Gives a job that is being delivered what its record holds, if its group has steps. */
+  addRecord({ group, version }: WorkRequest, job: AssignedJob): void {
+    const { machine } = this.options;
+    if (!hasSteps(machine, group)) return;
+    const record = machine.records.get(job.sharePartition, job.offset);
+    job.steps = deliveredSteps(record);
+    job.isInWait = record?.steps.some(isOpen) ?? false;
+    job.interruptedAfter = record?.interruptedAfter ?? null;
+    if (version > 0) job.versioned = versionedJobOf(record, version);
+    if (record !== undefined) this.postponedJobs.onDelivered(job);
+  }
+
+  /** Returns the producer's timestamp of a running job, or null if an earlier leader delivered it. */
+  timestampOf(job: Delivery): number | null {
+    return this.options.workers.leaseOf(job)?.timestampMs ?? null;
+  }
+
+  /** Returns the key of a running job, or null if an earlier leader delivered it. */
+  idempotencyKeyOf(job: Delivery): string | null {
+    return this.options.workers.leaseOf(job)?.idempotencyKey ?? null;
+  }
+
+  /** Stores a step or a cursor, or begins or repeats a wait. The caller has checked the request. */
+  store(request: StepRequest, origin: ChildOrigin | null): Promise<StepResponse> {
+    const { sharePartition, offset, name, value, forMs, untilMs, signals, messages } = request;
+    const errorLength = request.error
+      ? request.error.name.length + request.error.message.length
+      : 0;
+    const textLength = signals.reduce((sum, { length }) => sum + length, name.length + errorLength);
+    const valueBytes = Math.min(3 * (value?.length ?? 0), MAX_STEP_VALUE_BYTES);
+    const writes = (forMs ?? untilMs) === null ? 1 : 2;
+    const bytes = writes * WRITE_BYTES + 3 * textLength + valueBytes + bytesOfAllSent(messages) +
+      bytesOfEndMessages(request.endMessages);
+    return this.writes.submit(bytes, (round) => {
+      const refusal = this.refusalOf(request, round);
+      if (refusal !== null) return () => refusal;
+      const wake = wakeRequestOf(this.options.machine.records.get(sharePartition, offset), request);
+      // The signal stays stored, so a job that it made dead would die again after every retry.
+      const wakes = wake !== null && this.growth.exceededLimitOf(wake, round) === null;
+      if (wake !== null && !wakes) round.marks?.reach("wake_without_room");
+      // A write that seems to be fenced is made too, because only its entry proves the leadership.
+      for (const one of wakes ? [wake, { ...request, forMs: 0 }] : [request]) {
+        round.changes.steps.add("writes", writeOf(one, origin, round, this.options));
+      }
+      return () => this.responseTo(request);
+    });
+  }
+
+  /** Stores a signal. Rejects with `storage_full` if the job or the partition has no room for it. */
+  async signal(signal: SignalWrite): Promise<"stored" | "duplicate" | "finished"> {
+    const { machine } = this.options;
+    const { sharePartition, offset, requestId } = signal;
+    const isStored = () => machine.records.hasSignalRequest(sharePartition, offset, requestId);
+    const outcome = await this.writes.submit(WRITE_BYTES + bytesOfSignal(signal), (round) => {
+      const wasStored = isStored();
+      if (wasStored) round.marks?.reach("signal_repeated");
+      const problem = wasStored ? null : this.growth.problemOfSignal(signal, round);
+      if (problem === null) round.changes.steps.add("signals", signal);
+      const wakes = problem === null && !wasStored &&
+        isWokenBy(machine.records.get(sharePartition, offset), signal.name);
+      if (wakes) round.changes.add(sharePartition, "wake", offset, offset + 1);
+      return () => {
+        // A repetition in the same round may have taken the last room.
+        if (wasStored || isStored()) return "stored" as const;
+        if (problem !== null) return new TrilogError("storage_full", problem, { retryable: false });
+        const owner = machine.sharePartition(sharePartition);
+        return owner && isUnfinished(owner, offset) ? "duplicate" as const : "finished" as const;
+      };
+    });
+    if (outcome instanceof TrilogError) throw outcome;
+    return outcome;
+  }
+
+  applyNotices(notices: readonly Notice[]): Promise<void> {
+    const bytes = notices.reduce((sum, notice) => sum + bytesOfNotice(notice), 0);
+    return this.writes.submit(bytes, ({ changes }) => {
+      for (const notice of notices) changes.steps.add("notices", notice);
+      return () => {};
+    });
+  }
+
+  private runningJob({ sharePartition, offset, delivery }: StepRequest): JobRange | null {
+    const job = this.options.machine.sharePartition(sharePartition)?.table.at(offset) ?? null;
+    return job?.state === "leased" && job.deliveryId === delivery ? job : null;
+  }
+
+  /** Returns the response to a request that must not be stored. Past a limit, its job becomes dead. */
+  private refusalOf(request: StepRequest, round: Round): StepResponse | null {
+    const { sharePartition, offset, delivery, kind, name } = request;
+    const level = this.options.level();
+    if (request.sendsWithSave && level < SAVE_MESSAGES_LEVEL) {
+      const error = levelTooLowError("send messages with a save", SAVE_MESSAGES_LEVEL, level);
+      return refused(error.code, error.message);
+    }
+    const problem = this.growth.exceededLimitOf(request, round);
+    const job = this.runningJob(request);
+    if (job === null) return problem === null ? null : FENCED;
+    const stored = stepNamed(this.options.machine.records.get(sharePartition, offset), name);
+    if (stored !== undefined && stored.kind !== kind) {
+      const reason = `the job has stored this name for another kind of step. Choose a new name`;
+      return refused("invalid_argument", `${actionOf(request)}: ${reason}`);
+    }
+    if (problem === null) return null;
+    const message = `${actionOf(request)}: ${problem}`;
+    round.marks?.reach("step_limit_exceeded");
+    const worker = this.options.workers.leaseOf(request)?.worker ?? null;
+    round.changes.add(sharePartition, "reject", offset, offset + 1, { delivery });
+    round.changes.failures.add(request, worker, { message, stack: null });
+    const { group } = this.options.machine.sharePartition(sharePartition)!;
+    recordInterruption(request, this.options.machine.group(group)!.settings, round.changes);
+    const error = { code: "value_too_large", message };
+    return { ...FENCED, status: "dead", attempt: job.attempts, error };
+  }
+
+  private responseTo(request: StepRequest): StepResponse {
+    const { sharePartition, offset, delivery, kind, name } = request;
+    const record = this.options.machine.records.get(sharePartition, offset);
+    const step = stepNamed(record, name);
+    const ended = kind === "restart"
+      ? lifetimeOf(record).restartedDelivery
+      : step?.suspendedDelivery;
+    if (ended === delivery) return { ...FENCED, status: "suspended" };
+    const job = this.runningJob(request);
+    if (job === null) return FENCED;
+    const { attempts: attempt } = job;
+    const isCancelling = isVersioned(record) && awaitsCancellation(record!);
+    if (kind === "version") return { ...FENCED, status: "stored", attempt, isCancelling };
+    if (step?.kind !== kind || isOpen(step)) {
+      return refused("invalid_argument", `${actionOf(request)}: another step has taken its name`);
+    }
+    const { workers, clock } = this.options;
+    if (request.restartsTimeout) workers.restartTimeout(request, clock.monotonicMs());
+    const failure = step.error;
+    return { status: "stored", value: answerOf(step), attempt, error: null, failure, isCancelling };
+  }
+}
+
+function writeOf(
+  request: StepRequest,
+  origin: ChildOrigin | null,
+  round: Round,
+  { level, time }: StepTrackerOptions,
+): StepWrite {
+  const { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages } = request;
+  const write = { sharePartition, offset, delivery, kind, name, value, runMs, signals, messages };
+  const untilMs = deadlineOf(request, round);
+  const isDate = request.forMs === null || time.clusterSteps.lagMs === 0;
+  const endsAtDate = level() >= BACKDATED_STATE_LEVEL && untilMs !== null && isDate;
+  const { sequence, sendsWithSave, error, version, endMessages } = request;
+  return {
+    ...write,
+    sequence,
+    untilMs,
+    origin,
+    endsAtDate,
+    sendsWithSave,
+    error,
+    version,
+    endMessages,
+  };
+}
+
+function deadlineOf({ forMs, untilMs }: StepRequest, { nowMs, time }: Round): number | null {
+  const delayMs = forMs ?? (untilMs === null ? null : time.toLogTime(untilMs, nowMs) - nowMs);
+  if (delayMs === null) return null;
+  return delayMs <= 0 ? Math.floor(nowMs) : roundedDueTime(nowMs, delayMs);
+}

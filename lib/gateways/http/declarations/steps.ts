@@ -1,0 +1,286 @@
+/** PURE. This module declares the routes for the steps, waits, signals and timelines of jobs. */
+
+import { MAX_SENT_MESSAGES } from "../../../protocol/jobs/job_messages.ts";
+import { RESULT_OUTCOMES } from "../../../protocol/jobs/job_results.ts";
+import { MAX_SIGNALS, MAX_STEP_NAME_BYTES, STEP_KINDS } from "../../../protocol/jobs/job_steps.ts";
+import { type Declarations, groupField, topicField } from "../schema/declaration.ts";
+import { object, optional, record, required } from "../schema/object_schema.ts";
+import {
+  flag,
+  list,
+  nullable,
+  seconds,
+  shortText,
+  text,
+  time,
+  whole,
+  word,
+} from "../schema/schema.ts";
+import { newChild, sentMessages } from "./job_messages.ts";
+import { delay, requestId } from "./messages.ts";
+import { oneJob } from "./results.ts";
+import {
+  anyJson,
+  givenJson,
+  job,
+  parentJob,
+  stepErrorFields,
+  storedFailure,
+  version,
+} from "./workers.ts";
+import { BY_REQUEST_ID, fencedBy, READ } from "../../../base/requests/effects.ts";
+
+const path = { topic: topicField, group: groupField };
+const stepName = shortText(MAX_STEP_NAME_BYTES);
+const name = required(stepName, "The name, which is unique among the steps and waits of the job.");
+const value = optional(
+  givenJson,
+  "Any JSON value of up to 256 KiB, or 64 KiB below feature level 8. A larger one makes the job dead.",
+);
+const attempt = required(whole, "The number of the running attempt. A new step resets it to 1.");
+
+const requiredVersion = required(version.schema, version.description);
+const cancelling = optional(
+  flag,
+  "True if the job is being cancelled. Store its running steps, start no other, and release it.",
+);
+
+const restartTimeout = optional(
+  flag,
+  "Whether the job's timeout begins again once this is stored. It needs feature level 7.",
+);
+
+const timelineChild = record("TimelineChild", {
+  group: required(text, "The queue or work group that runs the child."),
+  address: required(nullable(text), "The address of the child, or null until it is stored."),
+  state: required(nullable(word(...RESULT_OUTCOMES)), "How the child has ended, or null."),
+  result: required(anyJson, "The value of a child that is done, or null."),
+  error: required(nullable(text), "The start of the last error of a child that is not done."),
+  omitted: required(flag, "Whether the parent had no room for the result or the error."),
+  awaits_retry: optional(
+    flag,
+    "It is true if the child is dead and its parent still waits for it, or else absent.",
+  ),
+});
+
+export const timelineStep = record("TimelineStep", {
+  name: required(text, "The name of the step or wait."),
+  kind: required(word(...STEP_KINDS), "The kind. `signal` is a wait for signals."),
+  value: required(anyJson, "The value of a step, a cursor or a consumed signal, or null."),
+  started_at: required(time, "The time at which the step or the wait began."),
+  ended_at: required(nullable(time), "The time at which it ended, or null during a wait."),
+  attempt: required(whole, "The number of the attempt that stored the step or began the wait."),
+  until: required(nullable(time), "The deadline of a wait, or null."),
+  signals: required(list(text), "The signals that a wait accepts."),
+  signal: required(nullable(text), "The signal that has ended a wait, or null."),
+  children: required(list(timelineChild), "The children that the step has created."),
+  error: storedFailure,
+});
+
+const pendingSignal = record("PendingSignal", {
+  name: required(text, "The name of the signal."),
+  value: required(anyJson, "Its value, or null."),
+  time: required(time, "The time at which it was stored."),
+});
+
+const jobLifetime = record("JobLifetime", {
+  version: required(
+    nullable(whole),
+    "The version with which the job began, or null until it does.",
+  ),
+  highest_version: required(whole, "No worker with a lower version receives the job."),
+  restarts: required(whole, "How often the job has restarted."),
+  state: required(
+    anyJson,
+    "The state of the last restart. It is null if the job has not restarted, or if the user may not consume its topic.",
+  ),
+  cleaned_up: required(
+    flag,
+    "Whether the job's death has sent messages, so that it cannot be retried.",
+  ),
+  cancelling: required(flag, "Whether the job is cancelled once its running steps are stored."),
+  mismatch: required(
+    nullable(record("JobMismatch", {
+      reason: required(text, "The step that the code did not call, and the remedy."),
+      held: required(flag, "Whether the job is held. Otherwise it has lost an attempt."),
+    })),
+    "Why the last worker could not continue the job, or null.",
+  ),
+  end_messages: required(
+    list(record("EndMessage", {
+      topic: required(text, "The queue or topic of the message."),
+      if_dead: required(flag, "Whether the job's death sends it."),
+    })),
+    "The messages that the job will send at its end.",
+  ),
+});
+
+export const timeline = {
+  parent: required(nullable(parentJob), "The job that has created this one, or null."),
+  steps: required(list(timelineStep), "The steps, cursors and waits, oldest first."),
+  signals: required(list(pendingSignal), "The signals that no wait has consumed yet."),
+  lifetime: optional(
+    jobLifetime,
+    "It is present if the job has a version, signal ids or a mismatch.",
+  ),
+};
+
+export const STEP_ROUTES = {
+  "POST /topics/{topic}/groups/{group}/step": {
+    operation: "storeStep",
+    effect: fencedBy("the lease"),
+    does: "store the value of a step of a running job, and send the step's messages",
+    path,
+    takes: {
+      job,
+      name,
+      value,
+      run_seconds: optional(seconds(), "How long the step ran, for the job's timeline."),
+      messages: optional(sentMessages, "Messages that are sent once, if this value is stored."),
+      at_end: optional(
+        sentMessages,
+        "Messages that are sent once, when the job is done, cancelled, expired or lost. They need `version`.",
+      ),
+      at_end_or_death: optional(
+        sentMessages,
+        "Like `at_end`, but the job's death sends them too. Such a dead job cannot be retried.",
+      ),
+      error: optional(
+        object("FailedStep", stepErrorFields),
+        "A final failure, which is stored instead of a value. It needs feature level 7.",
+      ),
+      restart_timeout: restartTimeout,
+      version,
+    },
+    rules: { excludes: { error: ["value", "messages", "at_end", "at_end_or_death"] } },
+    answers: {
+      value: required(anyJson, "The first value that was stored, or null."),
+      attempt,
+      error: storedFailure,
+      cancelling,
+    },
+  },
+  "POST /topics/{topic}/groups/{group}/save": {
+    operation: "saveCursor",
+    effect: fencedBy("the lease"),
+    does: "store or overwrite a cursor of a running job",
+    path,
+    takes: {
+      job,
+      name,
+      value,
+      sequence: optional(
+        whole,
+        "A number from 1 that rises with each save of this delivery. A save that arrives after a " +
+          "later one is then ignored.",
+      ),
+      messages: optional(
+        sentMessages,
+        "Messages that are sent once, if this value is stored. They need `sequence`, and feature " +
+          "level 5.",
+      ),
+      restart_timeout: restartTimeout,
+      version,
+    },
+    answers: { attempt, cancelling },
+  },
+  "POST /topics/{topic}/groups/{group}/version": {
+    operation: "storeJobVersion",
+    effect: fencedBy("the lease"),
+    does: "keep a running job from the workers of lower versions, before a new step starts",
+    path,
+    takes: { job, version: requiredVersion },
+    answers: { cancelling },
+  },
+  "POST /topics/{topic}/groups/{group}/restart": {
+    operation: "restartJob",
+    effect: fencedBy("the lease"),
+    does: "end the delivery of a job, and begin the job again with a new message and no steps",
+    path,
+    takes: {
+      job,
+      version: requiredVersion,
+      state: required(
+        givenJson,
+        "The job's message from now on, as a JSON value of up to 256 KiB.",
+      ),
+      messages: optional(sentMessages, "Messages that are sent once, if the job restarts."),
+    },
+    answers: {},
+  },
+  "POST /topics/{topic}/groups/{group}/wait": {
+    operation: "waitInJob",
+    effect: fencedBy("the lease"),
+    does: "suspend a running job until a time, a signal or the end of its children",
+    path,
+    takes: {
+      job,
+      name,
+      seconds: optional(
+        delay,
+        "The length of a sleep, or the timeout of a wait for `signals` or `children`.",
+      ),
+      until_ms: optional(whole, "The same as a time, in milliseconds since the Unix epoch."),
+      signals: optional(list(stepName, MAX_SIGNALS), "The signals that end the wait."),
+      children: optional(
+        list(newChild, MAX_SENT_MESSAGES, 0),
+        "The jobs to create and to wait for. A timeout cancels those that have not ended.",
+      ),
+      repairable: optional(
+        flag,
+        "Whether the wait goes on while one of the `children` is dead, so that it can be retried. It needs feature level 6.",
+      ),
+      report_permanent: optional(
+        flag,
+        "Like `repairable`, except that a child that its worker rejects ends as dead. It needs feature level 7.",
+      ),
+      version,
+    },
+    rules: {
+      needsOneOf: ["seconds", "until_ms", "signals", "children"],
+      excludes: { seconds: ["until_ms"], children: ["signals"] },
+    },
+    answers: {
+      suspended: required(
+        flag,
+        "If true, the delivery has ended. Stop, and repeat the request in the job's next delivery.",
+      ),
+      value: required(
+        anyJson,
+        "The answer: `{name, value}` of a signal, a list of children's outcomes, or else null.",
+      ),
+    },
+  },
+  "POST /groups/{group}/job/signal": {
+    ...oneJob,
+    operation: "signalJob",
+    effect: { ...BY_REQUEST_ID, detail: "its request id, within the job that has stored it" },
+    does: "send a signal to a job, whether or not it waits for it yet",
+    takes: {
+      ...oneJob.takes,
+      name: required(stepName, "The name of the signal."),
+      value: optional(givenJson, "Any JSON value of up to 64 KiB."),
+      signal_id: optional(
+        text,
+        "With an id, the signal queues behind those of its name, and its repetition has no effect. It needs feature level 8.",
+      ),
+      request_id: {
+        ...requestId,
+        description: "A unique id, with which the request can be repeated without a second effect.",
+      },
+    },
+    answers: {
+      stored: required(
+        flag,
+        "False if there is no `signal_id`, and the job has a signal of this name that it has not consumed.",
+      ),
+    },
+  },
+  "GET /groups/{group}/job/timeline": {
+    ...oneJob,
+    operation: "getJobTimeline",
+    effect: READ,
+    does: "return the steps, waits and children of an unfinished job, and its parent",
+    answers: timeline,
+  },
+} satisfies Declarations;

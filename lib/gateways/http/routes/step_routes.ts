@@ -1,0 +1,194 @@
+/** This module implements the HTTP routes for the steps, waits, signals and timelines of jobs. */
+
+import { createHash } from "node:crypto";
+import { isErrorCode, TrilogError } from "../../../base/errors.ts";
+import { callCoordinatorOf } from "../../../client/connection/coordinators.ts";
+import { readTimeline, sendSignal } from "../../../client/workflows/job_signals.ts";
+import { JobStatusReader } from "../../../client/jobs/job_status_reader.ts";
+import {
+  bytesOfAllSent,
+  clippedStepError,
+  type EndMessage,
+  exceededLimitOf,
+  exceededSendLimit,
+  MAX_RESULT_BYTES,
+  MAX_STEP_VALUE_BYTES,
+  stepErrorJson,
+  type StepRequest,
+  type StepResponse,
+  storeStepsMethod,
+} from "../../../protocol/mod.ts";
+import { callerClient } from "./caller_client.ts";
+import type { STEP_ROUTES } from "../declarations/steps.ts";
+import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
+import { embedded } from "./job_fields.ts";
+import { success } from "../message.ts";
+import { optionalMs } from "../schema/schema.ts";
+import { type GivenMessage, sentMessageOf, timelineFields } from "./step_fields.ts";
+import { parseJobName } from "./work_requests.ts";
+import { pinnedTargetOf } from "./pinned_jobs.ts";
+import { NO_FIELDS } from "../../../client/workflows/step_requests.ts";
+
+interface StepInput {
+  readonly group: string;
+  readonly job: string;
+  readonly name?: string;
+  readonly version?: number;
+  /** JSON text. */
+  readonly value?: string;
+}
+
+type StepHandlers = Handlers<typeof STEP_ROUTES>;
+type WriteRoute = Extract<keyof StepHandlers, `POST /topics/${string}`>;
+
+function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
+  return {
+    async "POST /topics/{topic}/groups/{group}/step"(exchange, input) {
+      const messages = sentMessagesOf(client, input.messages);
+      const runMs = optionalMs(input.run_seconds) ?? 0;
+      const { error } = input;
+      const endMessages = [
+        ...endMessagesOf(client, input.at_end, false),
+        ...endMessagesOf(client, input.at_end_or_death, true),
+      ];
+      const { value, attempt, failure, isCancelling } = await store(client, exchange, input, {
+        kind: "step",
+        runMs,
+        messages,
+        endMessages: endMessages.length === 0 ? null : endMessages,
+        error: error ? stepErrorOf(error) : null,
+        restartsTimeout: input.restart_timeout ?? false,
+      });
+      return success({
+        value: embedded(value),
+        attempt,
+        ...failure && { error: stepErrorJson(failure) },
+        ...isCancelling && { cancelling: true },
+      });
+    },
+    async "POST /topics/{topic}/groups/{group}/save"(exchange, input) {
+      const messages = sentMessagesOf(client, input.messages);
+      const sent = { messages, sendsWithSave: messages.length > 0 };
+      const { sequence = 0, restart_timeout: restartsTimeout = false } = input;
+      const fields = { kind: "cursor", sequence, restartsTimeout, ...sent } as const;
+      const { attempt, isCancelling } = await store(client, exchange, input, fields);
+      return success({ attempt, ...isCancelling && { cancelling: true } });
+    },
+    async "POST /topics/{topic}/groups/{group}/version"(exchange, input) {
+      const { isCancelling } = await store(client, exchange, input, { kind: "version" });
+      return success({ ...isCancelling && { cancelling: true } });
+    },
+    async "POST /topics/{topic}/groups/{group}/restart"(exchange, input) {
+      const messages = sentMessagesOf(client, input.messages);
+      await store(client, exchange, { ...input, value: input.state }, {
+        kind: "restart",
+        messages,
+      });
+      return success({});
+    },
+    async "POST /topics/{topic}/groups/{group}/wait"(exchange, input) {
+      const { children, signals } = input;
+      const { status, value } = await store(client, exchange, input, {
+        kind: children ? "children" : signals ? "signal" : "sleep",
+        forMs: optionalMs(input.seconds) ?? null,
+        untilMs: input.until_ms ?? null,
+        signals: signals ?? [],
+        repairable: input.repairable ?? false,
+        reportsPermanent: input.report_permanent ?? false,
+        messages: children?.map((one) => sentMessageOf(one, client.clock.wallMs(), true)) ?? [],
+      });
+      return success({ suspended: status === "suspended", value: embedded(value) });
+    },
+  };
+}
+
+export function stepHandlers(client: ApiClient): StepHandlers {
+  return {
+    ...writeHandlers(client),
+    async "POST /groups/{group}/job/signal"(exchange, input) {
+      const { group, address, id, name, value = null, request_id, signal_id: signalId = null } =
+        input;
+      const reason = value && exceededLimitOf(value, MAX_RESULT_BYTES);
+      if (reason) throw new TrilogError("value_too_large", `Cannot send the signal: ${reason}`);
+      // The coordinator stores only printable ASCII as an id.
+      const requestId = request_id === undefined
+        ? client.newRequestId()
+        : createHash("sha256").update(`${name}\n${request_id}`).digest("hex").slice(0, 32);
+      const [asCaller, target] = [
+        callerClient(client, exchange),
+        pinnedTargetOf(exchange, address, id),
+      ];
+      return success({
+        stored: await sendSignal(asCaller, group, target, { name, value, requestId, signalId }),
+      });
+    },
+    async "GET /groups/{group}/job/timeline"(exchange, { group, address, id }) {
+      const asCaller = callerClient(client, exchange);
+      const { job } = await new JobStatusReader(
+        asCaller,
+        group,
+        pinnedTargetOf(exchange, address, id),
+      )
+        .read();
+      return success(timelineFields(await readTimeline(asCaller, group, job)));
+    },
+  };
+}
+
+function sentMessagesOf({ clock }: ApiClient, given: readonly GivenMessage[] = []) {
+  return given.map((one) => sentMessageOf(one, clock.wallMs()));
+}
+
+function endMessagesOf(
+  client: ApiClient,
+  given: readonly GivenMessage[] | undefined,
+  ifDead: boolean,
+): EndMessage[] {
+  return sentMessagesOf(client, given).map((message) => ({ message, ifDead }));
+}
+
+/** The texts are shortened here too, so that the request fits into a frame. */
+function stepErrorOf(given: ReturnType<typeof stepErrorJson>): StepRequest["error"] {
+  const { name, message, may_have_succeeded: mayHaveSucceeded } = given;
+  return clippedStepError({ name, message, mayHaveSucceeded });
+}
+
+/** Returns a response whose status is `stored` or `suspended`, and throws for the others. */
+async function store(
+  client: ApiClient,
+  exchange: Exchange,
+  { group, job, name = "", value, version = 0 }: StepInput,
+  fields: Partial<StepRequest> & Pick<StepRequest, "kind">,
+): Promise<StepResponse> {
+  const atEnd = fields.endMessages?.map(({ message }) => message) ?? [];
+  const messages = [...fields.messages ?? [], ...atEnd];
+  const exceeded = exceededSendLimit(messages.length, bytesOfAllSent(messages));
+  if (exceeded !== null) {
+    throw new TrilogError("message_too_large", `Cannot send the messages of the job: ${exceeded}`);
+  }
+  const step = {
+    ...NO_FIELDS,
+    ...parseJobName(job).delivery,
+    ...fields,
+    name,
+    version,
+    // A value beyond the limit only has to be recognised as such.
+    value: value?.slice(0, MAX_STEP_VALUE_BYTES + 1).toWellFormed() ?? null,
+  };
+  const asCaller = callerClient(client, exchange);
+  const request = { group, steps: [step] };
+  const { steps: [response] } = await callCoordinatorOf(
+    asCaller,
+    group,
+    storeStepsMethod,
+    request,
+    exchange.remainingMs(),
+  );
+  const { status, error } = response;
+  if (error !== null) {
+    throw new TrilogError(isErrorCode(error.code) ? error.code : "invalid_argument", error.message);
+  }
+  if (status !== "fenced") return response;
+  const reason = "its delivery has ended. Stop working on it, because another worker may have it";
+  throw new TrilogError("fenced", `Cannot continue the job: ${reason}`);
+}

@@ -1,0 +1,53 @@
+/**
+ * This module serves the cluster's feature level, which is the feature level of the managers' Raft
+ * group. Every registered broker must support a level before the cluster is raised to that level,
+ * because the partitions adopt the same level.
+ */
+
+import { COORDINATOR_LEVEL } from "../base/levels.ts";
+import {
+  LEVEL_METHOD,
+  levelRequestCodec,
+  type LevelService,
+  levelStateCodec,
+} from "../consensus/node/level_service.ts";
+import { requireClusterId } from "./metadata/brokers.ts";
+import { serve } from "../protocol/calls.ts";
+import { method } from "../protocol/method.ts";
+import { COORDINATOR_TOPIC } from "../protocol/mod.ts";
+import type { GatedContext } from "./gate.ts";
+import { harmlessBecause } from "../base/requests/effects.ts";
+
+/**
+ * Returns the feature level and the servers that do not support the next one. The request can also
+ * raise the level immediately.
+ */
+export const levelMethod = method(
+  LEVEL_METHOD,
+  harmlessBecause("the change cannot be reversed"),
+  levelRequestCodec,
+  levelStateCodec,
+);
+
+const RESERVED_NAME_IN_USE =
+  `the topic ${COORDINATOR_TOPIC} has a name that the cluster reserves from feature level ` +
+  `${COORDINATOR_LEVEL} on. Copy the messages that you need to a topic with the same number of ` +
+  `partitions: \`trilog consume ${COORDINATOR_TOPIC} --json | trilog produce NEW --input json\`, ` +
+  `then run \`trilog topic delete ${COORDINATOR_TOPIC}\``;
+
+export function serveLevel(context: GatedContext, levels: LevelService): void {
+  const { rpc, machine, leadership, gate } = context;
+  levels.otherParticipants = () =>
+    machine.state.sortedBrokers().map(({ id, replicaId }) => ({ name: id, replicaId }));
+  levels.obstacle = (level) =>
+    level < COORDINATOR_LEVEL && machine.state.topics.has(COORDINATOR_TOPIC)
+      ? RESERVED_NAME_IN_USE
+      : null;
+  serve(rpc, levelMethod, async (request, call) => {
+    await leadership.awaitCurrentUsers(call);
+    if (request.raise) await gate.cluster(request, call);
+    // A new cluster has its final feature level only once it has an id.
+    requireClusterId(machine.state, "read the feature level");
+    return await levels.answer(request);
+  });
+}

@@ -1,0 +1,149 @@
+/**
+ * This module checks the permissions of callers before a manager executes their requests. Denied
+ * requests are recorded in the audit log and in this manager's diagnostic log, at a limited rate,
+ * so that a client that is denied continuously cannot fill either log. In an audit entry, `who` is
+ * the caller, `from` is its address, and `act` describes the operation.
+ */
+
+import { toTrilogError, TrilogError } from "../base/errors.ts";
+import type { Call } from "../consensus/net/rpc.ts";
+import { type Access, CLUSTER, principalName } from "../protocol/access/access.ts";
+import { logUnrecorded } from "../protocol/access/unrecorded_audit.ts";
+import { requireClusterId } from "./metadata/brokers.ts";
+import { refuseTooManyPartitions } from "./metadata/topics.ts";
+import { COORDINATOR_TOPIC } from "../protocol/jobs/work.ts";
+import { recordAuditEntries, truncateAuditText } from "./metadata/users.ts";
+import type { AuditEntry, Permission } from "../protocol/users.ts";
+import { type Handlers, requireLogin } from "../protocol/calls.ts";
+import type { PermissionCheck, ServiceContext } from "./leadership.ts";
+
+export interface PermissionGateOptions extends ServiceContext {
+  readonly access: Access;
+  /** The maximum number of partitions that clients may create, across all topics. */
+  readonly maxPartitions: number;
+}
+
+/** The context of the services that answer clients. */
+export interface GatedContext extends ServiceContext {
+  readonly rpc: Handlers<Call>;
+  readonly gate: PermissionGate;
+}
+
+const FLUSH_INTERVAL_MS = 1_000;
+const MAX_DENIALS_PER_FLUSH = 16;
+
+export class PermissionGate {
+  private denials: AuditEntry[] = [];
+  private droppedDenials = 0;
+  private isFlushScheduled = false;
+
+  constructor(private readonly options: PermissionGateOptions) {}
+
+  get access(): Access {
+    return this.options.access;
+  }
+
+  /** Requires the permission to administer the cluster. */
+  readonly cluster: PermissionCheck<unknown> = (_, call) => this.require(call, "admin", CLUSTER);
+
+  /** Checks a permission without writing to the audit log. It is used to filter responses. */
+  allows(call: Call, permission: Permission, topic: string): boolean {
+    return this.options.access.allows(call.principal, permission, topic);
+  }
+
+  /**
+   * Throws `not_authorized`, `unauthorized` or `unavailable`; see `Access.authorize`. The login is
+   * checked again, because a manager that lagged may have accepted a password that has been changed.
+   */
+  require(call: Call, permission: Permission, topic: string): void {
+    try {
+      this.options.access.authorize(call.principal, permission, topic);
+    } catch (thrown) {
+      const { code } = toTrilogError(thrown);
+      if (code !== "unavailable") {
+        this.options.marks?.reach("manager_denied_request");
+        const { principal, from, method } = call;
+        const action = `${method} (${permission} ${topic})`;
+        this.recordDenial({ who: principalName(principal), from, act: action, outcome: code });
+      }
+      throw thrown;
+    }
+    this.admit(call);
+  }
+
+  /** Like {@link require}, for a request about the account of `user`, which that user may make. */
+  requireSelfOrAdmin(call: Call, user: string): void {
+    const { principal } = call;
+    if (principal.kind === "user" && principal.name === user) this.admit(call);
+    else this.require(call, "admin", CLUSTER);
+  }
+
+  private admit(call: Call): void {
+    requireLogin(call);
+    const user = this.access.userOf(call.principal);
+    if (user !== null) this.options.leadership.recordCheck(call, user);
+  }
+
+  /**
+   * Throws `too_many_partitions` if adding partitions to a topic would exceed the cluster's limit.
+   */
+  requirePartitionCapacity(topic: string, added: number): void {
+    const { machine, maxPartitions } = this.options;
+    // The number of brokers that a topic needs is unknown until the cluster is initialised.
+    requireClusterId(machine.state, `add partitions to ${topic}`);
+    const { partitionCount, topics } = machine.state;
+    // The coordinator partitions do not count towards the limit.
+    const internalPartitions = topics.get(COORDINATOR_TOPIC)?.partitions.length ?? 0;
+    const userPartitions = { partitionCount: partitionCount - internalPartitions };
+    refuseTooManyPartitions(`add partitions to ${topic}`, userPartitions, added, maxPartitions);
+  }
+
+  /** Records a request that was denied for lack of permission. */
+  recordDenial({ act: fullText, ...entry }: Omit<AuditEntry, "timeMs">): void {
+    const { logger, clock } = this.options;
+    const { who, from } = entry;
+    if (this.denials.length < MAX_DENIALS_PER_FLUSH) {
+      const action = truncateAuditText(fullText);
+      logger.warn("request denied for lack of permission", { who, from, act: action });
+      this.denials.push({ timeMs: 0, act: action, ...entry });
+    } else this.droppedDenials += 1;
+    if (this.isFlushScheduled) return;
+    this.isFlushScheduled = true;
+    clock.after(FLUSH_INTERVAL_MS, () => this.flush());
+  }
+
+  /** Writes the denials that wait for the next flush to the server's log, since none will follow. */
+  stop(): void {
+    const error = new TrilogError("unavailable", "the server is stopping");
+    for (const denial of this.takeDenials()) logUnrecorded(this.options.logger, denial, error);
+  }
+
+  private flush(): void {
+    const { leadership, logger } = this.options;
+    const denials = this.takeDenials();
+    this.isFlushScheduled = false;
+    if (denials.length === 0) return;
+    leadership.run(recordAuditEntries, { acts: denials }).catch((thrown) => {
+      this.options.marks?.reach("denials_unrecorded");
+      for (const denial of denials) logUnrecorded(logger, denial, thrown);
+    });
+  }
+
+  private takeDenials(): AuditEntry[] {
+    const { denials, droppedDenials, options: { logger } } = this;
+    this.denials = [];
+    this.droppedDenials = 0;
+    if (droppedDenials > 0) {
+      const action = `${droppedDenials} more refused requests`;
+      logger.warn("request denied for lack of permission", { who: "several", act: action });
+      denials.push({
+        timeMs: 0,
+        who: "several",
+        from: "-",
+        act: action,
+        outcome: "not_authorized",
+      });
+    }
+    return denials;
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * MACHINE. This module defines the commands that take a broker out of the cluster. A broker is
+ * first drained, which moves its replicas to other brokers, and then removed.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { isValidName, limits } from "../../base/limits.ts";
+import { drainBrokerMethod, removeBrokerMethod } from "../../protocol/cluster/maintenance.ts";
+import { change } from "./command.ts";
+import { assignReplicas } from "./moves.ts";
+import { cheapest, countServers, leaderRankOf } from "./placement.ts";
+import { hasRaisedReplicas, replicaCountOf } from "./replica_count.ts";
+import { type Broker, kindOf, type MetadataState, type MetadataView } from "./state.ts";
+import { usableLoads } from "./topics.ts";
+
+/**
+ * Starts or cancels the draining of a broker. A draining broker gets no new replicas and
+ * immediately stops being a preferred leader. The leader of the managers moves the broker's
+ * replicas away a few at a time (`move_planner.ts`).
+ */
+export const drain = change({
+  name: "brokers.drain",
+  audit: ({ broker, draining }) => `${draining ? "drain" : "cancel drain of"} broker ${broker}`,
+  fields: drainBrokerMethod.fields,
+  apply(state, fields) {
+    const broker = existingBroker(state, "drain", fields.broker);
+    if (state.draining.has(broker.id) === fields.draining) return;
+    if (fields.draining) refuseTooFewOthers(state, broker);
+    state.touch(true);
+    if (fields.draining) {
+      state.draining.add(broker.id);
+      movePreferredLeaders(state, broker.replicaId);
+    } else state.draining.delete(broker.id);
+  },
+});
+
+/**
+ * Removes a broker that holds no replicas. Its identity is never admitted again, because replicas
+ * on its disk must not rejoin Raft groups that have continued without them.
+ */
+export const removeBroker = change({
+  name: "brokers.remove",
+  audit: ({ broker }) => `remove broker ${broker}`,
+  fields: removeBrokerMethod.fields,
+  apply(state, fields) {
+    const broker = existingBroker(state, "remove", fields.broker);
+    refuseUnlessEmpty(state, broker);
+    if (hasRaisedReplicas(state)) refuseTooFewRemaining(state, broker);
+    state.touch(true);
+    state.removeBroker(broker);
+    for (const id of [...broker.superseded, broker.replicaId]) state.removed.add(id);
+    state.removeTombstonesOf(broker.replicaId);
+  },
+});
+
+function existingBroker(state: MetadataView, action: string, id: string): Broker {
+  const broker = state.brokers.get(id);
+  if (broker !== undefined) return broker;
+  const nameSuffix = isValidName(id) ? ` ${id}` : "";
+  throw new TrilogError(
+    "no_such_broker",
+    `Cannot ${action} broker${nameSuffix}: there is none of that name`,
+  );
+}
+
+/**
+ * Returns the number of partitions for which a broker is assigned a replica, is a voter, or may
+ * still have data.
+ */
+export function countHeldReplicas(state: MetadataView, replicaId: string): number {
+  return [...state.topics.values()].flatMap(({ partitions }) => partitions)
+    .filter(({ placed, voters }) => placed.includes(replicaId) || voters.includes(replicaId))
+    .length;
+}
+
+/**
+ * Refuses a drain that would leave fewer other live servers than replicas, even if the broker is
+ * empty, because no partition could be placed afterwards. With only two servers, either may be
+ * drained if the minimum replication factor is one. The refusal states how many other servers have
+ * a live broker, and how many are needed.
+ *
+ * Five replicas survive two dead servers, and the replacement of one must not wait for the other.
+ */
+function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
+  const brokers = [...state.brokers.values()];
+  const remaining = brokers.filter((other) => other !== broker && !state.draining.has(other.id));
+  const others = countServers(remaining.filter(({ alive }) => alive));
+  const isSmall = countServers(brokers) < limits.partitionReplicas;
+  const needed = isSmall ? state.minReplicas : replicaCountOf(state);
+  if (others >= needed) return;
+  if (hasRaisedReplicas(state)) {
+    if (!broker.alive && others >= needed - 1 && countServers(remaining) >= needed) return;
+    throw new TrilogError(
+      "not_enough_brokers",
+      `Cannot drain broker ${broker.id}: ${needed} replicas need ${needed} other running servers, ` +
+        `but the cluster has ${others}. Start or add a server, or run ` +
+        `\`trilog cluster replicas ${limits.partitionReplicas}\``,
+    );
+  }
+  throw new TrilogError(
+    "not_enough_brokers",
+    `Cannot drain broker ${broker.id}: other brokers alive: ${others}; ` +
+      `${needed} are needed for the replicas of a partition`,
+  );
+}
+
+/** A broker can be empty without a drain, for example before the first topic exists. */
+function refuseTooFewRemaining(state: MetadataView, broker: Broker): void {
+  const remaining = countServers(
+    [...state.brokers.values()].filter((other) =>
+      other !== broker && !state.draining.has(other.id)
+    ),
+  );
+  const count = replicaCountOf(state);
+  if (remaining >= count) return;
+  throw new TrilogError(
+    "not_enough_brokers",
+    `Cannot remove broker ${broker.id}: ${count} replicas need ${count} servers, and ${remaining} ` +
+      `would remain. Add a server, or run \`trilog cluster replicas ${limits.partitionReplicas}\``,
+  );
+}
+
+function movePreferredLeaders(state: MetadataState, replicaId: string): void {
+  // The loads are computed once, because recomputing them for each partition would block every
+  // manager for seconds. `messages` stands for user partitions and `homes` for coordinator
+  // partitions.
+  const loadsByKind = {
+    messages: usableLoads(state, "messages"),
+    homes: usableLoads(state, "homes"),
+  };
+  for (const topic of state.sortedTopics()) {
+    const loads = loadsByKind[kindOf(topic)];
+    for (const { raftGroupId, replicas } of topic.partitions) {
+      if (replicas[0] !== replicaId) continue;
+      const others = loads.filter((load) => replicas.includes(load.replicaId));
+      if (others.length === 0) continue;
+      const chosen = cheapest(others, (load) => [leaderRankOf(load), load.leaders, load.replicas]);
+      chosen.leaders += 1;
+      const first = chosen.replicaId;
+      const otherReplicas = replicas.filter((id) => id !== first && id !== replicaId);
+      assignReplicas(state, raftGroupId, [first, ...otherReplicas, replicaId]);
+    }
+  }
+}
+
+function refuseUnlessEmpty(state: MetadataView, broker: Broker): void {
+  const replicas = countHeldReplicas(state, broker.replicaId);
+  if (replicas > 0) {
+    const advice = broker.alive ? "drain it first" : "they have to be replaced first";
+    throw new TrilogError(
+      "invalid_argument",
+      `Cannot remove broker ${broker.id}: it holds ${replicas} replicas, ${advice}`,
+    );
+  }
+  const deleting = [...state.tombstones.values()]
+    .filter(({ replicaId }) => replicaId === broker.replicaId).length;
+  if (deleting === 0 || !broker.alive) return;
+  // The deletion finishes within a few heartbeats, and clients retry the request until then.
+  throw new TrilogError(
+    "membership_change_in_progress",
+    `Cannot remove broker ${broker.id}: it is still deleting ${deleting} former replicas`,
+  );
+}

@@ -1,0 +1,114 @@
+/**
+ * MACHINE. This module defines the leader rack, whose brokers should lead all partitions, and the
+ * probation that keeps leaderships away from one of them after it has failed. The leader of the
+ * managers moves the leaders (`leader_planner.ts`) and times the probations
+ * (`../probation_timer.ts`).
+ */
+
+import * as t from "../../base/encoding/codec.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { LEADER_RACK_LEVEL } from "../../base/levels.ts";
+import { limits } from "../../base/limits.ts";
+import { setLeaderRackMethod } from "../../protocol/cluster/maintenance.ts";
+import { change, leaderChange } from "./command.ts";
+import { assignReplicas } from "./moves.ts";
+import { cheapest, leaderRankOf, withLeader } from "./placement.ts";
+import { kindOf, type MetadataState, type MetadataView, type Partition } from "./state.ts";
+import { usableLoads } from "./topics.ts";
+
+/** It also ends all probations, so an operator who has repaired a server need not wait. */
+export const setLeaderRack = change({
+  name: "cluster.set_leader_rack",
+  ...setLeaderRackMethod.later!,
+  audit: ({ rack }) => rack === null ? "clear the leader rack" : `set the leader rack to ${rack}`,
+  fields: setLeaderRackMethod.fields,
+  apply(state, { rack }) {
+    if (rack !== null) refuseUnknownRack(state, rack);
+    state.touch(false);
+    state.leaderRack = rack;
+    state.probations.clear();
+  },
+});
+
+function refuseUnknownRack(state: MetadataView, rack: string): void {
+  const racks = new Set(state.sortedBrokers().map((broker) => broker.rack));
+  racks.delete("");
+  if (racks.has(rack)) return;
+  const reason = racks.size === 0
+    ? "no broker has a rack. Start the servers with --rack"
+    : `no broker is in that rack. Choose one of ${[...racks].sort().join(", ")}`;
+  throw new TrilogError("invalid_argument", `Cannot set the leader rack to ${rack}: ${reason}`);
+}
+
+/** Ends an active probation, or forgets one that has ended, unless it has changed since `version`. */
+export const relaxProbation = leaderChange({
+  name: "brokers.relax_probation",
+  since: LEADER_RACK_LEVEL,
+  fields: t.record({ broker: t.name, version: t.whole }),
+  apply(state, { broker, version }) {
+    const probation = state.probations.get(broker);
+    if (probation?.version !== version) return;
+    state.touch(false);
+    if (!probation.isActive) state.probations.delete(broker);
+    else state.probations.set(broker, { ...probation, isActive: false, version: state.version });
+  },
+});
+
+/** Starts or restarts the probation of a broker that has failed, if it is in the leader rack. */
+export function recordFailure(state: MetadataState, replicaId: string): void {
+  const broker = state.brokerOf(replicaId);
+  if (broker === undefined || broker.rack !== state.leaderRack) return;
+  const earlier = state.probations.get(broker.id);
+  // One failure is noticed in several ways, so only a failure after a probation is a relapse.
+  const relapses = earlier === undefined ? 0 : earlier.relapses + Number(!earlier.isActive);
+  state.touch(true);
+  const { version } = state;
+  state.probations.set(broker.id, { broker: broker.id, isActive: true, relapses, version });
+  demote(state, replicaId);
+}
+
+/**
+ * Applies reports through `apply`, and records the failure of each broker in the leader rack that
+ * has thereby lost most of its leaderships. Nothing else reveals a short loss of the network.
+ */
+export function watchingLeaders(
+  state: MetadataState,
+  reports: readonly { readonly raftGroupId: string }[],
+  apply: () => void,
+): void {
+  if (state.leaderRack === null) return apply();
+  const settled = reports.flatMap(({ raftGroupId }) => state.recordOf(raftGroupId) ?? [])
+    .filter(({ leader, replicas }) => leader === replicas[0])
+    .filter(({ replicas }) => state.brokerOf(replicas[0])?.rack === state.leaderRack);
+  apply();
+  const lost = settled.filter(({ raftGroupId }) => hasOtherLeader(state.recordOf(raftGroupId)!));
+  for (const replicaId of new Set(lost.map(({ replicas }) => replicas[0]))) {
+    const own = [...state.topics.values()].flatMap(({ partitions }) => partitions)
+      .filter(({ replicas }) => replicas[0] === replicaId);
+    if (2 * own.filter(hasOtherLeader).length > own.length) recordFailure(state, replicaId);
+  }
+}
+
+function hasOtherLeader({ leader, replicas }: Partition): boolean {
+  return leader !== null && leader !== replicas[0];
+}
+
+/** It cannot wait for the planner, because a restarted broker catches up within a second. */
+function demote(state: MetadataState, replicaId: string): void {
+  const loads = { messages: usableLoads(state, "messages"), homes: usableLoads(state, "homes") };
+  for (const topic of state.sortedTopics()) {
+    for (const { raftGroupId, replicas, leader } of topic.partitions) {
+      if (replicas[0] !== replicaId || state.pinned.has(raftGroupId)) continue;
+      const others = loads[kindOf(topic)].filter((load) => replicas.includes(load.replicaId, 1));
+      // With fewer replicas, the first one is the only voter.
+      if (replicas.length < limits.partitionReplicas || others.length === 0) continue;
+      const chosen = cheapest(others, (load) => [
+        leaderRankOf(load),
+        Number(load.replicaId !== leader),
+        load.leaders,
+      ]);
+      chosen.leaders += 1;
+      assignReplicas(state, raftGroupId, withLeader(replicas, chosen.replicaId));
+    }
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * MACHINE. This module defines the commands that create partitions on brokers that the caller has
+ * chosen. Automatic rebalancing leaves these partitions in place, like those that an operator has
+ * moved.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
+import { isValidName } from "../../base/limits.ts";
+import {
+  addAssignedPartitionsMethod,
+  createAssignedTopicMethod,
+} from "../../protocol/cluster/replica_assignments.ts";
+import { votersOf } from "../../protocol/cluster/voters.ts";
+import { change } from "./command.ts";
+import { completePlacements, countServers } from "./placement.ts";
+import { replicationFactorOf } from "./replication_factor.ts";
+import { type Broker, kindOf, type MetadataState, type MetadataView } from "./state.ts";
+import { createConfiguredTopic } from "./topic_options.ts";
+import { alterTopic, existingTopic, placementBrokers, refuseTooFewBrokers } from "./topics.ts";
+
+type Assignments = readonly (readonly string[])[];
+
+export const createAssignedTopic = change({
+  name: "topics.create_assigned",
+  since: REPLICA_ASSIGNMENTS_LEVEL,
+  audit: (fields, state) => createConfiguredTopic.audit?.(fields, state) ?? null,
+  fields: createAssignedTopicMethod.fields,
+  conclusive: createAssignedTopicMethod.conclusive,
+  apply(state, { assignments, ...topic }, context) {
+    const { name, partitions } = topic;
+    // Programs that create a topic only if it is missing rely on `topic_exists`, so the assignments
+    // of an existing topic are not checked.
+    const placements = state.topics.has(name) || !isValidName(name)
+      ? []
+      : placementsOf(state, `create topic ${name}`, name, partitions, assignments);
+    createConfiguredTopic.apply(state, topic, context);
+    placeNewPartitions(state, name, placements);
+  },
+});
+
+export const addAssignedPartitions = change({
+  name: "topics.add_assigned",
+  since: REPLICA_ASSIGNMENTS_LEVEL,
+  audit: ({ name }) => `alter topic ${name}`,
+  fields: addAssignedPartitionsMethod.fields,
+  apply(state, { name, partitions, assignments }, context) {
+    const added = partitions - existingTopic(state, "alter", name).partitions.length;
+    const placements = placementsOf(state, `alter topic ${name}`, name, added, assignments);
+    alterTopic.apply(state, { name, partitions, retentionBytes: null, retentionMs: null }, context);
+    placeNewPartitions(state, name, placements);
+  },
+});
+
+/** Returns the replica ids for `count` new partitions, or throws if an assignment is invalid. */
+function placementsOf(
+  state: MetadataState,
+  action: string,
+  name: string,
+  count: number,
+  assignments: Assignments,
+): string[][] {
+  if (assignments.length !== count) {
+    throw invalid(action, `${assignments.length} assignments are given for ${count} partitions`);
+  }
+  refuseTooFewBrokers(action, state);
+  const assigned = assignments.map((names) => assignedReplicas(state, action, names));
+  const brokers = placementBrokers(state, kindOf({ name }));
+  const placements = completePlacements(brokers, assigned, replicationFactorOf(state));
+  for (const voters of placements.map(votersOf)) {
+    const dead = voters.map((id) => state.brokerOf(id)!).filter(({ alive }) => !alive);
+    if (2 * dead.length < voters.length) continue;
+    const names = dead.map(({ id }) => id).join(", ");
+    throw invalid(action, `a partition could not elect a leader without the dead brokers ${names}`);
+  }
+  return placements;
+}
+
+function assignedReplicas(state: MetadataView, action: string, names: readonly string[]): string[] {
+  const max = replicationFactorOf(state);
+  if (names.length === 0 || names.length > max) {
+    throw invalid(action, `an assignment must name 1 to ${max} brokers, not ${names.length}`);
+  }
+  const brokers = names.map((name) => usableBroker(state, action, name));
+  if (countServers(brokers) === brokers.length) return brokers.map(({ replicaId }) => replicaId);
+  throw invalid(action, `the brokers ${names.join(", ")} are not all on different servers`);
+}
+
+function usableBroker(state: MetadataView, action: string, name: string): Broker {
+  const broker = state.brokers.get(name);
+  if (broker === undefined) {
+    throw invalid(action, `there is no broker ${isValidName(name) ? name : "of that name"}`);
+  }
+  if (state.draining.has(name)) throw invalid(action, `broker ${name} is being drained`);
+  return broker;
+}
+
+/** Replaces the placement of the topic's last partitions, which the same command has created. */
+function placeNewPartitions(state: MetadataState, name: string, placements: Assignments): void {
+  const topic = state.topics.get(name)!;
+  const first = topic.partitions.length - placements.length;
+  const added = placements.map((replicas, index) => ({
+    ...topic.partitions[first + index],
+    replicas,
+    initialMembers: votersOf(replicas),
+    placed: replicas,
+  }));
+  state.setTopic({ ...topic, partitions: [...topic.partitions.slice(0, first), ...added] });
+  for (const { raftGroupId } of added) state.pinned.add(raftGroupId);
+}
+
+function invalid(action: string, reason: string): TrilogError {
+  return new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+}

@@ -1,0 +1,100 @@
+/**
+ * MACHINE. This module defines the commands that set the options of topics other than retention;
+ * see `../../protocol/topics/topic_options.ts`.
+ */
+
+import type { Decoded } from "../../base/encoding/codec.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { TOPIC_OPTIONS_LEVEL } from "../../base/levels.ts";
+import { limits } from "../../base/limits.ts";
+import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
+import {
+  configureTopicMethod,
+  createConfiguredTopicMethod,
+  optionsChecksum,
+  type TopicOption,
+} from "../../protocol/topics/topic_options.ts";
+import { change } from "./command.ts";
+import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
+import { alterTopic, createTopic } from "./topics.ts";
+import { setFirstOffsets } from "./first_offsets.ts";
+
+export const createConfiguredTopic = change({
+  name: "topics.create_configured",
+  since: TOPIC_OPTIONS_LEVEL,
+  audit: (fields, state) => createTopic.audit?.(fields, state) ?? null,
+  fields: createConfiguredTopicMethod.fields,
+  conclusive: createConfiguredTopicMethod.conclusive,
+  apply(state, fields, context) {
+    addTopic(state, fields, context);
+    setFirstOffsets(state, fields.name, 0);
+  },
+});
+
+/** Creates a topic whose partitions begin at offset 0. */
+export function addTopic(
+  state: MetadataState,
+  { options, ...fields }: Decoded<typeof createConfiguredTopicMethod.fields>,
+  context: ApplyContext,
+): void {
+  const { name } = fields;
+  const retainedOptions = state.topicOptions.get(name) ?? [];
+  refuseTooMany(`create topic ${name}`, options);
+  createTopic.apply(state, fields, context);
+  setOptions(state, name, [...retainedOptions, ...options]);
+}
+
+export const configureTopic = change({
+  name: "topics.configure",
+  since: TOPIC_OPTIONS_LEVEL,
+  audit: (fields, state) => alterTopic.audit?.({ ...fields, partitions: null }, state) ?? null,
+  fields: configureTopicMethod.fields,
+  apply(state, { options, ifChecksum, ...fields }, context) {
+    const { name } = fields;
+    const current = state.topicOptions.get(name) ?? [];
+    const isCurrent = ifChecksum === null || ifChecksum === optionsChecksum(current) ||
+      ifChecksum === optionsChecksum(current, state.topics.get(name)?.settings);
+    if (!isCurrent) {
+      const reason = "another request has changed its settings. Try again";
+      throw new TrilogError("value_differs", `Cannot alter topic ${name}: ${reason}`);
+    }
+    const changed = new Set(options.map((option) => option.name));
+    const unchanged = current.filter((option) => !changed.has(option.name));
+    const updated = options.flatMap(({ name, value }) => value === null ? [] : [{ name, value }]);
+    refuseTooMany(`alter topic ${name}`, [...unchanged, ...updated]);
+    alterTopic.apply(state, { ...fields, partitions: null }, context);
+    setOptions(state, name, [...unchanged, ...updated]);
+  },
+});
+
+function refuseTooMany(action: string, options: readonly TopicOption[]): void {
+  const { topicOptions, optionCharacters } = limits;
+  const isOneTooLong = options.some(({ value }) => value.length > optionCharacters);
+  if (options.length <= topicOptions && !isOneTooLong) return;
+  const limit = `${topicOptions} settings of ${optionCharacters} characters`;
+  throw new TrilogError("invalid_argument", `Cannot ${action}: a topic has at most ${limit}`);
+}
+
+/** Replaces the options of a topic. If a name occurs more than once, its last value is used. */
+function setOptions(state: MetadataState, topic: string, options: readonly TopicOption[]): void {
+  const sorted = sortedValues(new Map(options.map((option) => [option.name, option])));
+  if (sorted.length === 0) state.topicOptions.delete(topic);
+  else state.topicOptions.set(topic, sorted);
+}
+
+/**
+ * The time for which a deleted topic is not automatically created again when a client requests it.
+ */
+const AUTO_CREATE_DELAY_MS = 10 * 60_000;
+
+/**
+ * Returns the recently deleted topics that have not been created again. `nowMs` is a log timestamp.
+ */
+export function deletedTopics(
+  { deletedTopics, topics }: MetadataView,
+  nowMs: number,
+): { readonly topic: string; readonly agoMs: number }[] {
+  return [...deletedTopics]
+    .map(([topic, timeMs]) => ({ topic, agoMs: Math.max(0, nowMs - timeMs) }))
+    .filter(({ topic, agoMs }) => agoMs < AUTO_CREATE_DELAY_MS && !topics.has(topic));
+}

@@ -1,0 +1,226 @@
+/**
+ * MACHINE. This module defines the commands for users, their permissions and the audit log.
+ * Passwords are stored only as SCRAM verifiers (RFC 5802). Permissions are checked by the server
+ * that receives a request (`lib/protocol/access/access.ts`).
+ */
+
+import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
+import * as t from "../../base/encoding/codec.ts";
+import { crc32c } from "../../base/encoding/crc32c.ts";
+import { fairEvictionIndex } from "../../base/collections/fair_share.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
+import {
+  addUserMethod,
+  type AuditEntry,
+  auditEntry,
+  type Grant,
+  grantMethod,
+  isKeyGrant,
+  removeUserMethod,
+  setPasswordMethod,
+  type UserRecord,
+} from "../../protocol/users.ts";
+import { change } from "./command.ts";
+import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
+import { FIRST_LEVEL, STORE_LEVEL } from "../../base/levels.ts";
+
+/** The name of the counter that increases with every change to users. */
+export const USERS = "users";
+
+/** Returns the version of the list of users, which starts at 1. */
+export function usersVersion(state: MetadataView): number {
+  return state.counters.get(USERS) ?? 1;
+}
+
+export const addUser = change({
+  name: "users.add",
+  fields: addUserMethod.fields,
+  audit: ({ user }) => `add user ${user}`,
+  apply(state, { user: name, verifiers, grants }, { timeMs, level }) {
+    const action = `add user ${isValidName(name) ? name : ""}`.trimEnd();
+    const refuse = (state: string) =>
+      new TrilogError("invalid_argument", `Cannot ${action}: ${state}`);
+    if (!isValidName(name)) throw refuse(NAME_RULE);
+    if (state.users.has(name)) throw new TrilogError("user_exists", `Cannot ${action}: it exists`);
+    if (state.users.size === 0 && !grants.some(isClusterAdmin)) {
+      throw refuse(
+        "the first user must administer the cluster (--admin), since clients that do not log in " +
+          "are refused from then on",
+      );
+    }
+    if (state.users.size >= limits.users) throw refuse(`there are ${limits.users} users`);
+    for (const grant of grants) refuseBadPattern(action, grant, level);
+    storeUser(state, { name, verifiers, grants: sorted(grants), createdAtMs: timeMs });
+  },
+});
+
+export const setPassword = change({
+  name: "users.password",
+  fields: setPasswordMethod.fields,
+  audit: ({ user }) => `change password of user ${user}`,
+  apply(state, { user, verifiers }) {
+    storeUser(state, { ...existingUser(state, "change password of", user), verifiers });
+  },
+});
+
+export const removeUser = change({
+  name: "users.remove",
+  fields: removeUserMethod.fields,
+  audit: ({ user }) => `remove user ${user}`,
+  apply(state, { user }) {
+    const { name } = existingUser(state, "remove", user);
+    if (state.users.size > 1) requireOtherAdmin(state, `remove user ${name}`, name);
+    state.users.delete(name);
+    state.nextNumber(USERS);
+  },
+});
+
+export const setGrant = change({
+  name: "users.grant",
+  fields: grantMethod.fields,
+  audit: ({ user, grant: { right, topics }, granted }) =>
+    granted ? `grant ${user} ${right} ${topics}` : `revoke ${user} ${right} ${topics}`,
+  apply(state, { user: name, grant, granted }, { level }) {
+    const user = existingUser(state, granted ? "grant rights to" : "revoke rights of", name);
+    const action = granted ? `grant rights to user ${name}` : `revoke rights of user ${name}`;
+    refuseBadPattern(action, grant, level);
+    const others = user.grants.filter((existing) => keyOf(existing) !== keyOf(grant));
+    if (granted) {
+      if (others.length >= limits.userGrants) {
+        throw new TrilogError("invalid_argument", `Cannot ${action}: it has ${others.length}`);
+      }
+      return storeUser(state, { ...user, grants: sorted([...others, grant]) });
+    }
+    if (others.length === user.grants.length) {
+      const text = `it has no right ${grant.right} for ${grant.topics}`;
+      throw new TrilogError("invalid_argument", `Cannot ${action}: ${text}`);
+    }
+    if (isClusterAdmin(grant)) requireOtherAdmin(state, action, name);
+    storeUser(state, { ...user, grants: others });
+  },
+});
+
+/**
+ * Adds audit entries for events that have no metadata command of their own, namely denied requests
+ * and operations that brokers perform.
+ */
+export const recordAuditEntries = change({
+  name: "audit.denied",
+  fields: t.record({ acts: t.list(auditEntry) }),
+  apply(state, { acts: actions }, { timeMs }) {
+    for (const action of actions) appendAuditEntry(state, { ...action, timeMs });
+  },
+});
+
+/**
+ * Adds an entry to the audit log. If the log is full, the oldest entry of the caller with the most
+ * entries is dropped, so that one user cannot push out the entries of another.
+ */
+export function appendAuditEntry({ audit }: Pick<MetadataState, "audit">, entry: AuditEntry): void {
+  audit.push({ ...entry, act: truncateAuditText(entry.act) });
+  if (audit.length > limits.auditEntries) {
+    audit.splice(fairEvictionIndex(audit.map(({ who }) => who)), 1);
+  }
+}
+
+/** Truncates the description of an operation to the length that the audit log stores. */
+export function truncateAuditText(action: string): string {
+  return action.length <= limits.auditCharacters
+    ? action
+    : `${action.slice(0, limits.auditCharacters - 3).toWellFormed()}...`;
+}
+
+/** Returns whether a grant is the permission to administer the cluster. */
+export function isClusterAdmin({ right, topics }: Grant): boolean {
+  return right === "admin" && topics === "*";
+}
+
+/** Returns a checksum of a user's password and permissions. Log entries contain it. */
+export function accountChecksum({ verifiers, grants }: UserRecord): number {
+  const keys = [verifiers["sha-256"].storedKey, verifiers["sha-512"].storedKey];
+  return crc32c(concatBytes([...keys, utf8(grants.map(keyOf).join(" "))]));
+}
+
+/**
+ * Throws a retryable error if a user's account has changed since a manager checked the permission
+ * for its command. The retry is checked against the new account.
+ */
+export function requireUnchangedAccount(state: MetadataView, name: string, checksum: number): void {
+  const user = state.users.get(name);
+  if (user !== undefined && accountChecksum(user) === checksum) return;
+  const reason = `the account of user ${name} has changed meanwhile; try again`;
+  throw new TrilogError("unavailable", `Cannot apply request: ${reason}`);
+}
+
+function storeUser(state: MetadataState, user: UserRecord): void {
+  state.users.set(user.name, detachedUser(user));
+  state.nextNumber(USERS);
+}
+
+/**
+ * Copies a user's verifiers. The decoded bytes are views into a log entry or a snapshot, which they
+ * would otherwise keep in memory.
+ */
+export function detachedUser(user: UserRecord): UserRecord {
+  const copy = (
+    { salt, iterations, storedKey, serverKey }: UserRecord["verifiers"]["sha-256"],
+  ) => ({
+    salt: salt.slice(),
+    iterations,
+    storedKey: storedKey.slice(),
+    serverKey: serverKey.slice(),
+  });
+  const { verifiers } = user;
+  return {
+    ...user,
+    verifiers: { "sha-256": copy(verifiers["sha-256"]), "sha-512": copy(verifiers["sha-512"]) },
+  };
+}
+
+export function existingUser(state: MetadataView, action: string, name: string): UserRecord {
+  const user = state.users.get(name);
+  if (user !== undefined) return user;
+  const nameSuffix = isValidName(name) ? ` ${name}` : "";
+  throw new TrilogError(
+    "no_such_user",
+    `Cannot ${action} user${nameSuffix}: there is no such user`,
+  );
+}
+
+/**
+ * Throws `last_admin` unless another user administers the cluster. Without an administrator, only
+ * holders of the cluster token could add one.
+ */
+function requireOtherAdmin(state: MetadataView, action: string, name: string): void {
+  const others = [...state.users.values()].filter((user) => user.name !== name);
+  if (others.some(({ grants }) => grants.some(isClusterAdmin))) return;
+  const text = `${name} is the only user that administers the cluster`;
+  throw new TrilogError("last_admin", `Cannot ${action}: ${text}`);
+}
+
+function refuseBadPattern(action: string, grant: Grant, level: number = FIRST_LEVEL): void {
+  const { right, topics } = grant;
+  if (level >= STORE_LEVEL && isKeyGrant(grant)) {
+    if (right === "inspect") {
+      const reason = "inspect applies only to topics. Grant consume to let a user read keys";
+      throw new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+    }
+    if (/^kv:(?=.)[!-)+-~]{0,245}\*?$/.test(topics)) return;
+    const rule = "keys are named by up to 245 printable ASCII characters without spaces, " +
+      "optionally followed by *, such as kv:app/*";
+    throw new TrilogError("invalid_argument", `Cannot ${action}: ${rule}`);
+  }
+  if (topics === "*" || isValidName(topics.endsWith("*") ? topics.slice(0, -1) : topics)) return;
+  const state = "topics are named by one name, or by a beginning and *, such as logs-*";
+  throw new TrilogError("invalid_argument", `Cannot ${action}: ${state}`);
+}
+
+function keyOf({ right, topics }: Grant): string {
+  return `${right} ${topics}`;
+}
+
+/** Returns the grants sorted and without duplicates. */
+function sorted(grants: readonly Grant[]): Grant[] {
+  return sortedValues(new Map(grants.map((grant) => [keyOf(grant), grant])));
+}

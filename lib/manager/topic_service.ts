@@ -1,0 +1,240 @@
+/** This module serves the methods that create, change and delete topics, including the internal one. */
+
+import { ChangeNotifier } from "../base/async/change_notifier.ts";
+import type { ResponseThrottle } from "../base/load/response_throttle.ts";
+import { toTrilogError } from "../base/errors.ts";
+import { COORDINATOR_LEVEL, levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../base/levels.ts";
+import type { Call } from "../consensus/net/rpc.ts";
+import { requireClusterId } from "./metadata/brokers.ts";
+import type { Command } from "./metadata/command.ts";
+import { addAssignedPartitions, createAssignedTopic } from "./metadata/replica_assignments.ts";
+import { existingTopics } from "./metadata/state.ts";
+import { configureTopic, createConfiguredTopic, deletedTopics } from "./metadata/topic_options.ts";
+import { alterTopic, createTopic, deleteTopic } from "./metadata/topics.ts";
+import * as protocol from "../protocol/mod.ts";
+import { serve } from "../protocol/calls.ts";
+import {
+  type DirectoryUpdate,
+  topicDirectoryMethod,
+  topicEntryOf,
+} from "../protocol/topics/topic_directory.ts";
+import { CLUSTER } from "../protocol/access/access.ts";
+import type { CoordinatorAccess } from "../client/connection/coordinators.ts";
+import { type BrokerRequests, isOnFullDisk } from "./full_disks.ts";
+import { type GatedContext } from "./gate.ts";
+import { type PermissionCheck, serveCommand } from "./leadership.ts";
+import { TopicDeletionGuard } from "./topic_deletion.ts";
+
+export interface TopicServiceOptions extends GatedContext {
+  /** The client for the coordinator partitions, which may hold dead letters of a topic. */
+  readonly coordinators: (CoordinatorAccess & BrokerRequests) | null;
+  readonly responseThrottle: ResponseThrottle;
+}
+
+type Named = { readonly name: string };
+type ResizedTopic = Named & { readonly partitions: number | null };
+type NewTopic = protocol.RequestOf<typeof protocol.createTopicMethod>;
+
+/** A response with at most this many topics is not throttled. */
+const MAX_CHEAP_TOPICS = 64;
+
+export class TopicService {
+  private readonly deletionGuard: TopicDeletionGuard | null;
+  private readonly changes: ChangeNotifier;
+
+  constructor(private readonly options: TopicServiceOptions) {
+    const { coordinators, clock, logger, rpc } = options;
+    this.deletionGuard = coordinators && new TopicDeletionGuard(coordinators, clock, logger);
+    this.changes = new ChangeNotifier(clock);
+    options.machine.onPlacement(() => this.changes.notify());
+    this.serveTopics();
+    serve(rpc, topicDirectoryMethod, (request, call) => this.directory(request, call), "peers");
+    serve(rpc, protocol.createStoreMethod, (_, call) => this.createStore(call));
+  }
+
+  /** Releases the servers that are waiting for changes of topics. */
+  stop(): void {
+    this.changes.release();
+  }
+
+  private async directory(
+    { consistency, knownVersion, maxWaitMs, acceptsChanges }: protocol.RequestOf<
+      typeof topicDirectoryMethod
+    >,
+    call: Call,
+  ): Promise<DirectoryUpdate> {
+    const { machine, leadership, responseThrottle } = this.options;
+    // Every change of a topic is a change of the placement. Most other changes are not.
+    const isNew = () => machine.state.placementVersion > knownVersion;
+    if (!isNew() && maxWaitMs > 0) await this.changes.wait(isNew, maxWaitMs, call.signal);
+    await leadership.barrier(call, consistency);
+    const changes = () => acceptsChanges ? machine.state.topicChanges.since(knownVersion) : null;
+    if (isNew() && (changes()?.length ?? machine.state.topics.size) > MAX_CHEAP_TOPICS) {
+      await responseThrottle.acquire(call);
+    }
+    const { state } = machine;
+    const clusterId = requireClusterId(state, "read topics");
+    const changedTopics = isNew() ? changes() : null;
+    const topics = isNew()
+      ? existingTopics(state, changedTopics).filter(({ name }) =>
+        name !== protocol.COORDINATOR_TOPIC
+      )
+        .map((topic) => topicEntryOf(topic, state.topicOptions.get(topic.name)))
+      : null;
+    return { clusterId, version: state.version, topics, isClosed: state.isClosed, changedTopics };
+  }
+
+  private serveCommand<Fields, Reply>(
+    method: protocol.CommandMethod<Fields, Reply>,
+    command: Command<Fields, Reply>,
+    check: PermissionCheck<Fields & protocol.WithRequestId>,
+  ): void {
+    serveCommand(this.options.rpc, this.options.leadership, method, command, check);
+  }
+
+  private serveTopics(): void {
+    const { rpc, machine, leadership, gate } = this.options;
+    const canAdministerTopic: PermissionCheck<Named> = ({ name }, call) => {
+      gate.require(call, "admin", name);
+      // An earlier release allowed users to create a topic with the reserved name, and they must be
+      // able to delete that topic.
+      const isUserTopic = leadership.level < COORDINATOR_LEVEL &&
+        machine.state.topics.has(name);
+      if (name === protocol.COORDINATOR_TOPIC && !isUserTopic) throw protocol.internalTopicError();
+    };
+    const canCreateTopic: PermissionCheck<NewTopic> = (request, call) => {
+      canAdministerTopic(request, call);
+      protocol.requireOpenCluster(machine.state, `create topic ${request.name}`);
+      // A retry skips the capacity check, because the first attempt may have used up the remaining
+      // capacity.
+      if (machine.state.requests.has(request.requestId)) return;
+      // Below feature level 3, a restore creates its topics with these methods, and its backup may
+      // contain a topic with a reserved name.
+      const isReserved = leadership.level >= RESUMABLE_RESTORES_LEVEL &&
+        protocol.isReservedTopic(request.name);
+      if (isReserved && !machine.state.topics.has(request.name)) {
+        throw protocol.reservedTopicError(request.name);
+      }
+      // Programs that create a topic only if it is missing rely on `topic_exists`.
+      const added = machine.state.topics.has(request.name) ? 0 : request.partitions;
+      gate.requirePartitionCapacity(request.name, added);
+    };
+    const canAlterTopic: PermissionCheck<ResizedTopic> = (request, call) => {
+      canAdministerTopic(request, call);
+      const added = (request.partitions ?? 0) -
+        (machine.state.topics.get(request.name)?.partitions.length ?? 0);
+      gate.requirePartitionCapacity(request.name, added);
+    };
+    this.serveCommand(protocol.createTopicMethod, createTopic, canCreateTopic);
+    this.serveCommand(protocol.createConfiguredTopicMethod, createConfiguredTopic, canCreateTopic);
+    this.serveCommand(protocol.createAssignedTopicMethod, createAssignedTopic, canCreateTopic);
+    this.serveCommand(protocol.alterTopicMethod, alterTopic, canAlterTopic);
+    this.serveCommand(protocol.addAssignedPartitionsMethod, addAssignedPartitions, canAlterTopic);
+    this.serveCommand(protocol.configureTopicMethod, configureTopic, canAdministerTopic);
+    this.serveCommand(protocol.deleteTopicMethod, deleteTopic, async (request, call) => {
+      canAdministerTopic(request, call);
+      await this.prepareDeletion(request, call);
+      // The caller may have lost its permission during the wait.
+      canAdministerTopic(request, call);
+    });
+    serve(rpc, protocol.topicOptionsMethod, async ({ consistency }, call) => {
+      await leadership.barrier(call, consistency);
+      const { state } = machine;
+      const topics = [...state.topicOptions.keys()].sort();
+      return {
+        topics: topics.map((topic) => ({ topic, options: state.topicOptions.get(topic)! })),
+        deleted: deletedTopics(state, leadership.logTimeMs()),
+      };
+    });
+    serve(rpc, protocol.createCoordinatorTopicMethod, async ({ topics }, call) => {
+      await leadership.awaitCurrentUsers(call);
+      for (const topic of topics.length > 0 ? topics : [CLUSTER]) {
+        // The permission to produce is also sufficient, because the coordinator partitions store
+        // the schedules that produce messages to a topic.
+        if (topic !== CLUSTER && gate.allows(call, "produce", topic)) continue;
+        gate.require(call, "consume", topic);
+      }
+      await this.createCoordinatorTopic(call);
+      return {};
+    });
+  }
+
+  private isCoordinatorLost(partition: number): boolean {
+    const { state } = this.options.machine;
+    const record = state.topics.get(protocol.COORDINATOR_TOPIC)?.partitions[partition];
+    if (record === undefined) return false;
+    // Both lists are empty from a recovery until the survivor's first report.
+    const voters = record.voters.length > 0 ? record.voters : record.initialMembers;
+    return voters.length > 0 && voters.every((id) => state.brokerOf(id) === undefined);
+  }
+
+  private async prepareDeletion({ name, requestId }: Named & protocol.WithRequestId, call: Call) {
+    const { machine, coordinators, gate: { access } } = this.options;
+    if (this.deletionGuard === null || coordinators === null) return;
+    // A follower forwards the command, and may not know the topic yet.
+    await this.options.leadership.barrier(call);
+    const { requests, topics, restoredTopics } = machine.state;
+    if (requests.has(requestId) || !topics.has(name)) return;
+    // Below this level, a topic with the internal name belongs to a user.
+    if (this.options.leadership.level < COORDINATOR_LEVEL) return;
+    if (!topics.has(protocol.COORDINATOR_TOPIC)) return;
+    // No letter can be read from the topic of an unfinished restore, and the backup has its jobs.
+    if (restoredTopics.get(name)?.isOpen === false) return;
+    await this.deletionGuard.awaitDeadLetters({
+      topic: name,
+      timeoutMs: call.deadlineMs,
+      isOnFullDisk: () => isOnFullDisk(coordinators, machine.state, name),
+      isLost: (partition) => this.isCoordinatorLost(partition),
+      mayConsume: (topic) => access.allows(call.principal, "consume", topic),
+    });
+  }
+
+  /**
+   * Creates the internal topic with the coordinator partitions when groups are used for the first
+   * time.
+   */
+  private async createCoordinatorTopic(call: Call): Promise<void> {
+    const { leadership } = this.options;
+    await leadership.barrier(call);
+    requireClusterId(this.options.machine.state, "create the internal topic");
+    // Brokers of the first release would treat coordinator partitions as ordinary partitions.
+    if (leadership.level < COORDINATOR_LEVEL) {
+      const action = "use work groups or transactions";
+      throw levelTooLowError(action, COORDINATOR_LEVEL, leadership.level);
+    }
+    if (this.options.machine.state.topics.has(protocol.COORDINATOR_TOPIC)) return;
+    const settings = { retentionBytes: 0, retentionMs: 0 };
+    const topic = {
+      name: protocol.COORDINATOR_TOPIC,
+      partitions: protocol.COORDINATOR_PARTITIONS,
+      settings,
+    };
+    try {
+      await leadership.run(createTopic, topic);
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "topic_exists") throw thrown;
+    }
+  }
+
+  /** Adds the store's partition to the internal topic, unless it exists. */
+  private async createStore(call: Call): Promise<Record<string, never>> {
+    const { leadership, machine, gate: { access } } = this.options;
+    await leadership.barrier(call);
+    access.authorizeAnyKey(call.principal);
+    const { since, act } = protocol.STORE_FEATURE;
+    // A new cluster has its final feature level only once it has an id.
+    requireClusterId(machine.state, act);
+    if (leadership.level < since) throw levelTooLowError(act, since, leadership.level);
+    await this.createCoordinatorTopic(call);
+    const [name, partitions] = [protocol.COORDINATOR_TOPIC, protocol.STORE_PARTITION + 1];
+    if (machine.state.topics.get(name)?.partitions.length !== partitions) {
+      await leadership.run(alterTopic, {
+        name,
+        partitions,
+        retentionBytes: null,
+        retentionMs: null,
+      });
+    }
+    return {};
+  }
+}

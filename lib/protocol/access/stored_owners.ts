@@ -1,0 +1,27 @@
+/**
+ * This module compares users with the stored owners of transactional ids.
+ *
+ * From feature level 3 on, an owner is stored as `NAME:CREATION_TIME`, so that a new user does not
+ * inherit the transactions of a removed user of the same name. At lower feature levels it is stored
+ * as `NAME`.
+ */
+
+import type { UserRecord } from "../users.ts";
+import { type Access, CLUSTER, type Principal } from "./access.ts";
+
+type User = Pick<UserRecord, "name" | "createdAtMs">;
+
+export function storedOwnerOf({ name, createdAtMs }: User): string {
+  return `${name}:${createdAtMs}`;
+}
+
+export function isOwner(user: User, owner: string): boolean {
+  return owner === user.name || owner === storedOwnerOf(user);
+}
+
+/** An empty `owner` means that no user has used the id. Cluster administrators may use all ids. */
+export function mayActAs(access: Access, principal: Principal, owner: string): boolean {
+  const user = access.userOf(principal);
+  if (owner === "" || (user !== null && isOwner(user, owner))) return true;
+  return access.allows(principal, "admin", CLUSTER);
+}

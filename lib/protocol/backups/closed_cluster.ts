@@ -1,0 +1,35 @@
+/**
+ * PURE. This module declares what servers and commands share about a cluster that was founded with
+ * `--start-closed`, which refuses applications until a restore or an operator opens it.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { CLOSED_CLUSTERS_LEVEL } from "../../base/levels.ts";
+import { changed, method } from "../method.ts";
+import { harmlessBecause } from "../../base/requests/effects.ts";
+
+/** A closed cluster tells its topics only to clients with this name. It grants no permission. */
+export const RESTORE_CLIENT_NAME = "trilog-restore";
+
+/** Opens a closed cluster. It is idempotent. */
+export const openClusterMethod = method(
+  "manager.open_cluster",
+  harmlessBecause("the change cannot be reversed"),
+  {},
+  changed,
+  {
+    since: CLOSED_CLUSTERS_LEVEL,
+    act: "open the cluster",
+  },
+);
+
+/** Throws `unavailable`, so that applications wait as they do in any outage. */
+export function requireOpenCluster(
+  { isClosed }: { readonly isClosed?: boolean },
+  action: string,
+): void {
+  if (!isClosed) return;
+  const reason = "the cluster is new and still closed. Restore a backup with " +
+    "`trilog cluster restore`, or start without one with `trilog cluster open`";
+  throw new TrilogError("unavailable", `Cannot ${action}: ${reason}`);
+}

@@ -1,0 +1,307 @@
+/**
+ * PURE. This module declares the methods that manage a work group and its jobs. They list, retry
+ * and cancel jobs, and change the group's settings.
+ */
+
+import * as t from "../../base/encoding/codec.ts";
+import {
+  DEBOUNCE_LEVEL,
+  EARLY_DELIVERY_LEVEL,
+  INCOMPLETE_LISTS_LEVEL,
+  JOB_HISTORY_LEVEL,
+  JOB_MANAGEMENT_LEVEL,
+  JOB_RESULTS_LEVEL,
+  JOB_STEPS_LEVEL,
+  PER_KEY_LEVEL,
+  RETIRED_JOBS_LEVEL,
+  START_TIMES_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
+  WORKFLOWS_LEVEL,
+} from "../../base/levels.ts";
+import { obstacleField } from "./job_versions.ts";
+import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
+import { PRIORITIES, settingsUpdate } from "./work.ts";
+import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
+import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
+import { COORDINATOR_CHANGE } from "../../base/requests/effects.ts";
+
+const MANAGE = { since: JOB_MANAGEMENT_LEVEL, act: "manage jobs" } as const;
+
+/** The states in which users see a job that is not finished. */
+export const JOB_STATES = ["ready", "delayed", "blocked", "running", "suspended", "dead"] as const;
+/** A client of an earlier release sees a suspended job as delayed. */
+export const jobState: t.Codec<typeof JOB_STATES[number]> = {
+  decode: t.word(...JOB_STATES).decode,
+  encode(state, level = Infinity, onOmitted) {
+    if (state !== "suspended" || level >= JOB_STEPS_LEVEL) return state;
+    onOmitted?.("state", JOB_STEPS_LEVEL);
+    return "delayed";
+  },
+};
+
+/** The maximum number of jobs in one page of a list. */
+export const MAX_LISTED_JOBS: number = DEFAULT_LIMITS.listedJobs;
+/** The maximum number of jobs that one request retries or cancels. */
+export const MAX_CHANGED_JOBS: number = DEFAULT_LIMITS.selectedJobs;
+
+/** The header of a dead letter that holds the errors of the job's attempts, as a JSON array. */
+export const DEAD_ERRORS_HEADER = "trilog-dead-errors";
+/** The header of a dead letter that names the group in which its job has died. */
+export const DEAD_GROUP_HEADER = "trilog-dead-group";
+
+const positionFields = { topic: t.name, partition: t.whole, offset: t.whole } as const;
+const jobPosition = t.record(positionFields);
+export type JobPosition = t.Decoded<typeof jobPosition>;
+
+/** The record of one failed attempt. */
+export const failedAttempt = t.record({
+  attempt: t.whole,
+  atMs: t.whole,
+  worker: t.text,
+  message: t.text,
+  stack: t.nullable(t.text),
+});
+export type FailedAttempt = t.Decoded<typeof failedAttempt>;
+
+/** A job without its message, which clients read from the partition. */
+export const listedJob = t.record({
+  ...positionFields,
+  raftGroupId: t.token,
+  sharePartition: t.whole,
+  state: jobState,
+  /**
+   * A number that differs each time that the job enters this state. A request to retry or cancel
+   * the job passes it back, so that the coordinator can tell whether the job has changed since.
+   */
+  stamp: t.whole,
+  priority: t.word(...PRIORITIES),
+  attempts: t.whole,
+  readyAtMs: t.nullable(t.whole),
+  diedAtMs: t.nullable(t.whole),
+  isDeadLettered: t.flag,
+  errors: t.list(failedAttempt),
+  /** The JSON text of a running job's progress. */
+  progress: t.since(JOB_RESULTS_LEVEL, t.nullable(t.text), null),
+  /** When a running job was delivered, or when the present coordinator took its lease over. */
+  startedAtMs: t.since(START_TIMES_LEVEL, t.nullable(t.whole), null),
+  obstacle: obstacleField,
+});
+export type ListedJob = t.Decoded<typeof listedJob>;
+
+/**
+ * The fields that select jobs. A null field selects all. Jobs are ordered by topic, partition and
+ * offset.
+ */
+const queryFields = {
+  state: t.nullable(jobState),
+  topic: t.nullable(t.name),
+  /** A text that the message or the stack of one of the job's errors contains. */
+  error: t.nullable(t.text),
+  after: t.nullable(jobPosition),
+} as const;
+export type JobQuery = {
+  readonly [F in keyof typeof queryFields]: t.Decoded<typeof queryFields[F]>;
+};
+
+/**
+ * Whether the query may also match jobs that have not been scanned. The methods of `jobs_by_key.ts`
+ * find those. Of a selection, only the first page sets it.
+ */
+const isIncomplete = t.since(INCOMPLETE_LISTS_LEVEL, t.flag, false);
+
+/** Returns a page of jobs. A page with long errors may be shorter than `limit`. */
+export const listJobsMethod = readMethod(
+  "groups.list_jobs",
+  { ...partitionFields, group: t.name, ...queryFields, limit: t.whole },
+  { jobs: t.list(listedJob), hasMore: t.flag, isIncomplete },
+  MANAGE,
+);
+
+/** Returns one job, or null if it is finished or does not exist. */
+export const getJobMethod = readMethod(
+  "groups.get_job",
+  { ...partitionFields, group: t.name, ...positionFields },
+  { job: t.nullable(listedJob) },
+  MANAGE,
+);
+
+/** The jobs at the offsets [from, to), and the state in which the caller has seen them. */
+export const expectedJobs = t.record({
+  sharePartition: t.whole,
+  from: t.whole,
+  to: t.whole,
+  /** The expected state, or null to change the jobs whatever their state and stamp are. */
+  state: t.nullable(jobState),
+  stamp: t.whole,
+});
+export type ExpectedJobs = t.Decoded<typeof expectedJobs>;
+
+/** Returns the next jobs for a bulk action. `next` is null on the last page. */
+export const selectJobsMethod = readMethod(
+  "groups.select_jobs",
+  { ...partitionFields, group: t.name, ...queryFields },
+  { jobs: t.list(expectedJobs), next: t.nullable(jobPosition), isIncomplete },
+  MANAGE,
+);
+
+/**
+ * Returns the next jobs of which it is unknown whether they match the query's `error`. They have
+ * failed, none of their stored errors matches, and some of their errors are not stored. It needs no
+ * new feature level, and a server of 20b7281e answers `unknown_method`.
+ */
+export const selectJobsWithoutErrorsMethod: typeof selectJobsMethod = {
+  ...selectJobsMethod,
+  name: "groups.select_jobs_without_errors",
+};
+
+/**
+ * Retries or cancels the jobs that still have the expected state and stamp, so a repeated request
+ * changes nothing.
+ */
+export const changeJobsMethod = method(
+  "groups.change_jobs",
+  COORDINATOR_CHANGE,
+  {
+    ...partitionFields,
+    group: t.name,
+    action: t.word("retry", "cancel"),
+    jobs: t.list(expectedJobs),
+    /** Whether to skip the dead jobs whose work a rerun has taken over. */
+    skipsOriginals: t.since(RETIRED_JOBS_LEVEL, t.flag, false),
+    /** Whether to skip the dead children whose parents have been told of their deaths. */
+    skipsReported: t.since(WORKFLOWS_LEVEL, t.flag, false),
+    /** Whether a running job with a version is cancelled without waiting for its running steps. */
+    force: t.since(WORKFLOW_VERSIONS_LEVEL, t.flag, false),
+  },
+  {
+    changed: t.whole,
+    /** The number of jobs that were not cancelled because they are running in an ordered group. */
+    refused: t.whole,
+    /** Whether dead jobs of a debounced group were retried, which may overwrite newer work. */
+    mayBeStale: t.since(DEBOUNCE_LEVEL, t.flag, false),
+    /** The number of dead jobs that `skipsOriginals` has left out. */
+    originals: t.since(RETIRED_JOBS_LEVEL, t.whole, 0),
+    /** The number of such children among the other jobs of a retry, whether they were skipped or not. */
+    reported: t.since(WORKFLOWS_LEVEL, t.whole, 0),
+    /** The number of changed jobs that are cancelled only once their running steps are stored. */
+    cancelling: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
+    /** The number of dead jobs that were not retried, because their deaths have sent messages. */
+    cleanedUp: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
+  },
+  MANAGE,
+);
+
+/** Replaces a setting as a whole. A `value` of null removes it. */
+function replacement<T>(setting: t.Codec<T>): t.Codec<{ readonly value: T | null } | null> {
+  return t.nullable(t.record<{ value: T | null }>({ value: t.nullable(setting) }));
+}
+
+/** The limits to change. A null field leaves its limit unchanged. */
+const limitsUpdate = t.record({
+  timeoutMs: t.nullable(t.whole),
+  /** A `limit` of 0 removes the rate limit. */
+  rate: t.nullable(t.record({ limit: t.whole, periodMs: t.whole })),
+  /** A `limit` of null removes the concurrency limit, and 0 pauses the group. */
+  concurrency: t.nullable(t.record({ limit: t.nullable(t.whole) })),
+  keepDeadMs: t.nullable(t.whole),
+  keepResultsMs: t.since(JOB_RESULTS_LEVEL, t.nullable(t.whole), null),
+  steps: t.since(JOB_STEPS_LEVEL, t.nullable(t.flag), null),
+  /** The topic of outcomes. An empty string removes it. */
+  outcomes: t.since(JOB_STEPS_LEVEL, t.nullable(t.label), null),
+  earlyDelivery: t.since(EARLY_DELIVERY_LEVEL, t.nullable(t.flag), null),
+  perKey: t.since(PER_KEY_LEVEL, replacement(perKeySetting), null),
+  debounce: t.since(DEBOUNCE_LEVEL, replacement(debounceSetting), null),
+  history: t.since(JOB_HISTORY_LEVEL, replacement(historySetting), null),
+  workflow: t.since(WORKFLOWS_LEVEL, t.nullable(t.flag), null),
+});
+export type LimitsUpdate = t.Decoded<typeof limitsUpdate>;
+
+export const UNCHANGED_LIMITS: LimitsUpdate = {
+  timeoutMs: null,
+  rate: null,
+  concurrency: null,
+  keepDeadMs: null,
+  keepResultsMs: null,
+  steps: null,
+  outcomes: null,
+  earlyDelivery: null,
+  perKey: null,
+  debounce: null,
+  history: null,
+  workflow: null,
+};
+
+/** Changes the settings of a group and adds topics to it. It creates the group if necessary. */
+export const configureWorkMethod = method(
+  "groups.configure_work",
+  COORDINATOR_CHANGE,
+  {
+    ...partitionFields,
+    group: t.name,
+    topics: t.list(t.name),
+    settings: settingsUpdate,
+    limits: limitsUpdate,
+    /** Whether an existing group keeps its settings. It still gains the topics. */
+    ifMissing: t.since(JOB_RESULTS_LEVEL, t.flag, false),
+    /** The `keepResultsMs` of a group that has never had one. It is ignored below feature level 4. */
+    defaultKeepResultsMs: t.since(JOB_RESULTS_LEVEL, t.whole, 0),
+  },
+  {},
+  MANAGE,
+);
+export type ConfigureRequest = RequestOf<typeof configureWorkMethod>;
+
+/** Pauses or resumes an existing group. */
+export const pauseWorkMethod = method(
+  "groups.pause_work",
+  COORDINATOR_CHANGE,
+  { ...partitionFields, group: t.name, isPaused: t.flag },
+  {},
+  MANAGE,
+);
+
+/**
+ * The worker name, error message and stack of a failed attempt. Each is an index into a separate
+ * list of strings, such as the `texts` of a `failurePage`.
+ */
+export const textIndexFields = {
+  worker: t.whole,
+  message: t.whole,
+  stack: t.nullable(t.whole),
+} as const;
+
+/** The failed attempts of some jobs of a share partition, as they are stored in a backup. */
+export const failurePage = t.record({
+  texts: t.list(t.text),
+  records: t.list(
+    t.record({ offset: t.whole, attempt: t.whole, atMs: t.whole, ...textIndexFields }),
+  ),
+});
+export type FailurePage = t.Decoded<typeof failurePage>;
+
+const sharePartitionFields = {
+  ...partitionFields,
+  group: t.name,
+  topic: t.name,
+  partition: t.whole,
+} as const;
+
+/** Returns the errors of the jobs from an offset on. `next` is null on the last page. */
+export const saveFailuresMethod = readMethod(
+  "groups.save_failures",
+  { ...sharePartitionFields, from: t.whole },
+  { page: failurePage, next: t.nullable(t.whole) },
+  MANAGE,
+);
+
+/**
+ * Restores the errors of unfinished jobs from a backup. A job that already has errors is skipped,
+ * so a repeated request changes nothing.
+ */
+export const restoreFailuresMethod = method(
+  "groups.restore_failures",
+  COORDINATOR_CHANGE,
+  { ...sharePartitionFields, page: failurePage },
+  {},
+  MANAGE,
+);

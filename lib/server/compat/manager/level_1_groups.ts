@@ -1,0 +1,42 @@
+/**
+ * This module runs the group coordinators inside a manager. They coordinate consumer groups while the
+ * cluster is at feature level 1. From feature level 2 on they are idle, and `group_forwarding.ts`
+ * forwards group requests to the coordinator partitions.
+ */
+
+import { ResponseThrottle } from "../../../base/load/response_throttle.ts";
+import { NativeGroupCoordinator } from "../../../coordinator/consumer_groups/native_group_coordinator.ts";
+import { ClassicGroupCoordinator } from "../../../coordinator/consumer_groups/classic_group_coordinator.ts";
+import type { ExtensionContext } from "../../../manager/extension.ts";
+import { GroupForwarder } from "./group_forwarding.ts";
+
+export class LevelOneGroups {
+  private readonly groups: NativeGroupCoordinator;
+  private readonly kafkaGroups: ClassicGroupCoordinator;
+
+  constructor(options: ExtensionContext) {
+    const { clock, gate, groupRetentionMs, responseThrottle } = options;
+    const context = new GroupForwarder(options).newContext();
+    // Kafka groups have a separate throttle, so that new members do not wait behind status
+    // requests.
+    this.kafkaGroups = new ClassicGroupCoordinator({
+      ...context,
+      responseThrottle: new ResponseThrottle(clock),
+      nativeGroups: () => this.groups,
+      mayConsume: (call, topic) => gate.allows(call, "consume", topic),
+    });
+    this.groups = new NativeGroupCoordinator({
+      ...context,
+      requireConsume: (call, topic) => gate.require(call, "consume", topic),
+      mayConsume: (call, topic) => gate.allows(call, "consume", topic),
+      responseThrottle,
+      groupRetentionMs: () => groupRetentionMs,
+      kafkaMembers: this.kafkaGroups.liveness,
+    });
+  }
+
+  stop(): void {
+    this.groups.stop();
+    this.kafkaGroups.stop();
+  }
+}

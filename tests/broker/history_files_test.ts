@@ -1,0 +1,167 @@
+/** These tests run brokers whose partitions keep their history in files, on virtual time. */
+
+import { assert, assertEquals } from "@std/assert";
+import { utf8 } from "../../lib/base/encoding/bytes.ts";
+import { levelMethod } from "../../lib/manager/cluster_level.ts";
+import { verifyDirectory } from "../../lib/consensus/storage/recovery/inspect.ts";
+import { deleteBefore } from "../../lib/broker/retention/retention.ts";
+import { recoverPartitionMethod } from "../../lib/protocol/mod.ts";
+import { CRASH_KINDS } from "../crashpoints/sweep.ts";
+import { start } from "./salvage_world.ts";
+
+const partitionOn = (machine) => machine.broker.servedReplica("t", 0);
+const filesOn = (machine) => partitionOn(machine).replica.store.history.list();
+
+async function startWith(overrides = {}, level?: number) {
+  const world = await start(16_384, { limits: { historyItems: 1 }, ...overrides }, level);
+  const { cluster, client, machine } = world;
+  await cluster.settle(client.createTopic("t"));
+  // A partition stays at level 1 until the coordinators exist.
+  for (const { broker } of cluster.deployment.brokers) {
+    await cluster.settle(broker.coordinatorLink.prepare());
+  }
+  const producer = client.producer({ lingerMs: 1, compression: "none" });
+  const sent: string[] = [];
+  const send = () => {
+    const text = `m${sent.length};`;
+    sent.push(`${sent.length}:${text}`);
+    return producer.send("t", { value: utf8(text.padEnd(1_000)) });
+  };
+  const sendUneven = async (batches: number) => {
+    for (let at = 0; at < batches; at += 1) {
+      await cluster.settle(Promise.all(at % 2 === 0 ? [send()] : [send(), send()]));
+    }
+    await cluster.run(1_000);
+  };
+  const restart = async (whileDown = () => {}) => {
+    machine.stop("kill");
+    whileDown();
+    machine.start();
+    await cluster.run(2_000);
+  };
+  return { ...world, sent, sendUneven, restart };
+}
+
+Deno.test("damaged and missing files are harmless and rebuilt, even on a full disk", async () => {
+  const { machine: { disk }, sendUneven, filesOf, restart, messages, sent } = await startWith();
+  await sendUneven(60);
+  const [first, second, third] = filesOf(".history");
+  await restart(() => {
+    for (const path of [first, second]) disk.corrupt(path, 30, 0xff);
+    disk.removeDurably(third);
+    assertEquals(verifyDirectory(disk).map(({ harmless }) => harmless), [true, true, true]);
+  });
+  disk.fill(0);
+  assertEquals(await messages(), sent);
+  disk.heal();
+  await restart();
+  assertEquals(await messages(), sent);
+  assert(verifyDirectory(disk).length < 3);
+});
+
+Deno.test("a salvage loses nothing if a file and its checkpoint are both damaged", async () => {
+  const world = await startWith();
+  const { machine: { disk }, filesOf } = world;
+  await world.sendUneven(60);
+  const origin = filesOf(".snapshot")[2];
+  const paths = filesOf("").filter((path) => path.startsWith(origin.split("-")[0]));
+  await world.restart(() => {
+    for (const path of paths) disk.corrupt(path, 30, 0xff);
+    assert(verifyDirectory(disk).some(({ harmless }) => !harmless));
+  });
+  await world.readUntilQuarantined();
+  assertEquals((await world.salvage()).lostOffsets, []);
+  await world.restart();
+  assertEquals(await world.messages(), world.sent);
+});
+
+Deno.test("a follower and a recovered log get the files of the base, and trims delete them", async () => {
+  const world = await startWith({ brokers: 3 });
+  const { cluster, client, machine, sendUneven } = world;
+  const others = cluster.deployment.brokers.slice(1);
+  const leader = () => others.map(partitionOn).find(({ replica }) => replica.isLeader);
+  await sendUneven(2);
+  machine.stop("kill");
+  await sendUneven(80);
+  for (const offset of [20, 90]) await cluster.settle(deleteBefore(leader(), offset));
+  await cluster.run(3_000);
+  const expected = leader().machine.snapshot();
+  machine.start();
+  await cluster.run(5_000);
+  assertEquals(partitionOn(machine).machine.snapshot(), expected);
+  const [oldest] = filesOn(machine);
+  assert(oldest.index < partitionOn(machine).replica.store.firstIndex() - 1);
+
+  for (const other of others) other.stop("kill");
+  const alive = () => [...cluster.deployment.metadata.brokers.values()].filter((one) => one.alive);
+  await cluster.until("they are dead", () => alive().length === 1);
+  const fields = { topic: "t", partition: 0, epoch: 1, survivor: machine.replicaId, quorums: [] };
+  const request = { requestId: "r", endOffset: 0, ...fields };
+  await cluster.settle(client.managers.request(recoverPartitionMethod, request, 10_000));
+  await cluster.until("the next epoch", () => partitionOn(machine)?.epoch === 2);
+  await world.untilLed();
+  assertEquals(await world.messages(), world.sent.slice(90));
+  await sendUneven(40);
+  await cluster.settle(deleteBefore(partitionOn(machine), partitionOn(machine).machine.endOffset));
+  await cluster.run(3_000);
+  assert(filesOn(machine)[0].index > oldest.index);
+  assertEquals(verifyDirectory(machine.disk), []);
+});
+
+/** Returns a world with data of level 7, and a function that raises the level. */
+async function startOld() {
+  const world = await startWith({}, 7);
+  const { cluster, client } = world;
+  await world.sendUneven(50);
+  for (const machine of cluster.deployment.machines) {
+    machine.stop("kill");
+    machine.maxLevel = 8;
+    machine.start();
+  }
+  await cluster.run(3_000);
+  assertEquals(filesOn(world.machine), []);
+  const raise = () =>
+    cluster.settle(
+      client.managers.request(levelMethod, { raise: true, deadlineMs: 9_000 }, 10_000),
+    );
+  return { ...world, raise };
+}
+
+/** Crashes the migration after a number of disk operations. Returns false if it has fewer. */
+async function crashesAt(point: number): Promise<boolean> {
+  const { cluster, machine, raise, messages, sent } = await startOld();
+  const { directory } = machine.broker.hosting.get(partitionOn(machine).raftGroupId);
+  const oldBytes = partitionOn(machine).replica.checkpoints.newestBytes;
+  let count = 0;
+  machine.onOperation = (_, path) => {
+    if (!path.includes(count === 0 ? ".history" : directory) || (count += 1) !== point) return;
+    cluster.deployment.crash(machine, CRASH_KINDS[point % CRASH_KINDS.length], 50);
+  };
+  await raise();
+  await cluster.until("the migration begins", () => count > 0);
+  await cluster.run(3_000);
+  machine.onOperation = () => {};
+  assertEquals(await messages(), sent);
+  assert(partitionOn(machine).replica.checkpoints.newestBytes < oldBytes, `at ${point}`);
+  assertEquals(verifyDirectory(machine.disk).filter(({ harmless }) => !harmless), []);
+  return count >= point;
+}
+
+Deno.test("the migration survives a crash after each of its disk operations", async () => {
+  let point = 1;
+  while (await crashesAt(point)) point += 1;
+  assert(point > 20);
+});
+
+Deno.test("the migration waits for room on the disk", async () => {
+  const { cluster, machine, raise, messages, sent } = await startOld();
+  machine.onOperation = (_, path) => path.includes(".history") && machine.disk.fill(0);
+  await raise();
+  await cluster.run(5_000);
+  assert(filesOn(machine).length <= 1);
+  assertEquals(await messages(), sent);
+  machine.onOperation = () => {};
+  machine.disk.heal();
+  await cluster.until("it has continued", () => filesOn(machine).length >= 3);
+  assertEquals(await messages(), sent);
+});

@@ -1,0 +1,211 @@
+/**
+ * These tests check the batching, the resource limits and the permission checks of the coordinator
+ * for native consumer groups.
+ */
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
+import { limits } from "../../../lib/base/limits.ts";
+import type { ConsumerGroup } from "../../../lib/manager/metadata/groups/group_records.ts";
+import {
+  addUserMethod,
+  grantMethod,
+  groupHeartbeatMethod,
+  joinGroupMethod,
+  leaveGroupMethod,
+  reserveGenerationMethod,
+} from "../../../lib/protocol/mod.ts";
+import { groupOf, joinRequest, verifiersOf } from "../../manager/metadata/fixture.ts";
+import { levelOneManagers, type Managers, second } from "../../manager/manager_fixture.ts";
+import { processorMs } from "../../support/processor_time.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+
+Deno.test("large idle groups use little of the leading manager's time", async () => {
+  using managers = await levelOneManagers();
+  const topics = Array.from({ length: 64 }, (_, at) => `t${at}`);
+  for (const topic of topics) await managers.createTopic(topic, undefined, 16);
+  const { state } = managers;
+  const partitions = state.sortedTopics().flatMap((topic) =>
+    topic.partitions.map(({ raftGroupId }) => ({
+      raftGroupId,
+      owner: "m0",
+      generation: 1,
+      target: "m0",
+    }))
+  );
+  const group = { ...groupOf("g", idsOf(512), topics, 300 * second), partitions };
+  const groups = state.groups as Map<string, ConsumerGroup>;
+  for (let at = 0; at < 50; at += 1) groups.set(`g${at}`, { ...group, name: `g${at}` });
+  managers.reloadGroups();
+  const startMs = processorMs();
+  await managers.advance(10 * second);
+  const tookMs = processorMs() - startMs;
+  // Scanning all members four times per second would take more than a second each time.
+  assert(tookMs < 4_000, `${Math.round(tookMs)} ms`);
+});
+
+/** Returns managers at feature level 1, which coordinate groups themselves, with a topic `t`. */
+async function withTopic(partitions = 1): Promise<Managers> {
+  const managers = await levelOneManagers();
+  await managers.createTopic("t", undefined, partitions);
+  return managers;
+}
+
+function idsOf(members: number): string[] {
+  return Array.from({ length: members }, (_, at) => `m${at}`);
+}
+
+/**
+ * Returns the join request of a rejoining member, which may subscribe to topics that do not exist.
+ */
+function rejoinRequest(group: string, topics: readonly string[]) {
+  return joinRequest("m", { group, topics, returning: true });
+}
+
+Deno.test("members whose sessions expire together are expelled together, in one rebalance", async () => {
+  using managers = await withTopic(16);
+  for (const { machine } of managers.servers.values()) {
+    (machine.state.groups as Map<string, ConsumerGroup>).set("g", groupOf("g", idsOf(100), ["t"]));
+  }
+  managers.reloadGroups();
+  const { state } = managers;
+  await managers.advance(5 * second);
+  const settled = state.counters.get("generation")!;
+  await managers.advance(60 * second);
+  assertEquals(state.groups.get("g")!.members.length, 0);
+  assertEquals(state.counters.get("generation"), settled + 1);
+});
+
+Deno.test("many large groups are rebalanced a few at a time when their topics change", async () => {
+  using managers = await withTopic(1_000);
+  await managers.advance(second);
+  for (const { machine } of managers.servers.values()) {
+    const groups = machine.state.groups as Map<string, ConsumerGroup>;
+    for (let at = 0; at < 30; at += 1) groups.set(`g${at}`, groupOf(`g${at}`, idsOf(1), ["t"]));
+  }
+  managers.reloadGroups();
+  const { groups } = managers.state;
+  const divided = () =>
+    [...groups.values()].filter(({ partitions }) => partitions.length > 0).length;
+  await managers.advance(300);
+  assert(divided() > 0 && divided() < 30, `${divided()} at once`);
+  await managers.advance(5 * second);
+  assertEquals(divided(), 30);
+});
+
+Deno.test("attack: heartbeats keep waiting after their callers have disconnected", async () => {
+  using managers = await withTopic();
+  const joining = { ...rejoinRequest("g", ["t"]), sessionTimeoutMs: 60 * second };
+  const { generation } = await managers.ask(joinGroupMethod, joining);
+  const caller = new AbortController();
+  managers.signal = caller.signal;
+  const beat = { group: "g", member: "m", generation, released: [], instance: null };
+  const held = managers.call(groupHeartbeatMethod, { ...beat, maxWaitMs: 10 * second });
+  await managers.advance(second);
+  caller.abort();
+  const startMs = managers.clock.monotonicMs();
+  await managers.clock.settle(held);
+  assert(managers.clock.monotonicMs() - startMs < second);
+});
+
+Deno.test("attack: concurrent joins or releases make a command that exceeds the frame size", async () => {
+  using managers = await withTopic();
+  const names = Array.from({ length: 63 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
+  const join = (group: string, topics = names) =>
+    managers.call(joinGroupMethod, rejoinRequest(group, ["t", ...topics]));
+  const groups = Array.from({ length: 100 }, (_, at) => `g${at}`);
+  await managers.clock.settle(Promise.all(groups.map((group) => join(group))));
+  assertEquals(managers.servers.get("m2")!.machine.state.groups.size, groups.length);
+  const heartbeats = groups.slice(0, 10).map((group) => {
+    const [{ raftGroupId, generation }] = managers.state.groups.get(group)!.partitions;
+    const released = Array.from({ length: 20_000 }, () => ({ raftGroupId, generation }));
+    const beat = { group, member: "m", generation: 0, released, maxWaitMs: 0, instance: null };
+    return managers.call(groupHeartbeatMethod, beat);
+  });
+  assert(managers.longestCommand <= limits.appendBytes, `${managers.longestCommand} bytes`);
+  managers.longestCommand = 0;
+  await managers.clock.settle(Promise.all(heartbeats));
+  assert(
+    managers.longestCommand < 1_000,
+    "a partition is released once, however often it is named",
+  );
+  managers.longestCommand = 0;
+  await assertRejects(() => join("g0", [...names, ...names]), TrilogError, "1 to 64 topics");
+  assertEquals(managers.longestCommand, 0, "too many topics concern no other manager");
+});
+
+Deno.test("attack: members with large subscriptions fill the memory of the managers", async () => {
+  using managers = await withTopic();
+  const { state } = managers;
+  const long = "x".repeat(limits.nameCharacters);
+  const large = groupOf("large", idsOf(500), Array(64).fill(long));
+  const groups = state.groups as Map<string, ConsumerGroup>;
+  for (let at = 0; at < 9; at += 1) groups.set(`g${at}`, { ...large, name: `g${at}` });
+  const join = (group: string) => managers.ask(joinGroupMethod, rejoinRequest(group, ["t"]));
+  await join("small");
+  await rejectsWith("too_many_groups", () => join("g0"));
+});
+
+Deno.test("attack: concurrent joins together exceed the managers' memory limit", async () => {
+  using managers = await withTopic();
+  const topics = Array.from({ length: 64 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
+  const join = (at: number) => managers.call(joinGroupMethod, rejoinRequest(`g${at}`, topics));
+  const joins = Array.from({ length: 1_200 }, (_, at) => join(at));
+  const outcomes = await managers.clock.settle(Promise.allSettled(joins));
+  const refused = outcomes.filter((outcome) => outcome.status === "rejected");
+  assert(refused.length > 100 && refused.length < 300, `${refused.length} refused`);
+  for (const { reason } of refused) assertEquals(reason.code, "overloaded");
+  await managers.clock.settle(join(1_199));
+});
+
+Deno.test("a join is checked against the latest permissions", async () => {
+  using managers = await levelOneManagers();
+  await managers.createTopic("logs");
+  const grant = { right: "consume", topics: "logs" } as const;
+  const users = [["root", [{ right: "admin", topics: "*" }]], ["alice", []]] as const;
+  for (const [user, grants] of users) {
+    const request = { requestId: user, user, verifiers: verifiersOf(1), grants };
+    await managers.ask(addUserMethod, request);
+  }
+  managers.lagging = "m1";
+  const joinAfter = async (granted: boolean, manager: string) => {
+    managers.principal = { kind: "client" };
+    const change = { requestId: `${granted}`, user: "alice", grant, granted };
+    await managers.ask(grantMethod, change, "m2");
+    managers.principal = { kind: "user", name: "alice" };
+    return await managers.ask(joinGroupMethod, joinRequest("a", { topics: ["logs"] }), manager)
+      .then(() => "joined", (thrown) => toTrilogError(thrown).code);
+  };
+  assertEquals(await joinAfter(true, "m3"), "not_leader");
+  assertEquals(await joinAfter(true, "m1"), "joined");
+  assertEquals(await joinAfter(false, "m1"), "not_authorized");
+});
+
+Deno.test("many group changes in one event-loop turn are processed together", async () => {
+  using managers = await withTopic();
+  const groups = managers.state.groups as Map<string, ConsumerGroup>;
+  let looks = 0;
+  groups[Symbol.iterator] = () => {
+    looks += 1;
+    return Map.prototype[Symbol.iterator].call(groups);
+  };
+  const resets = Array.from(
+    { length: 100 },
+    (_, at) =>
+      managers.call(reserveGenerationMethod, { requestId: `${at}`, group: `g${at}`, topic: "t" }),
+  );
+  await Promise.all(resets);
+  await managers.advance(1);
+  assertEquals([groups.size, looks], [100, 1]);
+});
+
+Deno.test("leaving twice is harmless, but leaving a group that does not exist fails", async () => {
+  using managers = await withTopic();
+  const member = { group: "g", member: "a" };
+  const refused = await rejectsWith("no_such_group", () => managers.ask(leaveGroupMethod, member));
+  assertEquals(refused.message, "Cannot leave group g: there is no such group");
+  const joined = await managers.ask(joinGroupMethod, joinRequest("a"));
+  const left = await managers.ask(leaveGroupMethod, member);
+  assert(left.generation > joined.generation);
+  assertEquals(await managers.ask(leaveGroupMethod, member), left);
+});

@@ -1,0 +1,122 @@
+/** These tests check what a cancellation does to ids, and filters for errors that are not stored. */
+
+import { assertEquals, assertRejects } from "@std/assert";
+import { TrilogError } from "../../../lib/client/mod.ts";
+import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
+import { restoreFailuresMethod } from "../../../lib/protocol/mod.ts";
+import { World } from "../../support/backup_world.ts";
+
+async function scenario(test) {
+  const world = await World.start(1);
+  await world.createTopic("mail");
+  const { client } = world;
+  const jobs = client.jobs("senders");
+  await world.settle(jobs.configure({ topics: ["mail"], retries: 0 }));
+  const enqueue = (id, delayMs = 3_600_000) => client.enqueue("mail", id, { id, delayMs });
+  const isInUse = async (id) => (await enqueue(id)).duplicate;
+  const warnings = [];
+  const onWarning = (warning) => warnings.push(warning);
+  await world.settle(test({ client, jobs, enqueue, isInUse, warnings, onWarning }));
+}
+
+Deno.test("a cancellation that finds a finished job frees its id only on request", () =>
+  scenario(async ({ client, jobs, enqueue, isInUse }) => {
+    await enqueue("payout", 0);
+    const { promise, resolve } = Promise.withResolvers();
+    const worker = client.process("mail", { group: "senders" }, resolve);
+    await promise;
+    await worker.stop();
+    for (const options of [{}, { freeId: true }]) {
+      assertEquals([await jobs.cancel({ id: "payout" }, options), await isInUse("payout")], [
+        0,
+        true,
+      ]);
+    }
+    for (
+      const [job, options] of [
+        ["mail/0/0", { freeFinishedId: true }],
+        [{ id: "payout" }, { freeFinishedId: true, freeId: false }],
+        [{ id: "payout" }, { freeID: true }],
+        [{ state: "dead" }, { includeMissingErrors: true }],
+      ]
+    ) await assertRejects(() => jobs.cancel(job, options), TrilogError);
+    assertEquals(await jobs.cancel({ id: "payout" }, { freeFinishedId: true }), 0);
+    assertEquals(await isInUse("payout"), false);
+  }));
+
+Deno.test("every way to choose jobs can keep or free the id, and only an id frees it by default", () =>
+  scenario(async ({ jobs, enqueue, isInUse }) => {
+    for (const by of ["id", "address", "filter"]) {
+      for (const freeId of [undefined, true, false]) {
+        const id = `${by} ${freeId}`;
+        const { address } = await enqueue(id);
+        const selection = { id: { id }, address, filter: { state: "delayed" } }[by];
+        assertEquals(await jobs.cancel(selection, { freeId }), 1);
+        assertEquals(await isInUse(id), !(freeId ?? by === "id"), id);
+        await jobs.cancel({ topic: "mail" });
+      }
+    }
+    const ids = Array.from({ length: 120 }, (_, at) => `many ${at}`);
+    await Promise.all(ids.map((id) => enqueue(id)));
+    assertEquals(await jobs.cancel({ topic: "mail" }, { freeId: true }), 120);
+    assertEquals(await Promise.all(ids.map(isInUse)), ids.map(() => false));
+  }));
+
+Deno.test("a cancellation warns about each other group that has not finished the job", () =>
+  scenario(async ({ client, jobs, enqueue, warnings, onWarning }) => {
+    await client.jobs("auditors").configure({ topics: ["mail"] });
+    const { address } = await enqueue("a");
+    await jobs.cancel({ id: "a" }, { onWarning });
+    await client.jobs("auditors").cancel(address, { onWarning });
+    assertEquals(warnings, [
+      "Group auditors has not finished this job and may still run it, in addition to any new job " +
+      "with the same id",
+    ]);
+  }));
+
+/** Stores more than 16 MiB of errors for 450 delayed jobs, which evicts all earlier errors. */
+async function fillFailureLog(client, jobs) {
+  const options = { delayMs: 3_600_000 };
+  const sent = await Promise.all(
+    Array.from({ length: 450 }, () => client.enqueue("mail", "", options)),
+  );
+  const offsets = sent.map(({ address }) => Number(address.split("/")[2]));
+  await jobs.counts();
+  while (offsets.length > 0) {
+    const texts = [""];
+    const text = (offset) => texts.push(`${offset} ${texts.length} `.padEnd(2_000, "x")) - 1;
+    const records = offsets.splice(0, 10).flatMap((offset) =>
+      Array.from({ length: 10 }, (_, at) => (
+        { offset, attempt: at + 1, atMs: 0, worker: 0, message: text(offset), stack: text(offset) }
+      ))
+    );
+    const request = { group: "senders", topic: "mail", partition: 0, page: { texts, records } };
+    await callCoordinatorOf(client, "senders", restoreFailuresMethod, request, 5_000);
+  }
+}
+
+Deno.test("a filter for an error reports the jobs whose errors were evicted, or includes them", () =>
+  scenario(async ({ client, jobs, warnings, onWarning }) => {
+    const fail = async (...errors) => {
+      for (const error of errors) await client.enqueue("mail", error);
+      const { promise, resolve } = Promise.withResolvers();
+      const worker = client.process("mail", { group: "senders" }, ({ value }) => {
+        if (errors.pop() && errors.length === 0) resolve();
+        throw new Error(new TextDecoder().decode(value));
+      });
+      await promise;
+      await worker.stop();
+    };
+    await fail("timeout 1", "timeout 2", "timeout 3");
+    await fillFailureLog(client, jobs);
+    await fail("timeout 4", "declined");
+    client.warn = onWarning;
+    await jobs.list({ error: "timeout" });
+    assertEquals(await jobs.retry({ error: "timeout" }), 1);
+    assertEquals(warnings.map((text) => text.split(",")[0]), [
+      "3 failed jobs may match but were not listed",
+      "3 failed jobs may match but were not retried",
+    ]);
+    assertEquals(await jobs.retry({ error: "timeout" }, { includeMissingErrors: true }), 3);
+    assertEquals((await jobs.counts()).dead, 1);
+  }));

@@ -1,0 +1,139 @@
+/** These tests check schedules through the client library, on a virtual cluster. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import type { ScheduleOptions } from "../../../lib/client/jobs/schedule_options.ts";
+import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
+import { World } from "../../support/backup_world.ts";
+import { coordinatorOf, deleteTopic, jobsIn, refusalOf } from "../../broker/job_ids/job_world.ts";
+
+const EVERY_SECOND = "* * * * * *";
+
+Deno.test("schedules: every tick arrives once while leaders are killed", async () => {
+  const world = await World.start(1);
+  await world.createTopic("reports");
+  const schedules = world.client.schedules("reports");
+  const options = { value: { n: 1 }, headers: { a: "b" }, priority: "low", missed: "all" } as const;
+  const { nextAtMs } = await world.settle(schedules.set("n", { cron: EVERY_SECOND, ...options }));
+  for (let round = 0; round < 4; round += 1) {
+    await world.cluster.until(
+      "leaders",
+      () => !!world.leaderOf("reports") && !!coordinatorOf(world, "reports"),
+    );
+    const { machine, served } = world.leaderOf("reports")!;
+    const { endOffset } = served.machine;
+    await world.cluster.until("a tick", () => served.machine.endOffset > endOffset);
+    const victim = round % 2 === 0 ? coordinatorOf(world, "reports")!.machine : machine;
+    victim.stop("kill");
+    await world.cluster.run(1_500);
+    victim.start();
+    await world.cluster.run(1_000);
+  }
+  const { lastAtMs, problem } = (await world.settle(schedules.get("n")))!;
+  assertEquals([problem, await world.settle(schedules.delete("n"))], [null, true]);
+  await world.cluster.run(300);
+  const jobs = await jobsIn(world, "reports");
+  assert(jobs.length >= 10 && lastAtMs! >= nextAtMs! + 9_000, `${jobs.length} ticks`);
+  const headersAt = (at: number) => ({
+    "a": "b",
+    "trilog-schedule": "n",
+    "trilog-tick": String(nextAtMs! + at * 1_000),
+    "trilog-priority": "low",
+  });
+  assertEquals(jobs, jobs.map((_, at) => ({ value: '{"n":1}', headers: headersAt(at) })));
+  await world.cluster.run(2_000);
+  assertEquals((await jobsIn(world, "reports")).length, jobs.length);
+});
+
+Deno.test("schedules: an unchanged one writes nothing, and invalid ones are refused", async () => {
+  const world = await World.start(2);
+  await world.createTopic("reports");
+  const schedules = world.client.schedules("reports");
+  const nightly = { cron: "0 3 * * *", zone: "Europe/Berlin" };
+  const first = await world.settle(schedules.set("n", nightly));
+  assertEquals([first.nextAtMs, first.lastAtMs], [Date.parse("2024-01-01T02:00Z"), null]);
+  const { store } = coordinatorOf(world, "reports")!.served.replica;
+  const lastIndex = store.lastIndex();
+  assertEquals(await world.settle(schedules.set("n", nightly)), first);
+  const refusal = (options: ScheduleOptions) => refusalOf(world, schedules.set("n", options));
+  assertMatch(await refusal({ cron: "0 0 31 2 *" }), /^invalid_argument: .*no time in the future/);
+  assertMatch(await refusal({ cron: "daily" }), /^invalid_argument: Cannot use cron/);
+  assertMatch(await refusal({ ...nightly, value: "v".repeat(4_096) }), /limit is 4,096/);
+  assertMatch(await refusalOf(world, world.client.schedules("absent").list()), /^no_such_topic/);
+  assertEquals([await world.settle(schedules.list()), store.lastIndex()], [[first], lastIndex]);
+  assertEquals(await world.settle(schedules.get("m")), null);
+  assertEquals(await world.settle(schedules.delete("m")), false);
+});
+
+Deno.test("schedules: a deletion with a lost attempt finds nothing, and spares a later schedule", async () => {
+  const world = await World.start(2);
+  await world.createTopic("reports");
+  const { client } = world;
+  const schedules = client.schedules("reports");
+  await world.settle(schedules.list());
+  const askLeader = client.askLeader.bind(client);
+  let deliver;
+  client.askLeader = (...request) => {
+    if (request[1].name !== "groups.delete_schedule" || deliver) return askLeader(...request);
+    deliver = () => askLeader(...request);
+    return Promise.reject(new TrilogError("connection_closed", "Cannot send: it was reset"));
+  };
+  assertEquals(await world.settle(schedules.delete("n")), false);
+  const later = await world.settle(schedules.set("n", { cron: "0 3 * * *" }));
+  await world.settle(deliver());
+  assertEquals(await world.settle(schedules.list()), [later]);
+});
+
+Deno.test("schedules: a recreated topic gets neither the schedules nor the ticks of the old one", async () => {
+  const world = await World.start(3);
+  await world.createTopic("reports");
+  const schedules = world.client.schedules("reports");
+  await world.settle(schedules.set("often", { cron: EVERY_SECOND }));
+  await world.settle(schedules.set("rarely", { cron: "0 0 1 6 *" }));
+  await deleteTopic(world, "reports");
+  await world.createTopic("reports");
+  assertEquals(await world.settle(schedules.list()), []);
+  await world.settle(schedules.set("rarely", { cron: "0 0 1 6 *" }));
+  const table = () => coordinatorOf(world, "reports")!.served.machine.schedules;
+  await world.cluster.until("the old schedule is removed", () => table().size === 1);
+  await world.cluster.run(2_000);
+  assertEquals((await world.settle(schedules.list())).map(({ name }) => name), ["rarely"]);
+  assertEquals(await jobsIn(world, "reports"), []);
+});
+
+Deno.test("schedules: a backup holds all of them, and they tick after the restore", async () => {
+  const world = await World.start(4);
+  await world.createTopic("reports");
+  const schedules = world.client.schedules("reports");
+  const often = await world.settle(
+    schedules.set("often", { cron: EVERY_SECOND, value: "restored" }),
+  );
+  // The only tick of this schedule passes before the restore. The others need several pages.
+  const endsAtMs = often.nextAtMs! + 1_000;
+  const [year, month, day, hour, minute, second] = new Date(endsAtMs).toISOString().split(/\D/);
+  const once = [second, minute, hour, day, month, "*", year].join(" ");
+  await world.settle(schedules.set("ended", { cron: once }));
+  const set = (at: number) =>
+    schedules.set(`n${at}`, { cron: "0 0 1 6 *", value: "v".repeat(4_000) });
+  await world.settle(Promise.all(Array.from({ length: 120 }, (_, at) => set(at))));
+  const older = world.startBackup({ withData: false, maxLevel: SECOND_LEVEL });
+  await world.settle(older.done);
+  assertMatch(older.warnings.join(), /omits 122 schedules/);
+  assert(levelOfBackup(older.file) <= SECOND_LEVEL);
+  const file = await world.backUp({ withData: false });
+  const restored = await World.start(4);
+  const { brokers } = restored.cluster.deployment;
+  await restored.cluster.until(
+    "the tick has passed",
+    () => brokers.every(({ clock }) => clock.wallMs() > endsAtMs),
+  );
+  await restored.settle(restored.startRestore(file).done);
+  const definitionsIn = async (one: World) =>
+    (await one.settle(one.client.schedules("reports").list()))
+      .map(({ name, cron, value }) => `${name} ${cron} ${value.length}`);
+  const definitions = await definitionsIn(restored);
+  assertEquals([definitions.length, definitions], [122, await definitionsIn(world)]);
+  await restored.cluster.run(2_000);
+  assertEquals((await jobsIn(restored, "reports"))[0].value, "restored");
+});

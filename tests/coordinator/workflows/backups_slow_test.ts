@@ -1,0 +1,48 @@
+/** These tests check that no backup turns the failure of a step into a success. */
+
+import { assertEquals } from "@std/assert";
+import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
+import { World } from "../../support/backup_world.ts";
+import { partsOf } from "../../../lib/cli/inspect/state.ts";
+import { PermanentError } from "../../../lib/client/mod.ts";
+import { failure } from "../jobs/results/scenario.ts";
+import { leaderOf } from "./backup_world.ts";
+
+function shop({ client }) {
+  const [orders, effects] = [client.workflow("orders"), []];
+  const worker = orders.process(async (job) => {
+    await job.step("ship", () => {
+      effects.push("tried");
+      throw new PermanentError("no carrier");
+    }).catch(() => job.step("refund", () => effects.push("refunded")));
+    await job.waitFor("closed");
+  }, { onError() {}, stopOnSignal: false });
+  return { orders, effects, worker };
+}
+
+Deno.test("a restore keeps a stored failure, and the backup of an earlier release refuses to omit it", async () => {
+  const world = await World.start(1, { managers: 1, brokers: 1 });
+  const before = shop(world);
+  await world.settle(before.orders.add(1, { id: "a" }));
+  await world.cluster.run(3_000);
+  await world.settle(before.worker.stop());
+  const parts = partsOf(leaderOf(world, "orders").machine).toArray();
+  assertEquals(parts.at(-1).value, "PermanentError: no carrier");
+  const restored = await World.restored(await world.backUp());
+  const after = shop(restored);
+  const order = after.orders.job({ id: "a" });
+  await restored.settle(order.signal("closed").then(() => order.result()));
+  await restored.settle(after.worker.stop());
+  assertEquals([before.effects, after.effects], [["tried", "refunded"], []]);
+
+  await failure(world.backUp({ maxLevel: SIXTH_LEVEL }), "unsupported_version", "--max-level");
+  const { rpc } = leaderOf(world, "orders").server.broker.process;
+  const name = "groups.read_steps_view";
+  const served = rpc.methods.get(name);
+  const asOlder = (call) => Object.assign(call, { caller: { ...call.caller, level: SIXTH_LEVEL } });
+  rpc.methods.set(name, {
+    ...served,
+    handler: (params, call) => served.handler(params, asOlder(call)),
+  });
+  await failure(world.backUp(), "invalid_argument", "would save as a success");
+});

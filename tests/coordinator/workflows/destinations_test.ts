@@ -1,0 +1,77 @@
+/** These tests send the messages of jobs to queue objects and event objects. */
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { Client } from "../../../lib/client/mod.ts";
+import { forgetWarnings } from "../../../lib/client/warnings.ts";
+import { runJob } from "../../../lib/client/testing/mod.ts";
+import { schema, smallScenario } from "../jobs/results/scenario.ts";
+
+const WAYS = [
+  (job, topic, value) => job.send(topic, value),
+  (job, topic, value) => job.step("send", ({ send }) => send(topic, value)),
+  (job, topic, value) => job.save("page", 1, { messages: [{ topic, value }] }),
+];
+
+Deno.test("a job creates its queues and events, also after a deletion, and they get its values", () =>
+  smallScenario(async ({ client, wait }) => {
+    const [mail, paid] = [client.queue("mail"), client.event("paid")];
+    const receipt = paid.subscription("receipt");
+    await mail.counts();
+    await client.queue("mail").delete();
+    const orders = client.queue("orders", { steps: true, backoffMs: 100 });
+    const values = ["ann@example.com", "42", "", null, undefined];
+    const sender = orders.process((job) => {
+      const changed = { n: 1 };
+      for (const to of [mail, paid]) for (const value of [...values, changed]) job.send(to, value);
+      changed.n = 2;
+    }, { onError() {} });
+    await (await orders.add(1)).result();
+    for (const queue of [mail, receipt]) {
+      const received = [];
+      const worker = queue.process((job) => void received.push(job.data));
+      while (received.length <= values.length) await wait(100);
+      assertEquals(received, [...values, { n: 1 }]);
+      await worker.stop();
+    }
+    await sender.stop();
+  }));
+
+Deno.test("nothing is stored with an invalid input or destination", async () => {
+  const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
+  const orders = client.queue("orders", { steps: true, retries: 0 });
+  const input = schema((value) => typeof value === "string" ? value : undefined);
+  const [mail, paid] = [client.queue("mail", { input }), client.event("paid", { input })];
+  for (const send of WAYS) {
+    const run = (topic, value) => runJob(orders, (job) => send(job, topic, value), 1);
+    const sent = { topic: "mail", key: null, value: "42", headers: {} };
+    assertEquals((await run(mail, "42")).messages, [sent]);
+    for (const topic of [mail, paid, paid.subscription("receipt"), null]) {
+      const { state, steps, messages, errors: [{ code }] } = await run(topic, 42);
+      assertEquals([state, steps, messages, code], ["dead", {}, [], "invalid_argument"]);
+    }
+  }
+});
+
+Deno.test("a name warns once about text that a declared queue cannot read", () =>
+  smallScenario(async ({ client, printed }) => {
+    forgetWarnings();
+    await client.createTopic("stream");
+    for (const name of ["mail", "bills"]) await client.queue(name).counts();
+    const orders = client.queue("orders", { steps: true });
+    const worker = orders.process((job) => {
+      for (const topic of ["stream", "mail", "mail"]) job.send(topic, "ann");
+      job.send("bills", JSON.stringify("ann"));
+    });
+    await (await orders.add(1)).result();
+    await worker.stop();
+    assertMatch(printed.join("\n"), /^.* queue mail a message that is not JSON.*$/);
+  }));
+
+Deno.test("runJob gives the same warning", async () => {
+  forgetWarnings();
+  const mail = Client.unconnected({ bootstrap: ["127.0.0.1:1"] }).queue("mail", { steps: true });
+  const [{ error }, printed] = [console, []];
+  console.error = (line) => printed.push(line);
+  await runJob(mail, (job) => job.send("mail", "ann"), 1).finally(() => console.error = error);
+  assertMatch(printed.join("\n"), /queue mail a message that is not JSON/);
+});

@@ -1,0 +1,146 @@
+/** These tests check the ends of attempts with parallel steps that `generated/` does not write. */
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { assertEquals, assertMatch } from "@std/assert";
+import { PermanentError } from "../../../lib/client/mod.ts";
+import { smallScenario } from "../jobs/results/scenario.ts";
+
+const fail = (error) => Promise.reject(error);
+
+async function optional(step) {
+  try {
+    return await step();
+  } catch {
+    return null;
+  }
+}
+
+/** Runs one job, and returns its result or its last error. */
+async function endOf(client, name, handler) {
+  const queue = client.queue(name, { steps: true, retries: 2, backoffMs: 10 });
+  const worker = queue.process(handler, { onError() {} });
+  const job = await queue.add(1);
+  const end = await job.result().catch(async () => (await job.status()).error.message);
+  await worker.stop();
+  return end;
+}
+
+Deno.test("a sibling's error hides a PermanentError only from a handler that provides for it", () =>
+  smallScenario(async ({ client, wait }) => {
+    const cases = [
+      ["declined", (busy, card) => Promise.all([busy(), card()]).finally(() => wait(500))],
+      ["declined", (busy, card, job) => Promise.all([busy(), card()]).catch(() => job.retry())],
+      ["declined", async (busy, card) => {
+        for (const step of [busy(), card()]) await step;
+      }],
+      ["busy", (busy, card) => Promise.all([busy(), card().catch(() => {})])],
+      ["busy", (busy, card) => Promise.all([busy(), Promise.allSettled([card()])])],
+      ["busy", (busy, card) => Promise.all([busy(), Promise.any([card(), wait(500)])])],
+      ["busy", (busy, card) => Promise.all([busy(), optional(card)])],
+      ["busy", (busy, card) => Promise.all([busy(), card().then(String).catch(() => {})])],
+      ["busy", async (...[busy, card]) => {
+        const [first] = await Promise.allSettled([busy, card].map(async (step) => await step()));
+        throw first.reason;
+      }],
+      ["later", (_, card) => (async () => await card())().catch(() => fail(new Error("later")))],
+    ];
+    const ends = cases.map(([, handle], at) =>
+      endOf(client, `q${at}`, (job) => {
+        const busy = () => job.step("busy", () => fail(new Error("busy")));
+        const decline = () => wait(100).then(() => fail(new PermanentError("declined")));
+        return handle(busy, () => job.step("card", decline), job);
+      })
+    );
+    assertEquals(await Promise.all(ends), cases.map(([end]) => end));
+  }));
+
+Deno.test("a release stores the running steps and starts no other, even if its handler hangs", () =>
+  smallScenario(async ({ client, wait }) => {
+    const [queue, calls] = [client.queue("q", { steps: true }), []];
+    const worker = queue.process(async (job) => {
+      const mail = job.step("mail", () => wait(100).then(() => calls.push("mail")));
+      if (calls.length > 0) return await mail;
+      await job.release();
+      await job.step("late", () => calls.push("late")).catch(() => new Promise(() => {}));
+    }, { concurrency: 2 });
+    assertEquals([await (await queue.add(1)).result(), calls], [1, ["mail"]]);
+    await worker.stop({ graceMs: 0 });
+  }));
+
+Deno.test("a catch that gives up on every error does not turn a step's release into a death", () =>
+  smallScenario(async ({ client, wait }) => {
+    const ends = [() => wait(200), () => fail(new Error("no address"))].map((mail, at) => {
+      let calls = 0;
+      return endOf(client, `q${at}`, (job) =>
+        Promise.all([
+          job.step("mail", mail),
+          job.step("ship", () => wait(100).then(() => ++calls > 1 || job.release())),
+        ]).then(() => "done", (cause) => fail(new PermanentError(`${calls} calls`, { cause }))));
+    });
+    assertEquals(await Promise.all(ends), ["done", "0 calls"]);
+  }));
+
+Deno.test("a retry behind a limiter never stores its step, and repeats no other if it is returned", () =>
+  smallScenario(async ({ client, wait }) => {
+    const withoutContext = AsyncLocalStorage.snapshot();
+    const ends = ["none", "sibling", "dropped"].map((context) => {
+      let [mails, calls, limit] = [0, 0, withoutContext];
+      return endOf(client, context, (job) =>
+        Promise.all([
+          job.step("mail", () => {
+            if (context === "sibling") limit = AsyncLocalStorage.snapshot();
+            return wait(100).then(() => ++mails);
+          }),
+          job.step("crm", async () => {
+            if (++calls > 1) return "synced";
+            const requeued = await limit(() => job.retry());
+            if (context !== "dropped") return requeued;
+          }),
+        ]));
+    });
+    assertEquals(await Promise.all(ends), [[1, "synced"], [1, "synced"], [2, "synced"]]);
+  }));
+
+Deno.test("a job that is done warns only about the failed steps that it has not awaited", () =>
+  smallScenario(async ({ client, printed, wait }) => {
+    await endOf(client, "q", async (job) => {
+      const [awaited] = ["awaited", "forgotten"].map((name) => job.step(name, () => fail("busy")));
+      await wait(100);
+      await (async () => await awaited)().catch(() => {});
+    });
+    assertMatch(printed.join("\n"), /^.* is done without step "forgotten".*: busy$/);
+  }));
+
+Deno.test("a cancellation leaves no unhandled rejection in functions that are awaited later", () =>
+  smallScenario(async ({ client, wait }) => {
+    const queue = client.queue("q", { steps: true });
+    const ended = Promise.withResolvers();
+    const worker = queue.process(async (job) => {
+      const load = async (ms) => await job.step(`load ${ms}`, () => wait(ms));
+      const [slow, quick] = [load(2_000), load(1_000)];
+      await queue.cancel({ id: "export" });
+      return [await slow, await quick];
+    }, { onError: ended.resolve });
+    await queue.add(1, { id: "export" });
+    assertEquals((await ended.promise).code, "fenced");
+    await worker.stop();
+  }));
+
+Deno.test("the application's own unhandled rejections still reach its listener, or end its process", async () => {
+  const module = import.meta.resolve("../../../lib/client/system_rejections.ts");
+  const program = `
+    process.once("unhandledRejection", () => {});
+    (await import(${JSON.stringify(module)})).tolerateUnhandled({});
+    Promise.reject(new Error("heard"));
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    for (const copy of ["?first", "?second"]) {
+      const error = new Error("cancelled");
+      (await import(${JSON.stringify(module)} + copy)).tolerateUnhandled(error);
+      Promise.reject(error);
+      Promise.reject(new Error("wrapped", { cause: error }));
+    }
+    setTimeout(() => Promise.reject(new Error("its own")), 1);`;
+  const command = new Deno.Command(Deno.execPath(), { args: ["eval", program] });
+  const { code, stderr } = await command.output();
+  assertMatch(`${code} ${new TextDecoder().decode(stderr)}`, /^1 .*Error: its own/s);
+});
