@@ -15,7 +15,7 @@ import { parseSize } from "../../lib/base/text/units.ts";
 import { CLUSTER_STORE_BYTES } from "../../lib/apps/kv/partition_machine.ts";
 import { ITEM_BYTES } from "../../lib/broker/served_partition.ts";
 import { SPAN_BYTES } from "../../lib/coordinator/coordinator_partition.ts";
-import { skipOnWindows } from "../runner/skipping.ts";
+import { skipOnWindows } from "../../tools/harness/skipping.ts";
 
 const MIB = 2 ** 20;
 const NO_LIMIT_OF_VERSION_1 = "9223372036854771712";

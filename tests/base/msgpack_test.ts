@@ -18,7 +18,7 @@ import {
 import { Prng } from "../../lib/base/prng.ts";
 import { packStandard } from "../../lib/base/encoding/standard_msgpack.ts";
 import { throwsWith } from "../support/refusals.ts";
-import { skipWithoutData } from "../runner/skipping.ts";
+import { skipWithoutData } from "../../tools/harness/skipping.ts";
 
 const SUITE = `${import.meta.dirname}/../../../shared/data/msgpack/msgpack-test-suite.json`;
 

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { readTime } from "../../lib/base/time/times.ts";
 import { stubEnv } from "../support/surroundings.ts";
-import { skipOnWindows } from "../runner/skipping.ts";
+import { skipOnWindows } from "../../tools/harness/skipping.ts";
 
 function msOf(given: unknown): number {
   const read = readTime(given);

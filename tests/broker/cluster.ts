@@ -46,7 +46,7 @@ import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import type { DiskFile } from "../../lib/consensus/storage/disks/disk.ts";
 import { callMethod, serve } from "../../lib/protocol/calls.ts";
 import { LOOPBACK, newClient, TestNode } from "../consensus/net/helpers.ts";
-import { type Attempt, eventually, TIMEOUT_MS } from "../e2e/waiting.ts";
+import { type Attempt, eventually, TIMEOUT_MS } from "../../tools/harness/waiting.ts";
 import { serverOptions } from "../support/real_time.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { FlowingTime } from "../support/virtual_time.ts";

@@ -4,7 +4,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { portBlock, withHarness } from "../e2e/harness.ts";
+import { portBlock, withHarness } from "../../tools/harness/harness.ts";
 
 const TIMEOUT_MS = 240_000;
 

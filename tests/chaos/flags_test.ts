@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { portBlock } from "../e2e/harness.ts";
+import { portBlock } from "../../tools/harness/harness.ts";
 
 const MAIN = join(import.meta.dirname!, "../../main.ts");
 const DEFAULT_FLAGS = ["--chaos", "kill", "--duration", "2s", "--seed", "1"];

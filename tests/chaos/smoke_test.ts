@@ -6,8 +6,8 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { isSelfExtracting } from "../e2e/forms.ts";
-import { type Harness, portBlock, withHarness } from "../e2e/harness.ts";
+import { isSelfExtracting } from "../../tools/harness/forms.ts";
+import { type Harness, portBlock, withHarness } from "../../tools/harness/harness.ts";
 import { controlBuild, sourcesCommand } from "./control.ts";
 
 /** The time limit, which is longer than any run in this file. */

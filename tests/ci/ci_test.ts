@@ -11,7 +11,7 @@ const importing = (path: string) => `import ${JSON.stringify(path)};`;
 const running = (command: string) => `\`\`\`sh\n${command}\n\`\`\`\n`;
 
 const TESTS = {
-  "tests/broker/plain_test.ts": importing("../e2e/harness.ts"),
+  "tests/broker/plain_test.ts": importing("../../tools/harness/harness.ts"),
   "tests/broker/page_test.ts": 'read("../../docs/jobs/shell.md");',
   "tests/broker/folder_test.ts": "read(`docs/jobs/${page}`);",
   "tests/broker/python_test.ts": importing("./helper.ts"),
@@ -25,7 +25,7 @@ const TESTS = {
 const FILES = {
   ...TESTS,
   "main.ts": importing("./lib/course/grader.ts"),
-  "tests/e2e/harness.ts": 'walk("docs/course");',
+  "tools/harness/harness.ts": 'walk("docs/course");',
   "tests/broker/helper.ts": 'join(ROOT, "python/src");',
   "lib/course/grader.ts": "",
   "docs/course/raft.go": "",
@@ -45,7 +45,9 @@ function repeatedAfter(path: string): string[] {
 }
 
 Deno.test("every test runs again after a change that no part lists as unrelated", () => {
-  for (const path of ["lib/base/new.ts", "deno.lock", ".ci/run", "tests/e2e/harness.ts", "new/a"]) {
+  for (
+    const path of ["lib/base/new.ts", "deno.lock", ".ci/run", "tools/harness/harness.ts", "new/a"]
+  ) {
     assertEquals(repeatedAfter(path).length, Object.keys(TESTS).length, path);
   }
 });

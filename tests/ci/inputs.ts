@@ -22,7 +22,7 @@ export interface Tree {
  * of these helpers, but their strings and their imports say nothing about what it uses.
  */
 const GENERAL_HELPERS =
-  /^tests\/(runner\/|platforms\/wine\/(setup|checks)\.ts|e2e\/(harness|npm_project)\.ts|integration\/docs\/(page|run|script)\.ts|releases\/builds\.ts|support\/programs\.ts)|^tools\/build\//;
+  /^tests\/(runner\/|platforms\/wine\/(setup|checks)\.ts|integration\/docs\/(run|script)\.ts|releases\/builds\.ts)|^tools\/(build\/|harness\/(harness|manual_page|npm_project|programs|repository|shared_folders|skipping|workspace\w*)\.ts)/;
 
 /** The pages that `allPages` returns are found here. */
 const ALL_PAGES = ["docs", "deploy", "README.md", "CONTRIBUTING.md", "SECURITY.md"];

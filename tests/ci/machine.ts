@@ -1,6 +1,6 @@
 /** This module describes what the result of a test depends on besides the repository. */
 
-import { execute } from "../support/programs.ts";
+import { execute } from "../../tools/harness/programs.ts";
 
 /** The packages that tests install themselves have their versions in the repository. */
 const VERSION_COMMANDS = [

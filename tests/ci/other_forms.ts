@@ -1,8 +1,8 @@
 /** This module runs the scripts that test other forms of the binary, as if each were a test file. */
 
 import type { BatchResult } from "../runner/batch.ts";
-import { ROOT } from "../runner/durations.ts";
-import { execute } from "../support/programs.ts";
+import { ROOT } from "../../tools/harness/repository.ts";
+import { execute } from "../../tools/harness/programs.ts";
 
 /** The arguments of each script. Both need Linux. */
 export const FORM_SCRIPTS: ReadonlyMap<string, readonly string[]> = new Map(

@@ -16,7 +16,7 @@ import { COMPLETED } from "../runner/durations.ts";
 import { summaryOf } from "../runner/report.ts";
 import { runFiles } from "../runner/schedule.ts";
 import { allTestFiles } from "../runner/test_files.ts";
-import { enterWorkspace } from "../runner/workspace.ts";
+import { enterWorkspace } from "../../tools/harness/workspace.ts";
 import { hashOf, Inputs } from "./inputs.ts";
 import { describeMachine } from "./machine.ts";
 import { Memory } from "./memory.ts";

@@ -2,7 +2,7 @@
 
 import { statSync } from "node:fs";
 import { join } from "@std/path";
-import { ROOT } from "../runner/durations.ts";
+import { ROOT } from "../../tools/harness/repository.ts";
 import { filesOfClone } from "../support/clean_copy.ts";
 import { hashOf, type Tree } from "./inputs.ts";
 

@@ -16,7 +16,7 @@ import { TrilogError } from "../../lib/base/errors.ts";
 import { stubMethods, temporaryFile } from "../support/surroundings.ts";
 import { throwsWith } from "../support/refusals.ts";
 import { assertPrivate } from "../support/private_files.ts";
-import { skipOnWindows } from "../runner/skipping.ts";
+import { skipOnWindows } from "../../tools/harness/skipping.ts";
 import { fileSystem } from "../../lib/base/platform/deno_file_system.ts";
 
 /** Returns the names of the files in the directory that contains `path`. */

@@ -6,7 +6,7 @@ import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { openDataDirectory } from "../../lib/consensus/storage/directory/identity.ts";
 import { type CommandTable, runProgram } from "../../lib/terminal/program.ts";
 import { refuseOtherKind } from "../../lib/cli/server/deno_directory_kind.ts";
-import { portBlock } from "../e2e/ports.ts";
+import { portBlock } from "../../tools/harness/ports.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 
 const commands: CommandTable = {

@@ -4,8 +4,8 @@ import { assertRejects } from "@std/assert";
 import { openClusterStore } from "../../lib/cli/kv/cluster_store.ts";
 import { ClusterStoreBackend } from "../../lib/client/store/kv_cluster.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
-import { eventually } from "../e2e/waiting.ts";
-import { freeAddress } from "../e2e/ports.ts";
+import { eventually } from "../../tools/harness/waiting.ts";
+import { freeAddress } from "../../tools/harness/ports.ts";
 
 Deno.test("a call that stops waiting for the store's leader says that nothing listens", async () => {
   const address = freeAddress();

@@ -6,8 +6,8 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { VERSION, VERSION_TEXT } from "../../lib/base/version.ts";
-import { findProgram } from "../support/programs.ts";
-import { skipUnlessLinux } from "../runner/skipping.ts";
+import { findProgram } from "../../tools/harness/programs.ts";
+import { skipUnlessLinux } from "../../tools/harness/skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");
 

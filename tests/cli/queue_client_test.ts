@@ -4,7 +4,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { withClient } from "../../lib/cli/shared/queue_client.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { exitStatusOf } from "../../lib/terminal/program.ts";
-import { freeAddress } from "../e2e/ports.ts";
+import { freeAddress } from "../../tools/harness/ports.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 
 Deno.test("Ctrl-C ends a command that is waiting for an unreachable cluster", async () => {

@@ -17,7 +17,7 @@ import { securityFlags } from "../../lib/terminal/common_flags.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";
 import { stubEnv, stubMethods, temporaryDirectory } from "../support/surroundings.ts";
 import { assertPrivate } from "../support/private_files.ts";
-import { skipOnWindows } from "../runner/skipping.ts";
+import { skipOnWindows } from "../../tools/harness/skipping.ts";
 
 /** Declares a test that runs with its own state directory, and receives that directory's path. */
 function test(name: string, run: (directory: string) => void, ignore = false): void {

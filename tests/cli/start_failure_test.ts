@@ -2,7 +2,7 @@
 
 import { assertStringIncludes, assertThrows } from "@std/assert";
 import { startFailureReason } from "../../lib/cli/work/deno_start_failure.ts";
-import { skipOnWindows } from "../runner/skipping.ts";
+import { skipOnWindows } from "../../tools/harness/skipping.ts";
 
 function reasonOf(program: string): string {
   return startFailureReason(program, assertThrows(() => new Deno.Command(program).spawn()));

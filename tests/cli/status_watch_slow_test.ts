@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type CommandTable, runProgram } from "../../lib/terminal/program.ts";
-import { freeAddress } from "../e2e/ports.ts";
-import { eventually } from "../e2e/waiting.ts";
+import { freeAddress } from "../../tools/harness/ports.ts";
+import { eventually } from "../../tools/harness/waiting.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 
 const commands: CommandTable = { cluster: () => import("../../cmd/cluster.ts") };

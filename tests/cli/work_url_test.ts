@@ -15,7 +15,7 @@ import { parseCommand } from "../../lib/terminal/parse.ts";
 import { HandlerWorld } from "../coordinator/jobs/handler_world.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
-import { skipOnWindows } from "../runner/skipping.ts";
+import { skipOnWindows } from "../../tools/harness/skipping.ts";
 
 const secretFile = join(temporaryDirectory(), "secret");
 Deno.writeTextFileSync(secretFile, `whsec_${"a".repeat(32)}\r\n\n`, { mode: 0o600 });

@@ -8,8 +8,8 @@ import type { Clock } from "../../lib/base/time/clock.ts";
 import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { Client } from "../../lib/client/client.ts";
 import { ATTEMPT_TIMEOUT_MS } from "../../lib/client/connection/attempt_times.ts";
-import { eventually, type Harness, processes } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { eventually, type Harness, processes } from "../../tools/harness/harness.ts";
+import { QueueCluster } from "../../tools/harness/queue_cluster.ts";
 import { rejectsWith } from "../support/refusals.ts";
 
 const MESSAGES_PER_STAGE = 10;

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { basename, join } from "@std/path";
-import { readPage, ROOT } from "../integration/docs/page.ts";
+import { readPage, ROOT } from "../../tools/harness/manual_page.ts";
 
 const FOLDER = "docs/course";
 

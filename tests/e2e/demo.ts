@@ -6,9 +6,9 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { AtmCluster, centsOf } from "./atm_cluster.ts";
-import { eventually, type Harness, nowMs, withHarness } from "./harness.ts";
-import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
+import { AtmCluster, centsOf } from "../../tools/harness/atm_cluster.ts";
+import { eventually, type Harness, nowMs, withHarness } from "../../tools/harness/harness.ts";
+import { asText, numberedLines, QueueCluster } from "../../tools/harness/queue_cluster.ts";
 
 const LINES = 10_000;
 const LEVELS = ["INFO", "DEBUG", "ERROR"];

@@ -1,9 +1,9 @@
 /** This module runs a continuous producer and verifies the resulting topic. */
 
 import { assertEquals } from "@std/assert";
-import type { RunningProcess } from "./harness.ts";
+import type { RunningProcess } from "../../tools/harness/harness.ts";
 import { Pace } from "./pace.ts";
-import { numberedLines, type QueueCluster } from "./queue_cluster.ts";
+import { numberedLines, type QueueCluster } from "../../tools/harness/queue_cluster.ts";
 
 /** Feeds numbered lines to a producer continuously until it is stopped. */
 export class Feed {

@@ -1,8 +1,8 @@
 /** This module runs members of a consumer group as real processes and analyses their output. */
 
 import { assertEquals } from "@std/assert";
-import { eventually, type Harness, type RunningProcess } from "./harness.ts";
-import type { QueueCluster } from "./queue_cluster.ts";
+import { eventually, type Harness, type RunningProcess } from "../../tools/harness/harness.ts";
+import type { QueueCluster } from "../../tools/harness/queue_cluster.ts";
 
 export interface Printed {
   readonly partition: number;

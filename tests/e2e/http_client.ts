@@ -4,7 +4,7 @@
  */
 
 import { type ClientRequest, request as nodeRequest } from "node:http";
-import { eventually } from "./harness.ts";
+import { eventually } from "../../tools/harness/harness.ts";
 
 export interface HttpResponse {
   readonly http: number;

@@ -4,7 +4,7 @@
  * faults right after they have waited for progress, so the load is fast only around such a wait.
  */
 
-import { eventually, nowMs, sleep } from "./waiting.ts";
+import { eventually, nowMs, sleep } from "../../tools/harness/waiting.ts";
 
 /** The time for which the load stays fast after a wait has ended. */
 const FAST_MS = 250;

@@ -3,8 +3,8 @@
  * cluster takes longer than such a test.
  */
 
-import { binary, Harness } from "./harness.ts";
-import { type ClusterOptions, QueueCluster } from "./queue_cluster.ts";
+import { binary, Harness } from "../../tools/harness/harness.ts";
+import { type ClusterOptions, QueueCluster } from "../../tools/harness/queue_cluster.ts";
 
 export interface Shared {
   readonly harness: Harness;

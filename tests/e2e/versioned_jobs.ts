@@ -1,8 +1,8 @@
 /** This module starts a server whose workflow has jobs of several versions, in all their states. */
 
-import type { Harness } from "./harness.ts";
+import type { Harness } from "../../tools/harness/harness.ts";
 import { RetryingClient } from "./http_client.ts";
-import { Servers } from "./servers.ts";
+import { Servers } from "../../tools/harness/servers.ts";
 
 export const HELD_REASON =
   "it began with version 1 and has stored step <b>refund</b>, which this " +

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { TIMEOUT_MS } from "../e2e/harness.ts";
+import { TIMEOUT_MS } from "../../tools/harness/harness.ts";
 import {
   type AxeResults,
   type Browser,

@@ -2,7 +2,6 @@
 
 import type { Mutant } from "./mutant.ts";
 
-const GROUPS = "lib/coordinator/jobs";
 const WRITES = "lib/coordinator/workflows/step_writes.ts";
 const SERVICE = "lib/coordinator/workflows/service";
 

@@ -18,7 +18,7 @@ import { Progress } from "../runner/progress.ts";
 import { CORES } from "../runner/schedule.ts";
 import { libFolder } from "../tidy/imports.ts";
 import { allTestFiles, hasSweep } from "../runner/test_files.ts";
-import { enterWorkspace } from "../runner/workspace.ts";
+import { enterWorkspace } from "../../tools/harness/workspace.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
 import { MUTANTS } from "./mutants.ts";
 import { copyOfTree } from "./tree.ts";

@@ -5,9 +5,9 @@
  */
 
 import { join } from "@std/path";
-import { execute } from "../support/programs.ts";
+import { execute } from "../../tools/harness/programs.ts";
 import { SLOW_NOTICE, V8_FLAGS } from "../runner/batch.ts";
-import { RUN_VARIABLE, Workspace } from "../runner/workspace.ts";
+import { RUN_VARIABLE, Workspace } from "../../tools/harness/workspace.ts";
 import { FULL_SWEEPS_VARIABLE } from "../runner/sweeps.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
 import { mutated } from "./tree.ts";

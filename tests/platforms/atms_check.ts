@@ -1,7 +1,7 @@
 /** This check runs the README's three ATMs, and kills their leader. */
 
-import { AtmCluster } from "../e2e/atm_cluster.ts";
-import { processes } from "../e2e/harness.ts";
+import { AtmCluster } from "../../tools/harness/atm_cluster.ts";
+import { processes } from "../../tools/harness/harness.ts";
 
 /** Under Wine, an answer can take seconds. */
 const PATIENT = ["--election-timeout", "3s", "--raft-heartbeat", "500ms"];

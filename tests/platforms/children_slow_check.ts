@@ -1,9 +1,16 @@
 /** These checks stop and kill the commands that run servers as their children. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { eventually, type Harness, portBlock, processes, ROOT, skippedIf } from "../e2e/harness.ts";
-import { skipIf } from "../runner/skipping.ts";
-import { isAlive } from "../support/process_table.ts";
+import {
+  eventually,
+  type Harness,
+  portBlock,
+  processes,
+  ROOT,
+  skippedIf,
+} from "../../tools/harness/harness.ts";
+import { skipIf } from "../../tools/harness/skipping.ts";
+import { isAlive } from "../../tools/harness/process_table.ts";
 import { stubEnv } from "../support/surroundings.ts";
 
 const START = { timeoutMs: 180_000 };

@@ -1,9 +1,9 @@
 /** These checks run the commands that start a user's program, or lock or create files. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { eventually, freeAddress, processes } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { isAlive } from "../support/process_table.ts";
+import { eventually, freeAddress, processes } from "../../tools/harness/harness.ts";
+import { QueueCluster } from "../../tools/harness/queue_cluster.ts";
+import { isAlive } from "../../tools/harness/process_table.ts";
 
 /** It reads its input, starts a child that would outlive it, and prints the child's id. */
 const WITH_CHILD = [

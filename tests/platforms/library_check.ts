@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { eventually, freeAddress, freePort, processes, ROOT } from "../e2e/harness.ts";
-import { isFree } from "../e2e/ports.ts";
+import { eventually, freeAddress, freePort, processes, ROOT } from "../../tools/harness/harness.ts";
+import { isFree } from "../../tools/harness/ports.ts";
 
 /** Under Wine, loading modules is slow, and an answer can take seconds. */
 const PATIENCE_MS = 120_000;

@@ -5,9 +5,9 @@ import { join } from "@std/path";
 import { spawnServer } from "../../lib/client/testing/system_process.ts";
 import { buildModules } from "../../tools/build/modules.ts";
 import { makeNpmWindowsCommand, pipBatchFile } from "../../tools/package/windows_commands.ts";
-import { eventually, skippedIf } from "../e2e/harness.ts";
-import { isFree } from "../e2e/ports.ts";
-import { skipIf } from "../runner/skipping.ts";
+import { eventually, skippedIf } from "../../tools/harness/harness.ts";
+import { isFree } from "../../tools/harness/ports.ts";
+import { skipIf } from "../../tools/harness/skipping.ts";
 
 const onWindows = skippedIf(skipIf(Deno.build.os !== "windows", "this system is not Windows"));
 

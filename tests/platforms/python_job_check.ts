@@ -3,9 +3,9 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { delimiter } from "node:path";
-import { ROOT, skippedIf } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { findProgram } from "../support/programs.ts";
+import { ROOT, skippedIf } from "../../tools/harness/harness.ts";
+import { QueueCluster } from "../../tools/harness/queue_cluster.ts";
+import { findProgram } from "../../tools/harness/programs.ts";
 import { stubEnv } from "../support/surroundings.ts";
 
 const python = findProgram("Python with httptools", ["python", "python3"], [

@@ -2,7 +2,7 @@
 
 import { assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { assertFails, eventually, freeAddress, processes } from "../e2e/harness.ts";
+import { assertFails, eventually, freeAddress, processes } from "../../tools/harness/harness.ts";
 
 processes.test("a server uses the secrets that trilog creates, and a renewed certificate", async (harness) => {
   const [token, clientToken, tls, data] = ["token", "client-token", "tls", "data"]

@@ -3,9 +3,9 @@
 import { assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, ROOT, skippedIf } from "../e2e/harness.ts";
-import { isFree } from "../e2e/ports.ts";
-import { skipIf } from "../runner/skipping.ts";
+import { eventually, ROOT, skippedIf } from "../../tools/harness/harness.ts";
+import { isFree } from "../../tools/harness/ports.ts";
+import { skipIf } from "../../tools/harness/skipping.ts";
 
 const PORT = 9001;
 const DATA = join(ROOT, "trilog-data");

@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { Client } from "trilog/client";
-import { processes } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { processes } from "../../tools/harness/harness.ts";
+import { QueueCluster } from "../../tools/harness/queue_cluster.ts";
 
 processes.test("a job fails once, is retried, and returns its result", async (harness) => {
   const { bootstrap } = await QueueCluster.oneServer(harness);

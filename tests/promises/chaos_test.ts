@@ -4,7 +4,7 @@
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { portBlock, processes } from "../e2e/harness.ts";
+import { portBlock, processes } from "../../tools/harness/harness.ts";
 
 /** The time limit, which is longer than any run in this file. */
 const TIMEOUT_MS = 180_000;

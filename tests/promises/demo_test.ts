@@ -1,8 +1,8 @@
 /** This test runs the README's demo, which verifies that no message and no money is lost. */
 
 import { assertStringIncludes } from "@std/assert";
-import { ROOT } from "../e2e/harness.ts";
-import { outputOf } from "../support/programs.ts";
+import { ROOT } from "../../tools/harness/harness.ts";
+import { outputOf } from "../../tools/harness/programs.ts";
 
 Deno.test("the demo accounts for everything", async () => {
   const output = await outputOf([Deno.execPath(), "task", "demo"], { cwd: ROOT });

@@ -7,11 +7,11 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertAccessible, launch, openPage } from "../integration/browser.ts";
 import { withoutDuplicates } from "../integration/kafka/client.ts";
 import { kafkaClients } from "../integration/kafka/present.ts";
-import { eventually } from "../e2e/harness.ts";
+import { eventually } from "../../tools/harness/harness.ts";
 import { RetryingClient } from "../e2e/http_client.ts";
-import { asText, numberedLines } from "../e2e/queue_cluster.ts";
+import { asText, numberedLines } from "../../tools/harness/queue_cluster.ts";
 import { sharedCluster } from "../e2e/shared_cluster.ts";
-import { findChromium } from "../support/programs.ts";
+import { findChromium } from "../../tools/harness/programs.ts";
 
 const COUNT = 100;
 const text = asText(numberedLines(0, COUNT));

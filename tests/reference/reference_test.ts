@@ -27,7 +27,8 @@ import { libraryPage, readExports } from "../../tools/reference/library.ts";
 import { limitsPage } from "../../tools/reference/limits.ts";
 import { anchorOf, escaped, TASK } from "../../tools/reference/markdown.ts";
 import { PYTHON_PAGE, pythonPage, readPythonApi } from "../../tools/reference/python.ts";
-import { repositoryPath } from "../runner/durations.ts";
+import { documentedRows } from "../protocol/access/table/mod.ts";
+import { repositoryPath } from "../../tools/harness/repository.ts";
 
 const read = (path: string) => Deno.readTextFileSync(join(ROOT, path));
 
@@ -41,7 +42,7 @@ const sources = [...pathsIn("lib", ".ts"), ...pathsIn("cmd", ".ts")]
 
 for (const path of Object.keys(GENERATED_FILES)) {
   Deno.test(`${path} shows the current declarations`, { ignore: !canGenerate(path) }, async () => {
-    const files = await generate(path);
+    const files = await generate(path, { httpPermissions: documentedRows("http") });
     assertEquals(obsoletePages(path, files), [], `Run ${TASK}.`);
     for (const [file, text] of files) {
       const stored = existsSync(join(ROOT, file)) ? read(file).split("\n") : [];

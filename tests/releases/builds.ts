@@ -8,9 +8,9 @@ import { createHash } from "node:crypto";
 import { join } from "@std/path";
 import { EIGHTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
-import { findProgram, outputOf } from "../support/programs.ts";
-import { sharedFolder } from "../runner/shared_folders.ts";
-import { skipIf } from "../runner/skipping.ts";
+import { findProgram, outputOf } from "../../tools/harness/programs.ts";
+import { sharedFolder } from "../../tools/harness/shared_folders.ts";
+import { skipIf } from "../../tools/harness/skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 

@@ -20,8 +20,8 @@ import {
 import * as present from "../../lib/protocol/mod.ts";
 import * as brokerRegistrations from "../../lib/protocol/registrations/broker_methods.ts";
 import * as managerRegistrations from "../../lib/protocol/registrations/manager_methods.ts";
-import { eventually, withHarness } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { eventually, withHarness } from "../../tools/harness/harness.ts";
+import { QueueCluster } from "../../tools/harness/queue_cluster.ts";
 import {
   buildCurrent,
   buildReleased,

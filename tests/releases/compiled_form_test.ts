@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
-import { sharedFolder } from "../runner/shared_folders.ts";
+import { sharedFolder } from "../../tools/harness/shared_folders.ts";
 import { buildStandIn, embeddedIn } from "../stand_in/build.ts";
 import {
   assertFails,
@@ -10,7 +10,7 @@ import {
   type Harness,
   onLinux,
   type RunningProcess,
-} from "../e2e/harness.ts";
+} from "../../tools/harness/harness.ts";
 
 async function standIn(): Promise<string> {
   const fill = async (folder: string) => void await buildStandIn(folder);

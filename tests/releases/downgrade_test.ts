@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { temporaryDirectory } from "../support/surroundings.ts";
-import { eventually, freeAddress, withHarness } from "../e2e/harness.ts";
+import { eventually, freeAddress, withHarness } from "../../tools/harness/harness.ts";
 import { buildReleased, hasSources, LEVEL_2_RELEASE } from "./builds.ts";
 
 Deno.test(`a compacted topic and users are restored into a new server of ${LEVEL_2_RELEASE}`, {

@@ -2,7 +2,7 @@
  * This module runs commands and records the keys of their `--json` output and their exit statuses.
  */
 
-import { eventually, type ProcessResult } from "../e2e/harness.ts";
+import { eventually, type ProcessResult } from "../../tools/harness/harness.ts";
 import type { Started } from "./program.ts";
 
 export interface Runner {

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { findModernPython, pythonWithTools } from "../integration/python/tools.ts";
+import { findModernPython, pythonWithTools } from "../../tools/harness/python_tools.ts";
 import { problemOf } from "../coordinator/workflows/generated/judge.ts";
 import { MemoryJob } from "../coordinator/workflows/generated/memory_job.ts";
 import { mistakesOf } from "../coordinator/workflows/generated/mistakes.ts";

@@ -5,8 +5,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { eventually, jsonLines } from "../e2e/harness.ts";
-import { callSqs } from "../e2e/sqs_client.ts";
+import { eventually, jsonLines } from "../../tools/harness/harness.ts";
+import { callSqs } from "../../tools/harness/sqs_client.ts";
 import type { Run } from "./server_data.ts";
 
 const TEN_YEARS = "87600h";

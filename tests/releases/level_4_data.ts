@@ -5,7 +5,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { eventually, jsonLines } from "../e2e/harness.ts";
+import { eventually, jsonLines } from "../../tools/harness/harness.ts";
 import { type Run, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
 import { FIFTY_YEARS_MS, reaches, withoutStack } from "./stored_jobs.ts";
 

@@ -12,7 +12,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Client } from "trilog/client";
 import { SENT_HEADER } from "../../lib/protocol/jobs/job_messages.ts";
 import { createTopicMethod, originMethod } from "../../lib/protocol/mod.ts";
-import { eventually, jsonLines } from "../e2e/harness.ts";
+import { eventually, jsonLines } from "../../tools/harness/harness.ts";
 import type { Run } from "./server_data.ts";
 import {
   assertBillKeepsKey,

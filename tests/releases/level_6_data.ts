@@ -9,7 +9,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { rangeOf } from "../../lib/protocol/topics/epoch_offsets.ts";
-import { eventually, jsonLines } from "../e2e/harness.ts";
+import { eventually, jsonLines } from "../../tools/harness/harness.ts";
 import type { Run } from "./server_data.ts";
 import {
   assertBillKeepsKey,

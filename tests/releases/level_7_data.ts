@@ -9,7 +9,7 @@
 import { assert, assertEquals, assertGreater } from "@std/assert";
 import { emptyDirSync, expandGlobSync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, jsonLines, sleep } from "../e2e/harness.ts";
+import { eventually, jsonLines, sleep } from "../../tools/harness/harness.ts";
 import type { Run } from "./server_data.ts";
 import { FIFTY_YEARS_MS, KEPT, reaches, withClient, withoutStack } from "./stored_jobs.ts";
 

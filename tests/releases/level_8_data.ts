@@ -7,7 +7,7 @@
 
 import { assertEquals, assertLess } from "@std/assert";
 import { expandGlobSync } from "@std/fs";
-import { eventually, jsonLines } from "../e2e/harness.ts";
+import { eventually, jsonLines } from "../../tools/harness/harness.ts";
 import type { Run } from "./server_data.ts";
 import { FIFTY_YEARS_MS, KEPT, reaches, withClient, withoutStack } from "./stored_jobs.ts";
 

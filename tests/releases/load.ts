@@ -1,8 +1,8 @@
 /** This module keeps a producer and a consumer busy while a cluster is upgraded. */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually, type RunningProcess } from "../e2e/harness.ts";
-import type { QueueCluster } from "../e2e/queue_cluster.ts";
+import { eventually, type RunningProcess } from "../../tools/harness/harness.ts";
+import type { QueueCluster } from "../../tools/harness/queue_cluster.ts";
 
 /** A continuous flow of lines through a topic, driven by clients of the old release. */
 export class Load {

@@ -9,9 +9,9 @@
 import { assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, Harness, type RunningProcess, sleep } from "../e2e/harness.ts";
-import { STORED_PORTS } from "../e2e/ports.ts";
-import { outputOf } from "../support/programs.ts";
+import { eventually, Harness, type RunningProcess, sleep } from "../../tools/harness/harness.ts";
+import { STORED_PORTS } from "../../tools/harness/ports.ts";
+import { outputOf } from "../../tools/harness/programs.ts";
 import { answersOfLevel3, fillLevel3 } from "./level_3_data.ts";
 import { answersOfLevel4, fillLevel4 } from "./level_4_data.ts";
 import {

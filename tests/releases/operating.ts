@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { eventually } from "../e2e/harness.ts";
+import { eventually } from "../../tools/harness/harness.ts";
 import type { Environment, Findings } from "./findings.ts";
 import type { Started } from "./program.ts";
 

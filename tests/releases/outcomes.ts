@@ -9,7 +9,7 @@
 
 import { assert } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, withHarness } from "../../tools/harness/harness.ts";
 import { type Environment, Findings, type Runner } from "./findings.ts";
 import { recordJobCommands } from "./job_outcomes.ts";
 import {
@@ -20,7 +20,8 @@ import {
   serveQueue,
 } from "./operating.ts";
 import { readRecord, writeRecord } from "./records.ts";
-import { commandsOf, namesOf } from "./surface.ts";
+import { namesOf } from "./surface.ts";
+import { commandsOf } from "../../tools/harness/checkout_commands.ts";
 
 const NO_ANSWER = 3;
 

@@ -6,12 +6,13 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { temporaryDirectory } from "../support/surroundings.ts";
-import { freePort, withHarness } from "../e2e/harness.ts";
+import { freePort, withHarness } from "../../tools/harness/harness.ts";
 import { buildCurrent, buildReleased, hasSources, LEVEL_1_RELEASE, RELEASES } from "./builds.ts";
 import { PROCESS_COMMAND_LINE } from "./operating.ts";
 import { missingOf, outcomesOf, processes } from "./outcomes.ts";
 import { Program } from "./program.ts";
-import { commandsOf, namesOf } from "./surface.ts";
+import { namesOf } from "./surface.ts";
+import { commandsOf } from "../../tools/harness/checkout_commands.ts";
 import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
 
 const commands = namesOf(await commandsOf(join(import.meta.dirname!, "..", "..")));

@@ -6,9 +6,9 @@
 import { join } from "@std/path";
 import { type TerminationSignal, watchSignals } from "../../lib/terminal/interruption.ts";
 import { type CommandTable, runProgram } from "../../lib/terminal/program.ts";
-import { eventually, type ProcessResult } from "../e2e/harness.ts";
+import { eventually, type ProcessResult } from "../../tools/harness/harness.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
-import { commandsOf } from "./surface.ts";
+import { commandsOf } from "../../tools/harness/checkout_commands.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 

@@ -15,9 +15,9 @@ import {
   tryBinary,
   writeChecksums,
 } from "../../tools/release.ts";
-import { partsOf, readPage } from "../integration/docs/page.ts";
-import { type Harness, onLinux, processes, ROOT } from "../e2e/harness.ts";
-import { execute } from "../support/programs.ts";
+import { partsOf, readPage } from "../../tools/harness/manual_page.ts";
+import { type Harness, onLinux, processes, ROOT } from "../../tools/harness/harness.ts";
+import { execute } from "../../tools/harness/programs.ts";
 
 const IDENTITY = "ACTIONS_ID_TOKEN_REQUEST_URL";
 const NAME = binaryName(Deno.build.target);

@@ -5,7 +5,7 @@
  */
 
 import { join } from "@std/path";
-import { eventually, sleep } from "../e2e/harness.ts";
+import { eventually, sleep } from "../../tools/harness/harness.ts";
 
 export const SERVER_TOKEN = "the-token-of-the-stored-server";
 export const STORED_USER = { name: "shop", password: "the-password-of-shop" } as const;

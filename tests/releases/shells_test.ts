@@ -7,9 +7,9 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { watchdogScript } from "../../lib/base/platform/deno_watchdog.ts";
 import { PROC_SEARCH } from "../../lib/base/platform/session_groups.ts";
-import { findProgram } from "../support/programs.ts";
-import { isSelfExtracting } from "../e2e/forms.ts";
-import { eventually, ROOT, skippedIf } from "../e2e/harness.ts";
+import { findProgram } from "../../tools/harness/programs.ts";
+import { isSelfExtracting } from "../../tools/harness/forms.ts";
+import { eventually, ROOT, skippedIf } from "../../tools/harness/harness.ts";
 
 const WATCHDOG_SCRIPT = watchdogScript(PROC_SEARCH);
 const LAUNCHER_PARTS = [...Deno.readDirSync(join(ROOT, "lib/terminal"))]

@@ -8,7 +8,7 @@ import { assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import { make, MemoryPersister, Network } from "trilog/raft";
 import * as present from "trilog/client";
-import { eventually, freeAddress, jsonLines, ROOT } from "../e2e/harness.ts";
+import { eventually, freeAddress, jsonLines, ROOT } from "../../tools/harness/harness.ts";
 import {
   LEVEL_2_RELEASE,
   LEVEL_3_RELEASE,

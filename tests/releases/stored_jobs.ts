@@ -1,7 +1,7 @@
 /** This module has what the modules that create and continue the stored jobs of a release share. */
 
 import { assertEquals } from "@std/assert";
-import { eventually } from "../e2e/harness.ts";
+import { eventually } from "../../tools/harness/harness.ts";
 
 export const FIFTY_YEARS_MS = 50 * 365 * 86_400_000;
 export const KEPT = { keepResultsMs: FIFTY_YEARS_MS };

@@ -11,7 +11,7 @@ import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { inspectDirectory } from "../../lib/consensus/storage/recovery/inspect.ts";
 import { PartitionMachine } from "../../lib/partition/machine.ts";
 import { replay } from "../../lib/cli/inspect/replay.ts";
-import { eventually, freePort, skippedIf } from "../e2e/harness.ts";
+import { eventually, freePort, skippedIf } from "../../tools/harness/harness.ts";
 import { buildReleased, hasSources, LEVEL_1_RELEASE } from "./builds.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { unpackInto } from "./stored.ts";

@@ -9,7 +9,8 @@
 
 import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
-import { outputOf } from "../support/programs.ts";
+import { commandsOf } from "../../tools/harness/checkout_commands.ts";
+import { outputOf } from "../../tools/harness/programs.ts";
 import { writeRecord } from "./records.ts";
 import {
   declaredMetricLines,
@@ -32,16 +33,6 @@ interface Command {
   readonly positionals?: Readonly<Record<string, { readonly choices?: readonly string[] }>>;
   readonly words?: string;
   readonly subcommands?: readonly Command[];
-}
-
-/** Returns the commands of a checkout, whose modules are listed in the table in `main.ts`. */
-export async function commandsOf(source: string): Promise<Command[]> {
-  const table = Deno.readTextFileSync(join(source, "main.ts"));
-  const paths = [...table.matchAll(/=> import\("(.+?)"\)/g)].map(([, path]) => path);
-  const modules = await Promise.all(
-    paths.map((path) => import(`${toFileUrl(join(source, path))}`)),
-  );
-  return modules.map(({ command }) => command);
 }
 
 function kebab(name: string): string {

@@ -10,9 +10,9 @@ import type { Client } from "trilog/client";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { kafkaOf } from "../integration/kafka/kafkajs_client.ts";
-import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, withHarness } from "../../tools/harness/harness.ts";
 import { Pace } from "../e2e/pace.ts";
-import { Servers } from "../e2e/servers.ts";
+import { Servers } from "../../tools/harness/servers.ts";
 import {
   buildCurrent,
   buildReleased,

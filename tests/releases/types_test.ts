@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { execute } from "../support/programs.ts";
+import { execute } from "../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { LEVEL_4_RELEASE, type Patch, patchedSources } from "./builds.ts";
 import { readRecord, releasesWith } from "./records.ts";

@@ -5,7 +5,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually, freeAddress, withHarness } from "../e2e/harness.ts";
+import { eventually, freeAddress, withHarness } from "../../tools/harness/harness.ts";
 import { sweepCases } from "../runner/sweeps.ts";
 import {
   buildReleased,

@@ -18,9 +18,9 @@ import {
   type Harness,
   type ProcessResult,
   withHarness,
-} from "../e2e/harness.ts";
+} from "../../tools/harness/harness.ts";
 import { type HttpResponse, sendRequest } from "../e2e/http_client.ts";
-import { QueueCluster, type Server } from "../e2e/queue_cluster.ts";
+import { QueueCluster, type Server } from "../../tools/harness/queue_cluster.ts";
 import { buildCurrent, buildReleased, hasSources, LEVEL_1_RELEASE } from "./builds.ts";
 import { Load } from "./load.ts";
 import { NEXT_LEVEL, nextRelease } from "./next_build.ts";

@@ -1,8 +1,8 @@
 /** This module replaces the servers of a running cluster with those of another build. */
 
 import { assertEquals } from "@std/assert";
-import type { Harness } from "../e2e/harness.ts";
-import type { QueueCluster, Server } from "../e2e/queue_cluster.ts";
+import type { Harness } from "../../tools/harness/harness.ts";
+import type { QueueCluster, Server } from "../../tools/harness/queue_cluster.ts";
 
 /** Stops a server and restarts it with another build. */
 export async function replace(

@@ -1,9 +1,9 @@
 /** This test runs the workers of release 0.7.0, which has no workflows, beside those of this build. */
 
 import { assertEquals } from "@std/assert";
-import { skippedIf } from "../e2e/harness.ts";
+import { skippedIf } from "../../tools/harness/harness.ts";
 import { Shop } from "../integration/workflows/shop.ts";
-import { skipUnlessLinux } from "../runner/skipping.ts";
+import { skipUnlessLinux } from "../../tools/harness/skipping.ts";
 import { hasSources, LEVEL_6_RELEASE, sourcesOf } from "./builds.ts";
 
 /** These catch no failure, so both releases do the same with them. */

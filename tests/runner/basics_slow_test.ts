@@ -4,8 +4,8 @@
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { allPages, readPage, ROOT } from "../integration/docs/page.ts";
-import { runDeno } from "../support/programs.ts";
+import { allPages, readPage, ROOT } from "../../tools/harness/manual_page.ts";
+import { runDeno } from "../../tools/harness/programs.ts";
 
 Deno.test("the command loads its files, and the course's filter finds the two basic tests", async () => {
   const { printed } = await runDeno(["test", "-A", "--filter", "election"], { cwd: ROOT });

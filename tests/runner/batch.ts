@@ -3,9 +3,10 @@
 import { existsSync } from "@std/fs";
 import { getPriority, setPriority } from "node:os";
 import { join } from "@std/path";
-import { type Duration, ROOT } from "./durations.ts";
+import { type Duration } from "./durations.ts";
+import { ROOT } from "../../tools/harness/repository.ts";
 import { END_OF_FILE, type FileRecord } from "./recorder.ts";
-import { Workspace } from "./workspace.ts";
+import { Workspace } from "../../tools/harness/workspace.ts";
 import { urlOfTest } from "./manual_pages.ts";
 
 export interface FileResult {

@@ -20,7 +20,7 @@ Deno.test("each file of a batch has its own results, reasons and processor time"
     `Deno.test("computes", () => {
        new Deno.Command(Deno.execPath(), { args: ["eval", "${compute}"] }).outputSync();
      });`,
-    `import { skipIf } from "${import.meta.resolve("./skipping.ts")}";
+    `import { skipIf } from "${import.meta.resolve("../../tools/harness/skipping.ts")}";
      Deno.test("needs a tool", { ignore: skipIf(true, "there is no tool") }, () => {});
      Deno.test("is wrong", () => { console.log("text"); throw new Error("the cause"); });
      Deno.test("has steps", async (test) => { await test.step("step", () => {}); });`,

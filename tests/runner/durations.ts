@@ -5,18 +5,13 @@
  */
 
 import { existsSync } from "@std/fs";
-import { dirname, join, relative } from "@std/path";
+import { dirname, join } from "@std/path";
+import { ROOT } from "../../tools/harness/repository.ts";
 
-export const ROOT = join(import.meta.dirname!, "..", "..");
 export const COMMITTED_DURATIONS = join(ROOT, "tests", "durations.txt");
 export const MEASURED_DURATIONS = join(ROOT, "dist", "tests", "durations.txt");
 /** The files that passed in the previous run without skipping anything, one on each line. */
 export const COMPLETED = join(ROOT, "dist", "tests", "completed.txt");
-
-/** Returns a path relative to the repository, with `/` as its separator on every system. */
-export function repositoryPath(path: string): string {
-  return relative(ROOT, path).replaceAll("\\", "/");
-}
 
 const HEADER = "# The seconds of wall time and of processor time that each test file takes.\n" +
   "# `deno task test:save` writes this file from the latest runs.\n";

@@ -1,9 +1,9 @@
 /** This module lets the runner treat each page of the manual as a test file of its own. */
 
 import { resolve, toFileUrl } from "@std/path";
-import { allPages, readPage } from "../integration/docs/page.ts";
+import { allPages, readPage } from "../../tools/harness/manual_page.ts";
 import { scriptOf } from "../integration/docs/script.ts";
-import { ROOT } from "./durations.ts";
+import { ROOT } from "../../tools/harness/repository.ts";
 
 export const PAGES_TEST = "tests/integration/docs/pages_test.ts";
 

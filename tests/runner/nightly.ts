@@ -23,11 +23,11 @@ import { join } from "@std/path";
 import { isDeployment, SYSTEMS } from "../../lib/verify/sim/options.ts";
 import { DENSE_FROM } from "../../lib/verify/sim/seed_options.ts";
 import { parseShard, positiveNumber, refuse } from "./arguments.ts";
-import { ROOT } from "./durations.ts";
+import { ROOT } from "../../tools/harness/repository.ts";
 import { isResumable, Progress, stepKey } from "./progress.ts";
 import { CORES } from "./schedule.ts";
 import { allTestFiles, hasSweep } from "./test_files.ts";
-import { enterWorkspace } from "./workspace.ts";
+import { enterWorkspace } from "../../tools/harness/workspace.ts";
 import { FULL_SWEEPS_VARIABLE } from "./sweeps.ts";
 
 const FOLDER = join(ROOT, "dist", "tests", "nightly");

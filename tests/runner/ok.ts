@@ -11,15 +11,15 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { existsSync, walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { execute, findProgram, runDeno } from "../support/programs.ts";
+import { execute, findProgram, runDeno } from "../../tools/harness/programs.ts";
 import { type Choice, chooseTests, distancesFrom } from "./affected.ts";
 import { positiveNumber, refuse } from "./arguments.ts";
-import { repositoryPath, ROOT } from "./durations.ts";
+import { repositoryPath, ROOT } from "../../tools/harness/repository.ts";
 import { secondsOf } from "./plan.ts";
 import { summaryOf } from "./report.ts";
 import { CORES, runFiles } from "./schedule.ts";
 import { allTestFiles } from "./test_files.ts";
-import { enterWorkspace } from "./workspace.ts";
+import { enterWorkspace } from "../../tools/harness/workspace.ts";
 import type { SourceFile } from "../tidy/imports.ts";
 
 /** With the static checks, this keeps two cores busy for less than a minute. */

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { chooseTests, distancesFrom } from "./affected.ts";
-import { ROOT } from "./durations.ts";
+import { ROOT } from "../../tools/harness/repository.ts";
 import { MAIN_TESTS } from "./main_tests.ts";
 import { batchesOf, batchToStart, nextBatch, placesFor } from "./plan.ts";
 import { allTestFiles, classify, FAST_BUDGET_SECONDS, type TestFile } from "./test_files.ts";
@@ -58,9 +58,9 @@ Deno.test("the README's command runs the main tests of the partition, broker, ma
     "partition/machine",
     "broker/broker",
     "manager/manager",
-    "consumer_groups/consumer",
+    "coordinator/consumer_groups/consumer",
   ]
-    .map((name) => `tests/broker/${name}_test.ts`);
+    .map((name) => `tests/${name}_test.ts`);
   assertEquals([...required, ...MAIN_TESTS].filter((path) => !run.includes(path)), []);
 });
 

@@ -5,8 +5,8 @@
  */
 
 import process from "node:process";
-import { hasProc } from "../support/process_table.ts";
-import { takeReasons } from "./skipping.ts";
+import { hasProc } from "../../tools/harness/process_table.ts";
+import { takeReasons } from "../../tools/harness/skipping.ts";
 import type { Duration } from "./durations.ts";
 
 export const END_OF_FILE = "end of the file ";

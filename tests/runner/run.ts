@@ -18,14 +18,14 @@ import {
   COMPLETED,
   MEASURED_DURATIONS,
   readDurations,
-  repositoryPath,
   updateDurations,
 } from "./durations.ts";
+import { repositoryPath } from "../../tools/harness/repository.ts";
 import { batchesOf } from "./plan.ts";
 import { summaryOf } from "./report.ts";
 import { idleMeter, runFiles, type RunOptions } from "./schedule.ts";
 import { allTestFiles, KINDS, type TestFile } from "./test_files.ts";
-import { enterWorkspace } from "./workspace.ts";
+import { enterWorkspace } from "../../tools/harness/workspace.ts";
 import { moduleOfTest } from "./manual_pages.ts";
 
 function filesNamed(names: readonly string[]): TestFile[] {

@@ -2,14 +2,8 @@
 
 import { walkSync } from "@std/fs";
 import { basename, join } from "@std/path";
-import {
-  COMMITTED_DURATIONS,
-  type Duration,
-  type Durations,
-  readDurations,
-  repositoryPath,
-  ROOT,
-} from "./durations.ts";
+import { COMMITTED_DURATIONS, type Duration, type Durations, readDurations } from "./durations.ts";
+import { repositoryPath, ROOT } from "../../tools/harness/repository.ts";
 import { MAIN_TESTS } from "./main_tests.ts";
 import { moduleOfTest, PAGES_TEST, pagesWithSteps } from "./manual_pages.ts";
 

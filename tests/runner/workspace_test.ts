@@ -1,13 +1,13 @@
 /** These tests check that runs can share a machine, and that an interrupted one leaves nothing. */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { eventually, RunningProcess } from "../e2e/harness.ts";
-import { skipOnWindows } from "./skipping.ts";
+import { eventually, RunningProcess } from "../../tools/harness/harness.ts";
+import { skipOnWindows } from "../../tools/harness/skipping.ts";
 import { stubEnv, temporaryDirectory } from "../support/surroundings.ts";
-import { markedProcesses } from "./processes.ts";
-import { Workspace } from "./workspace.ts";
-import { listWithPs } from "../support/process_table.ts";
-import { findProgram } from "../support/programs.ts";
+import { markedProcesses } from "../../tools/harness/workspace_processes.ts";
+import { Workspace } from "../../tools/harness/workspace.ts";
+import { listWithPs } from "../../tools/harness/process_table.ts";
+import { findProgram } from "../../tools/harness/programs.ts";
 
 function startScript(temporary: string, script: string) {
   using _ = stubEnv(Deno.build.os === "windows" ? "TEMP" : "TMPDIR", temporary);
@@ -20,7 +20,7 @@ function startScript(temporary: string, script: string) {
 function startRun(temporary: string) {
   return startScript(
     temporary,
-    `(await import("${import.meta.resolve("./workspace.ts")}")).enterWorkspace();
+    `(await import("${import.meta.resolve("../../tools/harness/workspace.ts")}")).enterWorkspace();
      Deno.makeTempFileSync();
      new Deno.Command("sh", { args: ["-c", "exec sleep 600"], detached: true, stdout: "null", stderr: "null" }).spawn();
      console.log("started")`,
@@ -76,7 +76,7 @@ Deno.test("ps finds the processes of a run, as it must on macOS", {
 
 Deno.test("runs that share no folder get different ports, and create no file for them", async () => {
   const script = `console.log(String((await import("${
-    import.meta.resolve("../e2e/ports.ts")
+    import.meta.resolve("../../tools/harness/ports.ts")
   }")).portBlock()))`;
   const folders = [temporaryDirectory(), temporaryDirectory()];
   await using first = startScript(folders[0], script);

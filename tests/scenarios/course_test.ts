@@ -14,7 +14,7 @@ import {
 } from "../../lib/course/scenarios/implementation.ts";
 import { scenarios } from "./scenarios.ts";
 import { play, record } from "../../lib/course/scenarios/world.ts";
-import { runDeno } from "../support/programs.ts";
+import { runDeno } from "../../tools/harness/programs.ts";
 
 const COURSE = join(import.meta.dirname!, "../../docs/course");
 

@@ -7,7 +7,7 @@ import { locationOf } from "../../tools/site/locations.ts";
 import { siteMarkdown } from "../../tools/site/markdown.ts";
 import { menus } from "../../tools/site/menu.ts";
 import { siteContents } from "../../tools/site/pages.ts";
-import { readPage } from "../integration/docs/page.ts";
+import { readPage } from "../../tools/harness/manual_page.ts";
 
 const converted = (...lines: string[]) =>
   siteMarkdown("docs/jobs/page.md", lines.join("\n"), locationOf);

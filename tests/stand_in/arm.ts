@@ -7,9 +7,9 @@
 
 import { join } from "@std/path";
 import { expect, withServer } from "../../tools/trial.ts";
-import { binary, ROOT } from "../e2e/harness.ts";
-import { findProgram, outputOf } from "../support/programs.ts";
-import { currentWorkspace } from "../runner/workspace.ts";
+import { binary, ROOT } from "../../tools/harness/harness.ts";
+import { findProgram, outputOf } from "../../tools/harness/programs.ts";
+import { currentWorkspace } from "../../tools/harness/workspace.ts";
 
 const TARGET = "aarch64-unknown-linux-gnu";
 const LIBRARIES = "/usr/aarch64-linux-gnu";

@@ -10,7 +10,7 @@
 import { emptyDirSync } from "@std/fs";
 import { join } from "@std/path";
 import { Buffer } from "node:buffer";
-import { outputOf } from "../support/programs.ts";
+import { outputOf } from "../../tools/harness/programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 

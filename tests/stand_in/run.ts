@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { ROOT } from "../runner/durations.ts";
+import { ROOT } from "../../tools/harness/repository.ts";
 import { allTestFiles } from "../runner/test_files.ts";
 import { buildStandIn } from "./build.ts";
 

@@ -1,8 +1,8 @@
 /** This module copies the repository as a new user gets it. It needs git. */
 
 import { dirname, join } from "@std/path";
-import { ROOT } from "../runner/durations.ts";
-import { outputOf } from "./programs.ts";
+import { ROOT } from "../../tools/harness/repository.ts";
+import { outputOf } from "../../tools/harness/programs.ts";
 
 /** Lists the files that a clone would contain if the working tree were committed. */
 export async function filesOfClone(): Promise<string[]> {

@@ -8,7 +8,7 @@ import { Prng } from "../../lib/base/prng.ts";
 import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { randomIdentity } from "../../lib/base/system_random.ts";
 
-export { eventually, TIMEOUT_MS } from "../e2e/waiting.ts";
+export { eventually, TIMEOUT_MS } from "../../tools/harness/waiting.ts";
 
 /** Returns the common options for such a server. `name` consists of a letter and a digit. */
 export function serverOptions(name: string) {

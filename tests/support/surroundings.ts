@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { currentWorkspace } from "../runner/workspace.ts";
+import { currentWorkspace } from "../../tools/harness/workspace.ts";
 
 /** Returns a new, empty directory, which is removed after the last test of the file. */
 export function temporaryDirectory(): string {

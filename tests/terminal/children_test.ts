@@ -4,7 +4,7 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { Child } from "../../lib/terminal/children.ts";
 import { stubEnv } from "../support/surroundings.ts";
-import { skipUnlessLinux } from "../runner/skipping.ts";
+import { skipUnlessLinux } from "../../tools/harness/skipping.ts";
 
 const ignore = skipUnlessLinux();
 

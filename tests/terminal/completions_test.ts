@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { type Command, defineCommand } from "../../lib/terminal/command.ts";
 import { completionScript, SHELLS } from "../../lib/terminal/completions.ts";
-import { execute, findProgram } from "../support/programs.ts";
+import { execute, findProgram } from "../../tools/harness/programs.ts";
 import { temporaryFile } from "../support/surroundings.ts";
 
 const examples = ["trilog a", "trilog b"] as const;

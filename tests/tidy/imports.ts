@@ -330,16 +330,21 @@ function mayImport(from: string, target: string): boolean {
     return [folder, ...allowed].some((entry) => isCoveredBy(entry, target));
   }
   if (/^tests\/(e2e|chaos)\//.test(from)) {
-    // Black-box tests may import only the build and the fault injectors, which know nothing about
-    // the program.
+    // Black-box tests may import only the harness, the build and the fault injectors, which know
+    // nothing about the program.
     return [
-      /^tests\/(e2e\/|chaos\/|runner\/|support\/(programs|process_table)\.ts)/,
-      /^(tools\/build\/|lib\/verify\/chaos\/(links|small_disk)\.ts$)/,
+      /^tests\/(e2e|chaos|runner)\//,
+      /^(tools\/(build|harness)\/|lib\/verify\/chaos\/(links|small_disk)\.ts$)/,
     ].some((allowed) => allowed.test(target));
   }
-  // The benchmarks start their servers with the harness of the tests, and tests check the tools.
-  const development = /^(tests|tools)\//;
-  return development.test(from) || !development.test(target);
+  if (from.startsWith("tools/harness/")) {
+    // Black-box tests would otherwise reach the program through the harness.
+    return /^(tools\/(build|harness)\/|lib\/(verify\/chaos\/(links|small_disk)|terminal\/command)\.ts$)/
+      .test(target);
+  }
+  // Tests check the tools, so no tool imports a test. What both need is in tools/harness.
+  if (target.startsWith("tests/")) return from.startsWith("tests/");
+  return !target.startsWith("tools/") || /^(tests|tools)\//.test(from);
 }
 
 /** Reports import cycles, because files in a cycle cannot be read in dependency order. */

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { basename } from "@std/path";
-import { allPages, partsOf, readPage } from "../integration/docs/page.ts";
+import { allPages, partsOf, readPage } from "../../tools/harness/manual_page.ts";
 
 /** The pages in docs/jobs that concern only one language, or a protocol instead of a library. */
 const PAGES_WITH_ONE_LANGUAGE = [

@@ -12,10 +12,12 @@ export const MAX_FUNCTION_LINES = 70;
 
 const TESTS = import.meta.dirname!.replace(/tidy$/, "");
 /** In these folders, an unhandled rejection is the quickest way to end a run that has failed. */
-const MAY_CRASH = ["tests/", "tools/bench/", "lib/course/scenarios/"]
+const MAY_CRASH = ["tests/", "tools/bench/", "tools/harness/", "lib/course/scenarios/"]
   .map((folder) => TESTS.replace(/tests\/$/, folder));
 /** The programs of the manual stand alone, so they cannot import `ignoreBecause`. */
-const MAY_DISCARD = ["tests/", "docs/"].map((folder) => TESTS.replace(/tests\/$/, folder));
+const MAY_DISCARD = ["tests/", "tools/harness/", "docs/"].map((folder) =>
+  TESTS.replace(/tests\/$/, folder)
+);
 
 const plugin: Deno.lint.Plugin = {
   name: "tidy",

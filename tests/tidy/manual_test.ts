@@ -8,9 +8,16 @@ import { existsSync, walkSync } from "@std/fs";
 import { basename, join } from "node:path/posix";
 import { patternOfOutput } from "../integration/docs/expected_output.ts";
 import { isBroken, linksOf } from "../integration/docs/links.ts";
-import { allPages, isExempt, partsOf, proseOf, readPage, ROOT } from "../integration/docs/page.ts";
+import {
+  allPages,
+  isExempt,
+  partsOf,
+  proseOf,
+  readPage,
+  ROOT,
+} from "../../tools/harness/manual_page.ts";
 import { PROGRAMS } from "../integration/docs/script.ts";
-import { repositoryPath } from "../runner/durations.ts";
+import { repositoryPath } from "../../tools/harness/repository.ts";
 
 const SHELL = ["sh", "console"];
 const DATA = ["text", "json", "yaml", "ini", "http", "mermaid", "properties"];

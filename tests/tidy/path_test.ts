@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import { dirname, join } from "node:path/posix";
-import { partsOf, readPage } from "../integration/docs/page.ts";
+import { partsOf, readPage } from "../../tools/harness/manual_page.ts";
 
 const FIRST_PAGE = "docs/operations/install.md";
 const MAX_PAGES = 8;

@@ -3,8 +3,8 @@
 import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { allocatedBy, WITH_ALLOCATIONS } from "../../tools/bench/production/allocations.ts";
 import { figureCells, ratioRows } from "../../tools/bench/production/tables.ts";
-import { withHarness } from "../e2e/harness.ts";
-import { skipUnlessLinux } from "../runner/skipping.ts";
+import { withHarness } from "../../tools/harness/harness.ts";
+import { skipUnlessLinux } from "../../tools/harness/skipping.ts";
 
 const sample = (waitsMs, allocatedBytes = NaN) => ({ waitsMs, processorMs: 6, allocatedBytes });
 

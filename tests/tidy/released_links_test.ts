@@ -2,8 +2,8 @@
 
 import { assertEquals, assertGreater } from "@std/assert";
 import { isBroken, type Link, linksOf } from "../integration/docs/links.ts";
-import { ROOT } from "../integration/docs/page.ts";
-import { outputOf } from "../support/programs.ts";
+import { ROOT } from "../../tools/harness/manual_page.ts";
+import { outputOf } from "../../tools/harness/programs.ts";
 import { hasSources, RELEASES } from "../releases/builds.ts";
 
 const release = RELEASES.at(-1)!;

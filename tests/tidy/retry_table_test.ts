@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { backoffAfter } from "../../lib/coordinator/jobs/failures/retries.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../lib/coordinator/jobs/work_rules.ts";
-import { readPage } from "../integration/docs/page.ts";
+import { readPage } from "../../tools/harness/manual_page.ts";
 
 /** The jitter of the job at this offset is zero. */
 const OFFSET = 0;

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
-import { outputOf } from "../support/programs.ts";
+import { outputOf } from "../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { type Patch, RELEASES } from "../releases/builds.ts";
 import { nextRelease } from "../releases/next_build.ts";

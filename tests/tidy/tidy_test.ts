@@ -27,7 +27,7 @@ import {
 import { suppressedWithoutReason } from "./discarded_errors.ts";
 import { decisionsByText } from "./message_texts.ts";
 import { unprotectedNames } from "./printed_commands.ts";
-import { repositoryPath } from "../runner/durations.ts";
+import { repositoryPath } from "../../tools/harness/repository.ts";
 
 type Rule = (files: readonly SourceFile[]) => string[];
 
@@ -217,10 +217,11 @@ const SPAWNED = /\b(?:Deno\.Command|startCommand)\(\s*"(?!(?:\/bin\/sh|sh|bash|e
  * of being skipped.
  */
 function foreignPrograms(files: readonly SourceFile[]): string[] {
-  const tests = /^tests\/(.*_test|(chaos|e2e|integration|promises|releases)\/.*)\.ts$/;
+  const tests =
+    /^(tests\/(.*_test|(chaos|e2e|integration|promises|releases)\/.*)|tools\/harness\/.*)\.ts$/;
   return files.filter(({ path }) => tests.test(path)).flatMap(({ path, text }) =>
     [...text.matchAll(SPAWNED)]
-      .map(([, name]) => `${path} starts ${name} without findProgram of tests/support/programs.ts`)
+      .map(([, name]) => `${path} starts ${name} without findProgram of tools/harness/programs.ts`)
   );
 }
 
@@ -262,6 +263,8 @@ const RULES: readonly {
       "lib/terminal/x.ts": `const a = await import("../../cmd/atm.ts");`,
       "tests/e2e/x_test.ts": `import "../../lib/base/encoding/bytes.ts";`,
       "cmd/x.ts": `import { a } from "../tests/a.ts";`,
+      "tools/bench/x.ts": `import { a } from "../../tests/support/a.ts";`,
+      "tools/harness/x.ts": `import { a } from "../bench/a.ts";`,
       "cmd/y.ts": `import { a } from "../tools/a.ts";`,
     },
     good: {

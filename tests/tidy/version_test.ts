@@ -2,7 +2,7 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { VERSION } from "../../lib/base/version.ts";
-import { allPages, readPage } from "../integration/docs/page.ts";
+import { allPages, readPage } from "../../tools/harness/manual_page.ts";
 
 const NOTES = "docs/upgrade-notes.md";
 /** The pages that name earlier versions on purpose. A figure names the version that was measured. */

@@ -16,7 +16,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { basename, join, resolve, toFileUrl } from "@std/path";
 import type { Client } from "../../lib/client/mod.ts";
-import { freeAddress, type Harness, ROOT, sleep, withHarness } from "../../tests/e2e/harness.ts";
+import { freeAddress, type Harness, ROOT, sleep, withHarness } from "../harness/harness.ts";
 import { median } from "./figures.ts";
 import { spentMicros } from "./processor_time.ts";
 

@@ -4,8 +4,8 @@
  * several minutes and needs 35 GB of disk space.
  */
 
-import { nowMs, withHarness } from "../../tests/e2e/harness.ts";
-import { QueueCluster } from "../../tests/e2e/queue_cluster.ts";
+import { nowMs, withHarness } from "../harness/harness.ts";
+import { QueueCluster } from "../harness/queue_cluster.ts";
 import { formatInteger, report } from "./figures.ts";
 import { load, startWithoutOutput } from "./load.ts";
 import { memoryMiB } from "./processor_time.ts";

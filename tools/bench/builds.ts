@@ -29,7 +29,7 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import type { Client } from "../../lib/client/mod.ts";
-import { Harness } from "../../tests/e2e/harness.ts";
+import { Harness } from "../harness/harness.ts";
 import { type Build, comparedBuilds } from "./checkouts.ts";
 import {
   comparedCells,

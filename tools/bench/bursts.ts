@@ -1,7 +1,7 @@
 /** This module sends bursts of requests of 1 MB for `deno task bench small-machine --bursts`. */
 
 import { Client, type Queue } from "../../lib/client/mod.ts";
-import { eventually, type Harness, sleep } from "../../tests/e2e/harness.ts";
+import { eventually, type Harness, sleep } from "../harness/harness.ts";
 
 const SENDERS = 100;
 const TEXT = "x".repeat(1_000_000);

@@ -8,8 +8,8 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { Client } from "../../lib/client/mod.ts";
-import { type RunningProcess, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
+import { type RunningProcess, sleep, withHarness } from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
 import { formatInteger, report } from "./figures.ts";
 
 const USUAL_LOOPS = "6";

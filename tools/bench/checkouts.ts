@@ -3,8 +3,8 @@
 import { existsSync } from "@std/fs";
 import { basename, resolve, toFileUrl } from "@std/path";
 import { Client } from "../../lib/client/mod.ts";
-import { binary, type Harness } from "../../tests/e2e/harness.ts";
-import { outputOf } from "../../tests/support/programs.ts";
+import { binary, type Harness } from "../harness/harness.ts";
+import { outputOf } from "../harness/programs.ts";
 import { refuse } from "./figures.ts";
 
 /** The title of a second copy of this build. Its difference from the first is that of chance. */

@@ -4,7 +4,7 @@ import { walkSync } from "@std/fs";
 import { parseSnapshotName } from "../../lib/consensus/storage/directory/layout.ts";
 import type { Client } from "../../lib/client/mod.ts";
 import { clusterStatusMethod, isStorePartition } from "../../lib/protocol/mod.ts";
-import { sleep } from "../../tests/e2e/harness.ts";
+import { sleep } from "../harness/harness.ts";
 
 /** The managers learn of a new term with the next heartbeat. */
 const HEARTBEATS_MS = 2_500;

@@ -15,8 +15,8 @@ import {
   sleep,
   TIMEOUT_MS,
   withHarness,
-} from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
+} from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
 import { formatInteger, median, report } from "./figures.ts";
 
 const MESSAGES = 600_000;

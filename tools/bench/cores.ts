@@ -3,8 +3,8 @@
  * broker process and on a server with two. It takes a minute.
  */
 
-import { eventually, type Harness, withHarness } from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
+import { eventually, type Harness, withHarness } from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
 import { formatInteger, measureInterleaved, median, report, runBench } from "./figures.ts";
 import { withServerMicros } from "./processor_time.ts";
 

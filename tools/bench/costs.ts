@@ -10,7 +10,7 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { resolve } from "@std/path";
-import { binary, eventually, Harness, sleep } from "../../tests/e2e/harness.ts";
+import { binary, eventually, Harness, sleep } from "../harness/harness.ts";
 import { measureInterleaved, median, refuse, report } from "./figures.ts";
 import { CONTROL } from "./checkouts.ts";
 import { startServers } from "./job_queues.ts";

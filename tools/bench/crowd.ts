@@ -3,8 +3,8 @@
  * members on 500 partitions. It takes two minutes on an idle machine.
  */
 
-import { eventually, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { QueueCluster } from "../../tests/e2e/queue_cluster.ts";
+import { eventually, nowMs, sleep, withHarness } from "../harness/harness.ts";
+import { QueueCluster } from "../harness/queue_cluster.ts";
 import type { MemberOptions, MembersRequest } from "./crowd_members.ts";
 import type { SenderOptions } from "./crowd_sender.ts";
 import { report } from "./figures.ts";

@@ -5,7 +5,7 @@
  */
 
 import { Client } from "../../lib/client/mod.ts";
-import { nowMs, sleep } from "../../tests/e2e/harness.ts";
+import { nowMs, sleep } from "../harness/harness.ts";
 
 /**
  * The first message to the worker, which starts it. Any later message requests the highest latency.

@@ -9,9 +9,9 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { KvCluster } from "../../tests/e2e/kv_cluster.ts";
-import { QueueCluster } from "../../tests/e2e/queue_cluster.ts";
+import { eventually, type Harness, nowMs, sleep, withHarness } from "../harness/harness.ts";
+import { KvCluster } from "../harness/kv_cluster.ts";
+import { QueueCluster } from "../harness/queue_cluster.ts";
 import { formatInteger, report, runBench } from "./figures.ts";
 import { load, startWithoutOutput } from "./load.ts";
 import { memoryMiB, percentOfCore, pidsOf } from "./processor_time.ts";

@@ -1,8 +1,8 @@
 /** This module runs measurements in rounds and writes the results into the manual. */
 
 import { join } from "@std/path";
-import type { Harness } from "../../tests/e2e/harness.ts";
-import { markdownTable, writeReadmeTable } from "../../tests/support/readme_table.ts";
+import type { Harness } from "../harness/harness.ts";
+import { markdownTable, writeReadmeTable } from "../harness/readme_table.ts";
 
 const PAGES = ["figures.md", "figures/capacity.md", "figures/overload.md"]
   .map((page) => join(import.meta.dirname!, "../../docs", page));

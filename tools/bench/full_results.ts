@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { Client, type Queue } from "../../lib/client/mod.ts";
-import { type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
+import { type Harness, nowMs, sleep } from "../harness/harness.ts";
 import { Checkpoints, terms } from "./checkpoints.ts";
 import { formatInteger, spread } from "./figures.ts";
 import { PAYLOAD, processAll, startServers } from "./job_queues.ts";

@@ -4,8 +4,8 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { QueueCluster } from "../../tests/e2e/queue_cluster.ts";
-import { withHarness } from "../../tests/e2e/harness.ts";
+import { QueueCluster } from "../harness/queue_cluster.ts";
+import { withHarness } from "../harness/harness.ts";
 import { formatInteger, report, runBench } from "./figures.ts";
 import { type Cost, CostMeter, pidsOf } from "./processor_time.ts";
 

@@ -12,7 +12,7 @@
 import { assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { Client, type Queue } from "../../lib/client/mod.ts";
-import { eventually, type Harness, nowMs, withHarness } from "../../tests/e2e/harness.ts";
+import { eventually, type Harness, nowMs, withHarness } from "../harness/harness.ts";
 import { formatInteger, measureInterleaved, median, report } from "./figures.ts";
 import { PAYLOAD, processAll, startServers } from "./job_queues.ts";
 import { bullmqJobs, bullmqTitle } from "./peers/bullmq.ts";

@@ -6,7 +6,7 @@
 
 import { assert } from "@std/assert";
 import type { Client } from "../../lib/client/mod.ts";
-import { Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
+import { Harness, nowMs, sleep } from "../harness/harness.ts";
 import { formatInteger, measureInterleaved, median, report } from "./figures.ts";
 import { startServers } from "./job_queues.ts";
 import { percentOfCore } from "./processor_time.ts";

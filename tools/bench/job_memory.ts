@@ -17,8 +17,8 @@ import {
   type RunningProcess,
   sleep,
   withHarness,
-} from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
+} from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
 import { formatInteger, report } from "./figures.ts";
 import { memoryMiB, spentMicros } from "./processor_time.ts";
 

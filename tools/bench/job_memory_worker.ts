@@ -5,7 +5,7 @@
  */
 
 import { Client } from "../../lib/client/mod.ts";
-import { sleep } from "../../tests/e2e/waiting.ts";
+import { sleep } from "../harness/waiting.ts";
 
 /** Each attempt takes this long, so that a killed worker always holds some jobs. */
 const ATTEMPT_MS = 50;

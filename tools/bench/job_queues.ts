@@ -10,9 +10,9 @@ import { callCoordinatorOf } from "../../lib/client/connection/coordinators.ts";
 import { Client, type Job, type Queue } from "../../lib/client/mod.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../lib/coordinator/jobs/work_rules.ts";
 import { PAGE_SPANS, restoreJobsMethod } from "../../lib/protocol/backups/backups.ts";
-import { eventually, type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
-import { outputOf } from "../../tests/support/programs.ts";
+import { eventually, type Harness, nowMs, sleep } from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
+import { outputOf } from "../harness/programs.ts";
 import { load } from "./load.ts";
 import { rabbitmq } from "./peers/rabbitmq.ts";
 

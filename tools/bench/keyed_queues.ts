@@ -2,7 +2,7 @@
 
 import { ignoreBecause } from "../../lib/base/async/ignored_failures.ts";
 import { Client, type PerKeyOptions } from "../../lib/client/mod.ts";
-import { eventually, type Harness, nowMs, sleep } from "../../tests/e2e/harness.ts";
+import { eventually, type Harness, nowMs, sleep } from "../harness/harness.ts";
 import { formatInteger } from "./figures.ts";
 import { PAYLOAD, startServers } from "./job_queues.ts";
 import { bytesRead, spentMicros } from "./processor_time.ts";

@@ -10,7 +10,7 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { resolve, toFileUrl } from "@std/path";
-import { binary, Harness, sleep, withHarness } from "../../tests/e2e/harness.ts";
+import { binary, Harness, sleep, withHarness } from "../harness/harness.ts";
 import { formatInteger, measureInterleaved, median, report, spread } from "./figures.ts";
 import { CONTROL } from "./checkouts.ts";
 import { type Backlog, type Cost, KeyedQueues } from "./keyed_queues.ts";

@@ -1,7 +1,7 @@
 /** This module runs a producer and a consumer at full speed. */
 
 import { Client } from "../../lib/client/mod.ts";
-import type { Harness, RunningProcess } from "../../tests/e2e/harness.ts";
+import type { Harness, RunningProcess } from "../harness/harness.ts";
 
 const IN_FLIGHT = 1_000;
 

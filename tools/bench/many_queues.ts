@@ -19,7 +19,7 @@ import {
   type RunningProcess,
   sleep,
   withHarness,
-} from "../../tests/e2e/harness.ts";
+} from "../harness/harness.ts";
 import { type Build, comparedBuilds } from "./checkouts.ts";
 import { formatInteger, median, refuse, report } from "./figures.ts";
 import { enforcedLimit } from "./memory_limit.ts";

@@ -9,9 +9,9 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { walkSync } from "@std/fs";
-import { type Harness, nowMs, withHarness } from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
-import { findProgram, outputOf } from "../../tests/support/programs.ts";
+import { type Harness, nowMs, withHarness } from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
+import { findProgram, outputOf } from "../harness/programs.ts";
 import { type Build, comparedBuilds } from "./checkouts.ts";
 import { comparedCells, measureInterleaved, median, refuse, report } from "./figures.ts";
 

@@ -11,8 +11,8 @@ import { parseArgs } from "@std/cli/parse-args";
 import { ignoreBecause } from "../../lib/base/async/ignored_failures.ts";
 import { Client } from "../../lib/client/mod.ts";
 import { leadersMethod, metadataMethod } from "../../lib/protocol/mod.ts";
-import { type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { QueueCluster } from "../../tests/e2e/queue_cluster.ts";
+import { type Harness, nowMs, sleep, withHarness } from "../harness/harness.ts";
+import { QueueCluster } from "../harness/queue_cluster.ts";
 import { formatInteger, report } from "./figures.ts";
 import { percentOfCore, pidsOf, spentMicros } from "./processor_time.ts";
 

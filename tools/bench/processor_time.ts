@@ -4,8 +4,8 @@
  * busy. The sum of the costs determines the throughput that a given number of cores allows.
  */
 
-import { eventually, nowMs, sleep } from "../../tests/e2e/harness.ts";
-import type { Server } from "../../tests/e2e/queue_cluster.ts";
+import { eventually, nowMs, sleep } from "../harness/harness.ts";
+import type { Server } from "../harness/queue_cluster.ts";
 
 /** Linux reports CPU time in ticks. The interface fixes the rate at 100 ticks per second. */
 const TICK_MICROS = 10_000;

@@ -10,8 +10,8 @@ import { parseArgs } from "@std/cli/parse-args";
 import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";
 import { Client, type Queue } from "../../lib/client/mod.ts";
 import { COORDINATOR_TOPIC } from "../../lib/protocol/mod.ts";
-import { type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
+import { type Harness, nowMs, sleep, withHarness } from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
 import { comparedCells, measureInterleaved, median, report } from "./figures.ts";
 import { spentMicros } from "./processor_time.ts";
 

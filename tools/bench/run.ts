@@ -4,8 +4,8 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { QueueCluster } from "../../tests/e2e/queue_cluster.ts";
-import { withHarness } from "../../tests/e2e/harness.ts";
+import { QueueCluster } from "../harness/queue_cluster.ts";
+import { withHarness } from "../harness/harness.ts";
 import { formatInteger, measureInterleaved, median, report, runBench } from "./figures.ts";
 
 const RATE = "messagesPerSecond";

@@ -8,13 +8,7 @@ import { join } from "@std/path";
 import { toTrilogError } from "../../lib/base/errors.ts";
 import { Client } from "../../lib/client/mod.ts";
 import { SmallDisk } from "../../lib/verify/chaos/small_disk.ts";
-import {
-  eventually,
-  freeAddress,
-  type Harness,
-  nowMs,
-  withHarness,
-} from "../../tests/e2e/harness.ts";
+import { eventually, freeAddress, type Harness, nowMs, withHarness } from "../harness/harness.ts";
 import { report } from "./figures.ts";
 
 const MIB = 2 ** 20;

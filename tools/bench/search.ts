@@ -9,7 +9,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import type { Client, JobSearchFilter, Queue } from "../../lib/client/mod.ts";
 import { encodeEntry, type HistoryMessage } from "../../lib/protocol/jobs/job_history.ts";
-import { type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
+import { type Harness, nowMs, sleep, withHarness } from "../harness/harness.ts";
 import { terms } from "./checkpoints.ts";
 import { formatInteger, report, spread } from "./figures.ts";
 import { PAYLOAD, startServers } from "./job_queues.ts";

@@ -7,9 +7,9 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { type Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { QueueCluster } from "../../tests/e2e/queue_cluster.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
+import { type Harness, nowMs, sleep, withHarness } from "../harness/harness.ts";
+import { QueueCluster } from "../harness/queue_cluster.ts";
+import { Servers } from "../harness/servers.ts";
 import { formatInteger, measureInterleaved, median, report, runBench } from "./figures.ts";
 import { memoryMiB, percentOfCore, pidsOf } from "./processor_time.ts";
 

@@ -26,8 +26,8 @@ import {
   type RunningProcess,
   sleep,
   withHarness,
-} from "../../tests/e2e/harness.ts";
-import { enterWorkspace } from "../../tests/runner/workspace.ts";
+} from "../harness/harness.ts";
+import { enterWorkspace } from "../harness/workspace.ts";
 import { prepareBursts } from "./bursts.ts";
 import { formatInteger, report } from "./figures.ts";
 import { enforcedLimit } from "./memory_limit.ts";

@@ -12,9 +12,9 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { binary, type Harness, sleep, withHarness } from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
-import { findProgram } from "../../tests/support/programs.ts";
+import { binary, type Harness, sleep, withHarness } from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
+import { findProgram } from "../harness/programs.ts";
 import { formatInteger, measureInterleaved, median, report } from "./figures.ts";
 import {
   ELASTICMQ_VERSION,

@@ -4,8 +4,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { eventually, nowMs, sleep } from "../../tests/e2e/harness.ts";
-import { callSqs, Unavailable } from "../../tests/e2e/sqs_client.ts";
+import { eventually, nowMs, sleep } from "../harness/harness.ts";
+import { callSqs, Unavailable } from "../harness/sqs_client.ts";
 import { percentOfCore, spentMicros } from "./processor_time.ts";
 
 export interface SqsServers {

@@ -11,7 +11,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { type Harness, nowMs, withHarness } from "../../tests/e2e/harness.ts";
+import { type Harness, nowMs, withHarness } from "../harness/harness.ts";
 import { formatInteger, measureInterleaved, median, ratioWithSpread, report } from "./figures.ts";
 import { bullmqFlows, bullmqTitle, REDIS_SYNCED } from "./peers/bullmq.ts";
 import { dbosSteps, dbosTitle } from "./peers/dbos.ts";

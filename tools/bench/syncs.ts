@@ -8,7 +8,7 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
-import { freeAddress, type Harness, sleep, withHarness } from "../../tests/e2e/harness.ts";
+import { freeAddress, type Harness, sleep, withHarness } from "../harness/harness.ts";
 import { type Build, comparedBuilds, releaseTitle } from "./checkouts.ts";
 import { formatInteger, median, refuse, report } from "./figures.ts";
 

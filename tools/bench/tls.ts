@@ -4,8 +4,8 @@
  */
 
 import { join } from "@std/path";
-import { eventually, type Harness, withHarness } from "../../tests/e2e/harness.ts";
-import { Servers } from "../../tests/e2e/servers.ts";
+import { eventually, type Harness, withHarness } from "../harness/harness.ts";
+import { Servers } from "../harness/servers.ts";
 import { formatInteger, measureInterleaved, median, report, runBench } from "./figures.ts";
 
 const ROUNDS = 5;

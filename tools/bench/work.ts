@@ -17,7 +17,7 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { resolve, toFileUrl } from "@std/path";
-import { binary, Harness, nowMs, sleep, withHarness } from "../../tests/e2e/harness.ts";
+import { binary, Harness, nowMs, sleep, withHarness } from "../harness/harness.ts";
 import { comparedBuilds, CONTROL } from "./checkouts.ts";
 import {
   formatInteger,

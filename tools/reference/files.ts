@@ -3,7 +3,7 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import type { Command } from "../../lib/terminal/command.ts";
-import { commandsOf } from "../../tests/releases/surface.ts";
+import { commandsOf } from "../harness/checkout_commands.ts";
 import { RULES_FILE, rulesFile } from "./alerts.ts";
 import { commandsPage } from "./commands.ts";
 import { dashboardJson } from "./dashboard.ts";
@@ -17,16 +17,22 @@ import { hasPython, PYTHON_PAGE, pythonPage, readPythonApi } from "./python.ts";
 
 export const ROOT = join(import.meta.dirname!, "../..");
 
-export async function allCommands(): Promise<Command[]> {
-  return await commandsOf(ROOT) as unknown as Command[];
+export function allCommands(): Promise<Command[]> {
+  return commandsOf(ROOT);
 }
 
-type Generator = () => string | Promise<string>;
+/** The facts that the reference takes from the tests, because the tests prove them. */
+export interface TestedFacts {
+  /** The name, the permission and the note of each HTTP route. */
+  readonly httpPermissions: readonly (readonly string[])[];
+}
+
+type Generator = (facts: TestedFacts) => string | Promise<string>;
 
 /** The references that are too long for one page. */
 const DIVIDED_PAGES: Readonly<Record<string, Generator>> = {
   "docs/reference/commands.md": async () => commandsPage(await allCommands()),
-  "docs/reference/http.md": httpPage,
+  "docs/reference/http.md": ({ httpPermissions }) => httpPage(httpPermissions),
   "docs/reference/library.md": async () => libraryPage(await readExports()),
   [PYTHON_PAGE]: async () => pythonPage(await readPythonApi()),
 };
@@ -34,9 +40,9 @@ const DIVIDED_PAGES: Readonly<Record<string, Generator>> = {
 /** Maps the path of each file, from the root of the repository, to the function that builds it. */
 export const GENERATED_FILES: Readonly<Record<string, Generator>> = {
   ...DIVIDED_PAGES,
-  "docs/reference/errors.md": errorsPage,
-  "docs/reference/limits.md": limitsPage,
-  "docs/reference/metrics.md": metricsPage,
+  "docs/reference/errors.md": () => errorsPage(),
+  "docs/reference/limits.md": () => limitsPage(),
+  "docs/reference/metrics.md": () => metricsPage(),
   "deploy/grafana-dashboard.json": dashboardJson,
   [RULES_FILE]: rulesFile,
 };
@@ -47,8 +53,8 @@ export function canGenerate(path: string): boolean {
 }
 
 /** Returns one of `GENERATED_FILES`, together with the pages into which it is divided. */
-export async function generate(path: string): Promise<Files> {
-  const text = await GENERATED_FILES[path]();
+export async function generate(path: string, facts: TestedFacts): Promise<Files> {
+  const text = await GENERATED_FILES[path](facts);
   return path in DIVIDED_PAGES ? divided(path, text) : new Map([[path, text]]);
 }
 

@@ -10,7 +10,6 @@ import {
 import { COMMON_FAILURES, OTHER_FAILURES } from "../../lib/gateways/http/schema/openapi.ts";
 import { SUBJECTS } from "../../lib/gateways/http/schema/reference.ts";
 import { type Components, listed } from "../../lib/gateways/http/schema/schema.ts";
-import { documentedRows } from "../../tests/protocol/access/table/mod.ts";
 import * as md from "./markdown.ts";
 import { ATTEMPT_HEADERS } from "../../lib/gateways/http/declarations/attempts.ts";
 
@@ -62,7 +61,7 @@ const EXAMPLE = [
   ),
 ];
 
-export function httpPage(): string {
+export function httpPage(permissionRows: readonly (readonly string[])[]): string {
   const untitled = Object.keys(SUBJECTS).find((subject) => !(subject in TITLES));
   if (untitled !== undefined) throw md.undescribed(untitled, "tools/reference/http.ts");
   const subjects = Object.entries(TITLES).map(([subject, title]) => ({
@@ -70,7 +69,7 @@ export function httpPage(): string {
     routes: Object.entries<Declaration>(SUBJECTS[subject as keyof typeof SUBJECTS]),
   }));
   const components: Components = new Map();
-  const permissions = new Map(documentedRows("http").map(([route, ...cells]) => [route, cells]));
+  const permissions = new Map(permissionRows.map(([route, ...cells]) => [route, cells]));
   const sections = subjects.flatMap(({ title, routes }) => [
     `## ${title}`,
     md.table(

@@ -1,7 +1,7 @@
 /** This module generates the reference of the libraries from their doc comments. */
 
 import { join } from "@std/path";
-import { outputOf } from "../../tests/support/programs.ts";
+import { outputOf } from "../harness/programs.ts";
 import { LIBRARIES } from "./library_sections.ts";
 import * as md from "./markdown.ts";
 import {

@@ -1,7 +1,7 @@
 /** This module generates the reference of the Python package from its docstrings. */
 
 import { join } from "@std/path";
-import { findProgram, outputOf } from "../../tests/support/programs.ts";
+import { findProgram, outputOf } from "../harness/programs.ts";
 import * as md from "./markdown.ts";
 import { CONSTRUCTED_CLASSES, PYTHON_MODULES } from "./python_sections.ts";
 

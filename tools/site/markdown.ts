@@ -1,7 +1,7 @@
 /** This module turns Markdown that was written for GitHub into the Markdown of the site. */
 
 import { dirname, join } from "node:path/posix";
-import { proseOf, readPage } from "../../tests/integration/docs/page.ts";
+import { proseOf, readPage } from "../harness/manual_page.ts";
 import { anchorOf } from "../reference/markdown.ts";
 
 const LANGUAGES = ["TypeScript", "Python", "Go"];

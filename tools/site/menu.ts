@@ -1,7 +1,7 @@
 /** This module derives the site's menus from the indexes of the manual and of the reference. */
 
 import { dirname, join } from "node:path/posix";
-import { allPages, readPage } from "../../tests/integration/docs/page.ts";
+import { allPages, readPage } from "../harness/manual_page.ts";
 import { INDEX, locationOf } from "./locations.ts";
 import { titleOf } from "./markdown.ts";
 

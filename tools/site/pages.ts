@@ -5,7 +5,7 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { allPages, readPage, ROOT } from "../../tests/integration/docs/page.ts";
+import { allPages, readPage, ROOT } from "../harness/manual_page.ts";
 import { isImage, locationOf } from "./locations.ts";
 import { siteMarkdown } from "./markdown.ts";
 import { folderPage, sourcePage } from "./source_pages.ts";

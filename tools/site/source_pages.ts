@@ -5,7 +5,7 @@
 
 import { escape } from "@std/html/entities";
 import { dirname, join, relative } from "node:path/posix";
-import { readPage, ROOT } from "../../tests/integration/docs/page.ts";
+import { readPage, ROOT } from "../harness/manual_page.ts";
 import { locationOf } from "./locations.ts";
 
 /** VitePress stores the theme that the reader has chosen under this key. */

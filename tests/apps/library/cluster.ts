@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { startOnSystem } from "../../../lib/apps/library/start_node.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { freePort } from "../../e2e/ports.ts";
+import { freePort } from "../../../tools/harness/ports.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { Bank } from "./machines.ts";
 

@@ -8,7 +8,7 @@
 
 import { assertRejects } from "@std/assert";
 import { join } from "@std/path";
-import { sleep } from "../../e2e/waiting.ts";
+import { sleep } from "../../../tools/harness/waiting.ts";
 import { packFolder, unpackInto } from "../../releases/stored.ts";
 import { Cluster } from "./cluster.ts";
 

@@ -9,7 +9,7 @@ import { Sessions } from "../../../lib/base/platform/deno_sessions.ts";
 import { setSuspended } from "../../../lib/base/platform/deno_suspension.ts";
 import { PS_SEARCH } from "../../../lib/base/platform/session_groups.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
-import { findProgram } from "../../support/programs.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 
 const IS_WINDOWS = Deno.build.os === "windows";
 const WAIT = [Deno.execPath(), "eval", "console.log('ready'); setInterval(() => {}, 1000)"];

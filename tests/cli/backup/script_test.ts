@@ -2,9 +2,9 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
-import { execute } from "../../support/programs.ts";
+import { execute } from "../../../tools/harness/programs.ts";
 import { temporaryFile } from "../../support/surroundings.ts";
-import { skipOnWindows } from "../../runner/skipping.ts";
+import { skipOnWindows } from "../../../tools/harness/skipping.ts";
 
 const SCRIPT = join(import.meta.dirname!, "../../../deploy/backup/trilog-backup");
 

@@ -21,7 +21,7 @@ import {
   TestNode,
   until,
 } from "./helpers.ts";
-import { sleep } from "../../e2e/waiting.ts";
+import { sleep } from "../../../tools/harness/waiting.ts";
 
 type Pair = { left: TestNode; right: TestNode; clock: ShiftedClock };
 

@@ -12,7 +12,7 @@ import {
   userCredential,
 } from "../../../lib/consensus/net/handshake/keys.ts";
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
-import { eventually } from "../../e2e/waiting.ts";
+import { eventually } from "../../../tools/harness/waiting.ts";
 import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import {
   LOOPBACK,

@@ -14,7 +14,7 @@ import { memberLines } from "../../../lib/consensus/node/member_commands.ts";
 import { readIdentity } from "../../../lib/consensus/storage/directory/identity.ts";
 import { verifyDirectory } from "../../../lib/consensus/storage/recovery/inspect.ts";
 import { GROUPS_DIRECTORY } from "../../../lib/consensus/storage/directory/layout.ts";
-import { freePort } from "../../e2e/ports.ts";
+import { freePort } from "../../../tools/harness/ports.ts";
 import { Nodes } from "./nodes.ts";
 
 Deno.test("a node whose groups are gone restarts empty under a new identity and is rebuilt", async () => {

@@ -5,7 +5,7 @@ import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import type { NodeInfo } from "../../../lib/consensus/raft/types.ts";
 import { Node, type NodeOptions } from "../../../lib/consensus/node/node.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
-import { freePort, isFree } from "../../e2e/ports.ts";
+import { freePort, isFree } from "../../../tools/harness/ports.ts";
 import { eventually, serverOptions, TIMEOUT_MS } from "../../support/real_time.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { Register } from "../multiraft/cluster.ts";

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { issueCertificate, openAuthority } from "../../../lib/cli/tls/certificate_authority.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
-import { execute, findProgram, outputOf } from "../../support/programs.ts";
+import { execute, findProgram, outputOf } from "../../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 
 const PROBE = join(import.meta.dirname!, "runtime_probe.ts");

@@ -16,7 +16,7 @@ import {
 import { quorumValue, quorumVote } from "../../../lib/consensus/raft/quorum.ts";
 import type { Membership, ReplicaId } from "../../../lib/consensus/raft/types.ts";
 import { membershipOf, targetOf } from "./disks.ts";
-import { skipWithoutData } from "../../runner/skipping.ts";
+import { skipWithoutData } from "../../../tools/harness/skipping.ts";
 
 const DATA = join(import.meta.dirname!, "../../../../shared/data/etcd-raft");
 const MISSING = skipWithoutData(DATA);

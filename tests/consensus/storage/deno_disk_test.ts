@@ -11,7 +11,7 @@ import { writeFully } from "../../../lib/consensus/storage/disks/system_file_dis
 import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { allEntries, commands, directory, openLog, storeSnapshot, trim } from "./fixtures.ts";
-import { skipIf } from "../../runner/skipping.ts";
+import { skipIf } from "../../../tools/harness/skipping.ts";
 
 Deno.test("a file system that cannot sync directories causes one warning and is still used", () => {
   const root = temporaryDirectory();

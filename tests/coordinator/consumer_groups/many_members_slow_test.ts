@@ -4,8 +4,8 @@ import { assert } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { Client } from "../../../lib/client/client.ts";
 import type { Consumer } from "../../../lib/client/consumer/consumer.ts";
-import { eventually, processes, sleep } from "../../e2e/harness.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
+import { eventually, processes, sleep } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 const PARTITIONS = 100;
 /** The number of members after each stage. */

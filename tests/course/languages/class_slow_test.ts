@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { execute, findGo } from "../../support/programs.ts";
+import { execute, findGo } from "../../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { solution as typeScriptSolution } from "../grade/solution.ts";
 import { checkMistake, failuresOf, findPython, gradeFiles } from "./grading.ts";

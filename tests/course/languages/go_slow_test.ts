@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert"
 import { join } from "@std/path";
 import { handOut } from "../../../lib/course/grade/grading.ts";
 import { summaryOf } from "../../../lib/course/grade/summary.ts";
-import { findGo, outputOf } from "../../support/programs.ts";
+import { findGo, outputOf } from "../../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { failuresOf, gradeFiles, locationOf } from "./grading.ts";
 import { type Change, solution } from "./mistakes.ts";

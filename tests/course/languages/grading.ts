@@ -6,7 +6,7 @@ import { grade, type GradeOptions } from "../../../lib/course/grade/grading.ts";
 import type { GradedSubmission } from "../../../lib/course/grade/results.ts";
 import { writeFiles } from "../../../lib/course/languages/deno_files.ts";
 import { ruleText } from "../../../lib/course/scenarios/course_rules.ts";
-import { findProgram } from "../../support/programs.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { meterThatWaitsFor, PATIENT_METER } from "../grade/meters.ts";
 import { RAFT_MISTAKES } from "../student/mistakes.ts";

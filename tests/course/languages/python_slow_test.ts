@@ -3,8 +3,8 @@
 import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { join } from "@std/path";
 import { summaryOf } from "../../../lib/course/grade/summary.ts";
-import { findModernPython, PACKAGE, pythonWithTools } from "../../integration/python/tools.ts";
-import { outputOf } from "../../support/programs.ts";
+import { findModernPython, PACKAGE, pythonWithTools } from "../../../tools/harness/python_tools.ts";
+import { outputOf } from "../../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { failuresOf, findPython, gradeFiles, locationOf } from "./grading.ts";
 import { type Change, solution } from "./mistakes.ts";

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { assignments } from "../../../lib/course/scenarios/assignments.ts";
-import { readPage } from "../../integration/docs/page.ts";
+import { readPage } from "../../../tools/harness/manual_page.ts";
 import { MISTAKES_IN_VARIANTS, RAFT_MISTAKES, SERVICE_MISTAKES } from "./mistakes.ts";
 import { DEFAULT_SEEDS, firstFailure, studentWith, verdictOn } from "./sweep.ts";
 import { VARIANT_SWITCHES, VARIANTS } from "./variants.ts";

@@ -1,9 +1,15 @@
 /** These tests check the ATM's commands, pipes and exit statuses on real processes. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import type { TerminalResponse } from "../app_cluster.ts";
-import { AtmCluster, STABLE_LEADER_FLAGS, threeAtms } from "../atm_cluster.ts";
-import { assertFails, freeAddress, type Harness, jsonLines, processes } from "../harness.ts";
+import type { TerminalResponse } from "../../../tools/harness/app_cluster.ts";
+import { AtmCluster, STABLE_LEADER_FLAGS, threeAtms } from "../../../tools/harness/atm_cluster.ts";
+import {
+  assertFails,
+  freeAddress,
+  type Harness,
+  jsonLines,
+  processes,
+} from "../../../tools/harness/harness.ts";
 
 const BAD_AMOUNTS = ["-5", "+5", "1.234", "1e3", "NaN", "99999999999999999999", "''", "5x", "0"];
 const BAD_NAMES = ["a/b", "../x", "al\u0007ice", "al\u001b[31mice", "é", "'a b'", "a".repeat(250)];

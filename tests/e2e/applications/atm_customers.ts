@@ -9,8 +9,8 @@
  */
 
 import { assert } from "@std/assert";
-import type { AtmCluster, TerminalResponse } from "../atm_cluster.ts";
-import { eventually } from "../harness.ts";
+import type { AtmCluster, TerminalResponse } from "../../../tools/harness/atm_cluster.ts";
+import { eventually } from "../../../tools/harness/harness.ts";
 import { Pace } from "../pace.ts";
 
 const ACCOUNTS = 5;

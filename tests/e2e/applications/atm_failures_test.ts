@@ -4,9 +4,9 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { AtmCluster, STABLE_LEADER_FLAGS, threeAtms } from "../atm_cluster.ts";
+import { AtmCluster, STABLE_LEADER_FLAGS, threeAtms } from "../../../tools/harness/atm_cluster.ts";
 import { Customers } from "./atm_customers.ts";
-import { processes } from "../harness.ts";
+import { processes } from "../../../tools/harness/harness.ts";
 import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
 
 threeAtms.test("each of three ATMs is killed and restarted while money moves", async (cluster) => {

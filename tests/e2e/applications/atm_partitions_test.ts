@@ -6,9 +6,9 @@ import {
   STABLE_LEADER_FLAGS,
   type TerminalResponse,
   threeAtms,
-} from "../atm_cluster.ts";
+} from "../../../tools/harness/atm_cluster.ts";
 import { Customers } from "./atm_customers.ts";
-import { processes } from "../harness.ts";
+import { processes } from "../../../tools/harness/harness.ts";
 import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
 
 /**

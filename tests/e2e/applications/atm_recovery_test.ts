@@ -5,9 +5,13 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { copySync } from "@std/fs";
-import { AtmCluster, type TerminalResponse, threeAtms } from "../atm_cluster.ts";
+import {
+  AtmCluster,
+  type TerminalResponse,
+  threeAtms,
+} from "../../../tools/harness/atm_cluster.ts";
 import { Customers } from "./atm_customers.ts";
-import { eventually, processes } from "../harness.ts";
+import { eventually, processes } from "../../../tools/harness/harness.ts";
 
 function installedSnapshot(cluster: AtmCluster, name: string): boolean {
   return cluster.process(name).text("stderr").includes("installed a snapshot");

@@ -3,15 +3,15 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { AtmCluster } from "../atm_cluster.ts";
+import { AtmCluster } from "../../../tools/harness/atm_cluster.ts";
 import {
   eventually,
   freeAddress,
   type Harness,
   type RunningProcess,
   skippedIf,
-} from "../harness.ts";
-import { findScript } from "../../support/programs.ts";
+} from "../../../tools/harness/harness.ts";
+import { findScript } from "../../../tools/harness/programs.ts";
 
 const script = findScript();
 

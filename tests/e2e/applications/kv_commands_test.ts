@@ -4,9 +4,15 @@
  */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { assertFails, eventually, freeAddress, processes, skippedIf } from "../harness.ts";
-import { KvCluster, threeNodes } from "../kv_cluster.ts";
-import { findScript } from "../../support/programs.ts";
+import {
+  assertFails,
+  eventually,
+  freeAddress,
+  processes,
+  skippedIf,
+} from "../../../tools/harness/harness.ts";
+import { KvCluster, threeNodes } from "../../../tools/harness/kv_cluster.ts";
+import { findScript } from "../../../tools/harness/programs.ts";
 
 const script = findScript();
 const withTerminal = skippedIf(script === null);

@@ -4,9 +4,9 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually, type Harness, processes, sleep } from "../harness.ts";
-import { Terminal } from "../app_cluster.ts";
-import { KvCluster } from "../kv_cluster.ts";
+import { eventually, type Harness, processes, sleep } from "../../../tools/harness/harness.ts";
+import { Terminal } from "../../../tools/harness/app_cluster.ts";
+import { KvCluster } from "../../../tools/harness/kv_cluster.ts";
 
 const KEYS = ["a", "b", "c"];
 const CLIENTS = 4;

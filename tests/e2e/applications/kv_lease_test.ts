@@ -5,8 +5,15 @@
  */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { eventually, type Harness, nowMs, processes, sleep, startingWith } from "../harness.ts";
-import { KvCluster } from "../kv_cluster.ts";
+import {
+  eventually,
+  type Harness,
+  nowMs,
+  processes,
+  sleep,
+  startingWith,
+} from "../../../tools/harness/harness.ts";
+import { KvCluster } from "../../../tools/harness/kv_cluster.ts";
 
 const ELECTION_MS = 1_000;
 const LEASE_MS = 900;

@@ -1,9 +1,9 @@
 /** These tests add and remove members of a running key-value store and of a running bank. */
 
 import { assertEquals } from "@std/assert";
-import { assertFails, eventually } from "../harness.ts";
-import { type TerminalResponse, threeAtms } from "../atm_cluster.ts";
-import { threeNodes } from "../kv_cluster.ts";
+import { assertFails, eventually } from "../../../tools/harness/harness.ts";
+import { type TerminalResponse, threeAtms } from "../../../tools/harness/atm_cluster.ts";
+import { threeNodes } from "../../../tools/harness/kv_cluster.ts";
 
 threeNodes.test("a node of the store is added before or after it starts, and votes", async (cluster) => {
   const first = cluster.names;

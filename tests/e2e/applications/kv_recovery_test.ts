@@ -1,8 +1,8 @@
 /** These tests check the revisions of a node of `trilog kv` after `trilog recover`. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { processes } from "../harness.ts";
-import { KvCluster } from "../kv_cluster.ts";
+import { processes } from "../../../tools/harness/harness.ts";
+import { KvCluster } from "../../../tools/harness/kv_cluster.ts";
 
 for (const level of [2, 3]) {
   processes.test(`a recovered store skips revisions only from level 3 on (level ${level})`, async (harness) => {

@@ -2,9 +2,18 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { AtmCluster, type TerminalResponse, threeAtms } from "../atm_cluster.ts";
-import { assertFails, eventually, processes } from "../harness.ts";
-import { asText, numberedLines, QueueCluster, withTopic } from "../queue_cluster.ts";
+import {
+  AtmCluster,
+  type TerminalResponse,
+  threeAtms,
+} from "../../../tools/harness/atm_cluster.ts";
+import { assertFails, eventually, processes } from "../../../tools/harness/harness.ts";
+import {
+  asText,
+  numberedLines,
+  QueueCluster,
+  withTopic,
+} from "../../../tools/harness/queue_cluster.ts";
 
 async function memberNames(cluster: AtmCluster, asked: string): Promise<string[]> {
   const { members } = await cluster.at(asked).sendOk("status");

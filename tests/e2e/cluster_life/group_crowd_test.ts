@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { Feed } from "../feed.ts";
-import { eventually, type Harness, processes, sleep } from "../harness.ts";
+import { eventually, type Harness, processes, sleep } from "../../../tools/harness/harness.ts";
 import {
   allCommitted,
   type Member,
@@ -11,7 +11,7 @@ import {
   settled,
   Tally,
 } from "../group_members.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { sweepSize } from "../../runner/sweeps.ts";
 
 const PARTITIONS = 12;

@@ -3,8 +3,8 @@
 import { sweepSize } from "../../runner/sweeps.ts";
 import { assert, assertEquals } from "@std/assert";
 import { RetryingClient, sendRequest } from "../http_client.ts";
-import { eventually, processes, sleep, startingWith } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import { eventually, processes, sleep, startingWith } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 const topic = "t";
 

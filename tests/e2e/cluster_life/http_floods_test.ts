@@ -2,9 +2,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sendRequest } from "../http_client.ts";
-import { onUnix, sleep } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
-import { residentMiB } from "../../support/process_table.ts";
+import { onUnix, sleep } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
+import { residentMiB } from "../../../tools/harness/process_table.ts";
 
 /** The memory limit that lib/gateways/http/DESIGN.md states. */
 const MAX_MIB = 200;

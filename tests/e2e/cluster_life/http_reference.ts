@@ -9,8 +9,8 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { RetryingClient, sendRequest } from "../http_client.ts";
-import { eventually, nowMs, sleep, withHarness } from "../harness.ts";
-import { QueueCluster, type Server } from "../queue_cluster.ts";
+import { eventually, nowMs, sleep, withHarness } from "../../../tools/harness/harness.ts";
+import { QueueCluster, type Server } from "../../../tools/harness/queue_cluster.ts";
 
 const TOPICS = ["ENGINE", "FRONT", "BACK"];
 const PARTITIONS: Readonly<Record<string, number>> = { ENGINE: 3, FRONT: 2, BACK: 1 };

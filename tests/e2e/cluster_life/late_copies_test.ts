@@ -1,11 +1,11 @@
 /** These tests check that a real server that wakes up drops the deletions whose callers have gone. */
 
 import { assertEquals, assertNotMatch } from "@std/assert";
-import { eventually, skippedIf } from "../harness.ts";
+import { eventually, skippedIf } from "../../../tools/harness/harness.ts";
 import { RetryingClient, sendRequest } from "../http_client.ts";
-import { QueueCluster } from "../queue_cluster.ts";
-import { Servers } from "../servers.ts";
-import { findProgram } from "../../support/programs.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 
 const curl = findProgram("curl");
 const withCurl = skippedIf(curl === null);

@@ -2,9 +2,9 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
-import { assertFails, eventually, processes } from "../harness.ts";
-import { asText, numberedLines, QueueCluster } from "../queue_cluster.ts";
-import { Servers } from "../servers.ts";
+import { assertFails, eventually, processes } from "../../../tools/harness/harness.ts";
+import { asText, numberedLines, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 /** Returns all messages of a topic with their offsets, keys, timestamps, headers and values. */
 async function allMessages(cluster: QueueCluster, topic: string): Promise<string[]> {

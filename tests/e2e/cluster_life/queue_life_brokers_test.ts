@@ -5,8 +5,14 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { assertAllThere, Feed } from "../feed.ts";
-import { assertFails, eventually, type Harness, jsonLines, processes } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import {
+  assertFails,
+  eventually,
+  type Harness,
+  jsonLines,
+  processes,
+} from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 async function started(
   harness: Harness,

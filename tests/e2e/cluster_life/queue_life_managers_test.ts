@@ -2,8 +2,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertComplete, Feed } from "../feed.ts";
-import { assertFails, eventually, processes, sleep } from "../harness.ts";
-import { QueueCluster, withTopic } from "../queue_cluster.ts";
+import { assertFails, eventually, processes, sleep } from "../../../tools/harness/harness.ts";
+import { QueueCluster, withTopic } from "../../../tools/harness/queue_cluster.ts";
 
 withTopic.test("every manager is replaced, including a dead one and the leader, and brokers and clients follow", async (cluster) => {
   const feed = new Feed(cluster, "t");

@@ -4,8 +4,13 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { assertFails, eventually, processes } from "../harness.ts";
-import { asText, numberedLines, QueueCluster, type Server } from "../queue_cluster.ts";
+import { assertFails, eventually, processes } from "../../../tools/harness/harness.ts";
+import {
+  asText,
+  numberedLines,
+  QueueCluster,
+  type Server,
+} from "../../../tools/harness/queue_cluster.ts";
 
 /** Short timeouts that still tolerate a busy machine stalling a broker for a few seconds. */
 const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "6s"];

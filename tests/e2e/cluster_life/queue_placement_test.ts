@@ -3,14 +3,14 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { assertComplete, Feed } from "../feed.ts";
-import { assertFails, eventually, processes } from "../harness.ts";
+import { assertFails, eventually, processes } from "../../../tools/harness/harness.ts";
 import {
   asText,
   numberedLines,
   QueueCluster,
   type Server,
   withOneManager,
-} from "../queue_cluster.ts";
+} from "../../../tools/harness/queue_cluster.ts";
 
 async function describe(cluster: QueueCluster, topic: string) {
   const { partitions } = await cluster.json("topic", "describe", topic);

@@ -5,8 +5,8 @@
  */
 
 import { assertComplete, Feed } from "../feed.ts";
-import { sleep } from "../harness.ts";
-import { type Server, withTopic } from "../queue_cluster.ts";
+import { sleep } from "../../../tools/harness/harness.ts";
+import { type Server, withTopic } from "../../../tools/harness/queue_cluster.ts";
 
 const ON_MS = 40;
 const OFF_MS = 360;

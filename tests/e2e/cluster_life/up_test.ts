@@ -11,8 +11,8 @@ import {
   processes,
   type RunningProcess,
   withHarness,
-} from "../harness.ts";
-import { listProcesses } from "../../support/process_table.ts";
+} from "../../../tools/harness/harness.ts";
+import { listProcesses } from "../../../tools/harness/process_table.ts";
 
 interface Up {
   readonly running: RunningProcess;

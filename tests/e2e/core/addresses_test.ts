@@ -1,7 +1,7 @@
 /** These tests check servers whose advertised address is unreachable, and invalid address flags. */
 
 import { join } from "@std/path";
-import { assertFails, portBlock, processes } from "../harness.ts";
+import { assertFails, portBlock, processes } from "../../../tools/harness/harness.ts";
 
 processes.test("the processes of a server reach each other under TLS without dialling the advertised address", async (harness) => {
   const tls = harness.temporaryPath("tls");

@@ -6,7 +6,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { assertFails, portBlock, processes } from "../harness.ts";
+import { assertFails, portBlock, processes } from "../../../tools/harness/harness.ts";
 
 processes.test("attacks: open files, foreign libraries, another role's directory, forged rows", async (harness) => {
   const data = harness.temporaryPath("data");

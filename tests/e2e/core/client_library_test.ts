@@ -2,8 +2,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { processes, ROOT } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import { processes, ROOT } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 processes.test("the examples of the client library's documentation run against a cluster", async (harness) => {
   const cluster = await QueueCluster.started(harness, { managers: 1 });

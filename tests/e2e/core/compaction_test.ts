@@ -1,8 +1,8 @@
 /** This test checks log compaction on real brokers. */
 
 import { assert, assertEquals } from "@std/assert";
-import { assertFails, eventually, jsonLines, processes } from "../harness.ts";
-import { asText, QueueCluster } from "../queue_cluster.ts";
+import { assertFails, eventually, jsonLines, processes } from "../../../tools/harness/harness.ts";
+import { asText, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 processes.test("a compacted topic keeps the last message of each key, though its leader is killed meanwhile", async (harness) => {
   const cluster = await QueueCluster.started(harness, {

@@ -5,8 +5,14 @@
 
 import { assert, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, freeAddress, type Harness, onUnix, type RunningProcess } from "../harness.ts";
-import { openFileCount } from "../../support/process_table.ts";
+import {
+  eventually,
+  freeAddress,
+  type Harness,
+  onUnix,
+  type RunningProcess,
+} from "../../../tools/harness/harness.ts";
+import { openFileCount } from "../../../tools/harness/process_table.ts";
 
 const LIMIT = 200;
 const IDLE_CONNECTIONS = 300;

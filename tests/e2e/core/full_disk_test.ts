@@ -3,7 +3,12 @@
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
-import { eventually, freeAddress, type Harness, processes } from "../harness.ts";
+import {
+  eventually,
+  freeAddress,
+  type Harness,
+  processes,
+} from "../../../tools/harness/harness.ts";
 
 const DISK = "24m";
 const LIMIT = "4MiB";

@@ -1,7 +1,7 @@
 /** These tests check consumer groups whose members are real `trilog consume` processes. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { assertFails, eventually, sleep } from "../harness.ts";
+import { assertFails, eventually, sleep } from "../../../tools/harness/harness.ts";
 import {
   allCommitted,
   describeGroup,
@@ -10,7 +10,7 @@ import {
   settled,
   Tally,
 } from "../group_members.ts";
-import { numberedLines, type QueueCluster } from "../queue_cluster.ts";
+import { numberedLines, type QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { sharedCluster } from "../shared_cluster.ts";
 
 const test = sharedCluster();

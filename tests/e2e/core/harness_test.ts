@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { encode } from "@std/msgpack";
-import { eventually, freePort, RunningProcess, sleep } from "../harness.ts";
+import { eventually, freePort, RunningProcess, sleep } from "../../../tools/harness/harness.ts";
 import { Links } from "../../../lib/verify/chaos/links.ts";
 
 /** Connects to `address` as node a would, with a first frame that names the node. */

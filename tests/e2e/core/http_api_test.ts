@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type HttpResponse, RetryingClient, sendRequest } from "../http_client.ts";
-import { assertFails, eventually, freeAddress, processes } from "../harness.ts";
-import { QueueCluster, type Server } from "../queue_cluster.ts";
+import { assertFails, eventually, freeAddress, processes } from "../../../tools/harness/harness.ts";
+import { QueueCluster, type Server } from "../../../tools/harness/queue_cluster.ts";
 import { sharedCluster } from "../shared_cluster.ts";
 
 const test = sharedCluster({ http: true });

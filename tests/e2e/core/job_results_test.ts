@@ -1,7 +1,7 @@
 /** This test follows jobs of a shell worker on the command line and as server-sent events. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { eventually, processes } from "../harness.ts";
+import { eventually, processes } from "../../../tools/harness/harness.ts";
 
 const SCRIPT = `read -r input
 case $input in

@@ -1,9 +1,9 @@
 /** This test follows a job with steps through `trilog group`, `trilog job` and `trilog work`. */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { eventually, processes } from "../harness.ts";
+import { eventually, processes } from "../../../tools/harness/harness.ts";
 import { RetryingClient } from "../http_client.ts";
-import { Servers } from "../servers.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 const LARGE_NUMBER = "12345678901234567890";
 

@@ -1,8 +1,8 @@
 /** This test uses `trilog job` and `trilog group set` while real brokers are killed. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { processes } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import { processes } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 processes.test("errors, limits and a pause survive when all brokers are killed (-9)", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 1, { managers: 1 });

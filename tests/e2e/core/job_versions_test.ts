@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { HELD_REASON, serverWithVersions } from "../versioned_jobs.ts";
-import { processes } from "../harness.ts";
+import { processes } from "../../../tools/harness/harness.ts";
 
 processes.test("the commands show versions and obstacles, and say what they leave out", async (harness) => {
   const { api, servers: { cluster } } = await serverWithVersions(harness);

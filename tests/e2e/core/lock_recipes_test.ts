@@ -2,8 +2,14 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, onLinux, ROOT, type RunningProcess } from "../harness.ts";
-import { Servers } from "../servers.ts";
+import {
+  eventually,
+  type Harness,
+  onLinux,
+  ROOT,
+  type RunningProcess,
+} from "../../../tools/harness/harness.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 const page = Deno.readTextFileSync(join(ROOT, "docs/store/locks.md"));
 

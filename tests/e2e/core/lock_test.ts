@@ -1,8 +1,14 @@
 /** These tests check `trilog lock` as the parent of real processes, on one node of `trilog kv`. */
 
 import { assert, assertEquals } from "@std/assert";
-import { assertFails, eventually, freeAddress, type Harness, onLinux } from "../harness.ts";
-import { isAlive } from "../../support/process_table.ts";
+import {
+  assertFails,
+  eventually,
+  freeAddress,
+  type Harness,
+  onLinux,
+} from "../../../tools/harness/harness.ts";
+import { isAlive } from "../../../tools/harness/process_table.ts";
 
 /** Starts a node, and returns it with a function that builds the arguments of `trilog lock`. */
 async function startStore(harness: Harness) {

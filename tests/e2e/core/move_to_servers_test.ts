@@ -5,8 +5,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
-import { assertFails, binary, portBlock, processes, ROOT } from "../harness.ts";
-import { asText, numberedLines } from "../queue_cluster.ts";
+import { assertFails, binary, portBlock, processes, ROOT } from "../../../tools/harness/harness.ts";
+import { asText, numberedLines } from "../../../tools/harness/queue_cluster.ts";
 import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
 
 /** Returns the shell blocks of the steps, with the test's ports instead of 9001 to 9013. */

@@ -2,8 +2,14 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { assertFails, eventually, type Harness, jsonLines, processes } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import {
+  assertFails,
+  eventually,
+  type Harness,
+  jsonLines,
+  processes,
+} from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { sharedCluster } from "../shared_cluster.ts";
 
 const test = sharedCluster({ managers: 1 });

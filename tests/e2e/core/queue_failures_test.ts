@@ -2,14 +2,14 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { assertComplete, Feed } from "../feed.ts";
-import { eventually } from "../harness.ts";
+import { eventually } from "../../../tools/harness/harness.ts";
 import {
   numberedLines,
   QueueCluster,
   type Server,
   withOneManager,
   withTopic,
-} from "../queue_cluster.ts";
+} from "../../../tools/harness/queue_cluster.ts";
 
 /** Kills a server while messages flow, checks that they keep flowing, and restarts the server. */
 async function killAndRestart(cluster: QueueCluster, feed: Feed, victim: Server): Promise<void> {

@@ -3,8 +3,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { jsonLines, processes } from "../harness.ts";
-import { asText, numberedLines, QueueCluster } from "../queue_cluster.ts";
+import { jsonLines, processes } from "../../../tools/harness/harness.ts";
+import { asText, numberedLines, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 processes.test("receipts prove after a kill of all brokers that nothing acknowledged was lost", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 3, { managers: 1 });

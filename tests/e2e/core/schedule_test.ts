@@ -1,8 +1,8 @@
 /** This test checks `trilog produce --id` and `trilog schedule` while real brokers are killed. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { eventually, processes } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import { eventually, processes } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 processes.test("ids and schedules survive when all brokers are killed (-9)", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 1, { managers: 1 });

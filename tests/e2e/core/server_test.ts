@@ -3,8 +3,14 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { assertAllThere, Feed } from "../feed.ts";
-import { eventually, freeAddress, isRunning, onUnix, processes } from "../harness.ts";
-import { Servers } from "../servers.ts";
+import {
+  eventually,
+  freeAddress,
+  isRunning,
+  onUnix,
+  processes,
+} from "../../../tools/harness/harness.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 processes.test("a single server accepts topics at once, serves every kind of client at one address, and keeps its data", async (harness) => {
   const servers = new Servers(harness);

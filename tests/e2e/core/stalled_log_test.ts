@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { closeSync, constants, openSync, writeSync } from "node:fs";
-import { binary, eventually, freeAddress, onLinux } from "../harness.ts";
+import { binary, eventually, freeAddress, onLinux } from "../../../tools/harness/harness.ts";
 import { sendRequest } from "../http_client.ts";
 
 onLinux.test("a server whose log is not read starts, serves and stops", async (harness) => {

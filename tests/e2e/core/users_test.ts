@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { assertFails, eventually, jsonLines, processes } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import { assertFails, eventually, jsonLines, processes } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 processes.test("permissions apply on every server and over HTTP, until they are revoked", async (harness) => {
   const cluster = await QueueCluster.started(harness, { managers: 1, http: true });

@@ -1,8 +1,8 @@
 /** This test checks `trilog why`, which shows the history of one message. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { eventually, processes } from "../harness.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import { eventually, processes } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 processes.test("why shows who sent a message, when each replica stored it, and how groups processed it", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 1);

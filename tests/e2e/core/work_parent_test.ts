@@ -1,9 +1,9 @@
 /** These tests check `trilog work` as the parent of real processes, on a throw-away server. */
 
 import { assert, assertEquals } from "@std/assert";
-import { findProgram } from "../../support/programs.ts";
-import { eventually, type Harness, onLinux, skippedIf } from "../harness.ts";
-import { isAlive } from "../../support/process_table.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
+import { eventually, type Harness, onLinux, skippedIf } from "../../../tools/harness/harness.ts";
+import { isAlive } from "../../../tools/harness/process_table.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
 

@@ -4,8 +4,8 @@
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { eventually, type Harness, processes } from "../harness.ts";
-import { asText, numberedLines, QueueCluster } from "../queue_cluster.ts";
+import { eventually, type Harness, processes } from "../../../tools/harness/harness.ts";
+import { asText, numberedLines, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 /**
  * Returns a command that appends a line to a file for each job that it completes. If its worker is

@@ -5,10 +5,10 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { builtPackage } from "../npm_project.ts";
-import { withHarness } from "../harness.ts";
-import { findProgram } from "../../support/programs.ts";
-import { QueueCluster } from "../queue_cluster.ts";
+import { builtPackage } from "../../../tools/harness/npm_project.ts";
+import { withHarness } from "../../../tools/harness/harness.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 /**
  * A program must exit after it closes its client, whereas a leaked resource would keep it alive for

@@ -7,8 +7,8 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync, existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { directCommand } from "../../../tools/build/folder.ts";
-import { builtPackage } from "../npm_project.ts";
-import { type Harness, processes, ROOT } from "../harness.ts";
+import { builtPackage } from "../../../tools/harness/npm_project.ts";
+import { type Harness, processes, ROOT } from "../../../tools/harness/harness.ts";
 
 /** The time limit for a build, which allows for a busy machine. */
 const COMPILE_MS = 300_000;

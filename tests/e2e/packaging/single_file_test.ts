@@ -8,11 +8,17 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { modulesOf } from "../../../tools/build/modules.ts";
-import { isSelfExtracting } from "../forms.ts";
-import { binary, freeAddress, processes, skippedIf, sleep } from "../harness.ts";
-import { skipIf } from "../../runner/skipping.ts";
-import { currentWorkspace } from "../../runner/workspace.ts";
-import { findProgram } from "../../support/programs.ts";
+import { isSelfExtracting } from "../../../tools/harness/forms.ts";
+import {
+  binary,
+  freeAddress,
+  processes,
+  skippedIf,
+  sleep,
+} from "../../../tools/harness/harness.ts";
+import { skipIf } from "../../../tools/harness/skipping.ts";
+import { currentWorkspace } from "../../../tools/harness/workspace.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 
 const FILE = await binary();
 /** A first start costs seconds, so the tests that need no empty cache share this one. */

@@ -11,7 +11,7 @@ import { Dispatcher } from "../../../lib/gateways/kafka/dispatcher.ts";
 import { UnreadResponses } from "../../../lib/gateways/kafka/fetch/fetching.ts";
 import { writeRequest } from "../../../lib/gateways/kafka/wire/frames.ts";
 import { ProduceOrder } from "../../../lib/gateways/kafka/time_slicing.ts";
-import { sleep } from "../../e2e/waiting.ts";
+import { sleep } from "../../../tools/harness/waiting.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { heldMemory } from "../../support/memory.ts";
 import { eventually } from "../../support/real_time.ts";

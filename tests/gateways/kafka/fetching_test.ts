@@ -9,7 +9,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { isMarker } from "../../../lib/gateways/kafka/fetch/abort_markers.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import { fetchHandler, UnreadResponses } from "../../../lib/gateways/kafka/fetch/fetching.ts";
-import { sleep } from "../../e2e/waiting.ts";
+import { sleep } from "../../../tools/harness/waiting.ts";
 import { batchWith } from "../../protocol/batch/support.ts";
 import { PartitionWorld } from "../../broker/partition_world.ts";
 import { fetchRequest } from "./client.ts";

@@ -3,9 +3,9 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { apis } from "../../../lib/gateways/kafka/messages/mod.ts";
-import { readReadmeTable } from "../../support/readme_table.ts";
+import { readReadmeTable } from "../../../tools/harness/readme_table.ts";
 import { KafkaWorld } from "./world.ts";
-import { skipWithoutData } from "../../runner/skipping.ts";
+import { skipWithoutData } from "../../../tools/harness/skipping.ts";
 
 const ROOT = join(import.meta.dirname!, "../../..");
 const requests = readReadmeTable("kafka", join(ROOT, "docs/reference/kafka.md"))

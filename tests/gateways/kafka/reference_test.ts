@@ -9,7 +9,7 @@ import { join } from "@std/path";
 import type { AnyApi } from "../../../lib/gateways/kafka/wire/api.ts";
 import { apis } from "../../../lib/gateways/kafka/messages/mod.ts";
 import type { Fields } from "../../../lib/gateways/kafka/wire/schema.ts";
-import { skipWithoutData } from "../../runner/skipping.ts";
+import { skipWithoutData } from "../../../tools/harness/skipping.ts";
 
 /**
  * The schema folders of an earlier Kafka release, which still has the old message versions, and of

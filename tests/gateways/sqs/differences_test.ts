@@ -7,7 +7,7 @@ import { assertEquals, assertObjectMatch, assertRejects } from "@std/assert";
 import { join } from "@std/path";
 import type { ActionName } from "../../../lib/gateways/sqs/action.ts";
 import { REASONS } from "../../integration/localstack/reasons.ts";
-import { readReadmeTable } from "../../support/readme_table.ts";
+import { readReadmeTable } from "../../../tools/harness/readme_table.ts";
 import { BASE_URL, jsonRequest, signed, urlOf } from "./requests.ts";
 import { type Endpoint, sqsTest } from "./sqs_world.ts";
 

@@ -6,8 +6,8 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { limits } from "../../../lib/base/limits.ts";
-import { partsOf, readPage } from "../../integration/docs/page.ts";
-import { readReadmeTable } from "../../support/readme_table.ts";
+import { partsOf, readPage } from "../../../tools/harness/manual_page.ts";
+import { readReadmeTable } from "../../../tools/harness/readme_table.ts";
 import { SHAPES } from "../../../lib/gateways/sqs/shapes.ts";
 
 const PAGE = join(import.meta.dirname!, "../../../docs/sqs.md");

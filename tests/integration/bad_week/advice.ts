@@ -1,7 +1,7 @@
 /** This module extracts commands from a finding, from an error message, or from the page that they name. */
 
 import { assert, assertEquals } from "@std/assert";
-import { partsOf, proseOf, readPage } from "../docs/page.ts";
+import { partsOf, proseOf, readPage } from "../../../tools/harness/manual_page.ts";
 
 /** Capitals after a hyphen are an option, as in `kill -CONT`. */
 const PLACEHOLDER = /(?<!-)\b[A-Z]{2,}\b/g;

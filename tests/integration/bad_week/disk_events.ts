@@ -1,7 +1,7 @@
 /** This module holds the events in which a stream fills the disks. `events.ts` describes their form. */
 
 import { assert, assertStringIncludes } from "@std/assert";
-import { nowMs, sleep } from "../../e2e/harness.ts";
+import { nowMs, sleep } from "../../../tools/harness/harness.ts";
 import { AS_USER, type Operator } from "./operator.ts";
 
 /** It is less than a segment. */

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { roundedDuration } from "../../../lib/base/text/units.ts";
 import { TOPIC } from "../../../tools/bench/age/generate.ts";
-import { eventually, nowMs, ROOT, sleep } from "../../e2e/harness.ts";
+import { eventually, nowMs, ROOT, sleep } from "../../../tools/harness/harness.ts";
 import { Advice } from "./advice.ts";
 import { fullDisk, runawayProducer } from "./disk_events.ts";
 import { MEMORY_MIB, PORT } from "./machines.ts";

@@ -1,7 +1,7 @@
 /** This module compares the orders that the cluster has acknowledged with what the providers have done. */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually, nowMs } from "../../e2e/waiting.ts";
+import { eventually, nowMs } from "../../../tools/harness/waiting.ts";
 
 /** Work has its rate when this many steady orders in a row have each finished promptly. */
 const PROMPT = { orders: 15, withinMs: 3_000 };

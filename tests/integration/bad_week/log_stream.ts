@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
-import { eventually, type Harness, nowMs } from "../../e2e/harness.ts";
+import { eventually, type Harness, nowMs } from "../../../tools/harness/harness.ts";
 
 const TOPIC = "logs";
 const BURST = { lines: 10, everyMs: 200 };

@@ -5,7 +5,7 @@ import { join } from "@std/path";
 import { KEPT_MARGIN } from "../../../lib/protocol/cluster/disk_writers.ts";
 import { compileShim, ShimControl } from "../../../lib/verify/chaos/shim.ts";
 import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
-import { eventually, type Harness, sleep } from "../../e2e/harness.ts";
+import { eventually, type Harness, sleep } from "../../../tools/harness/harness.ts";
 import { MIB, type Site } from "../restic/site.ts";
 import { AS_USER } from "./operator.ts";
 

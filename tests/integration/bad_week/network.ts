@@ -2,7 +2,7 @@
 
 import { assert, assertMatch } from "@std/assert";
 import { compileWire, nameOf } from "../../../tools/bench/production/network.ts";
-import type { Harness } from "../../e2e/harness.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
 import type { Site } from "../restic/site.ts";
 import { type Machine, PORT } from "./machines.ts";
 import { AS_USER } from "./operator.ts";

@@ -2,7 +2,7 @@
 
 import { assert } from "@std/assert";
 import { findingLines } from "../../../lib/consensus/diagnosis/format_findings.ts";
-import { jsonLines, nowMs, sleep } from "../../e2e/harness.ts";
+import { jsonLines, nowMs, sleep } from "../../../tools/harness/harness.ts";
 import { FOLDER, type Site } from "../restic/site.ts";
 import { Advice, type Instruction } from "./advice.ts";
 

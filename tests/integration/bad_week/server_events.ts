@@ -1,7 +1,7 @@
 /** This module holds the events in which servers stop answering. `events.ts` describes their form. */
 
 import { assert } from "@std/assert";
-import { nowMs } from "../../e2e/harness.ts";
+import { nowMs } from "../../../tools/harness/harness.ts";
 import { type Machine, PORT } from "./machines.ts";
 import { AS_USER, type Operator } from "./operator.ts";
 

@@ -3,8 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { readVersions } from "../../../lib/client/jobs/version_summary.ts";
-import { eventually, type Harness, nowMs, ROOT, sleep } from "../../e2e/harness.ts";
-import { pythonWithTools } from "../python/tools.ts";
+import { eventually, type Harness, nowMs, ROOT, sleep } from "../../../tools/harness/harness.ts";
+import { pythonWithTools } from "../../../tools/harness/python_tools.ts";
 import { Service } from "../restic/service.ts";
 import type { Site } from "../restic/site.ts";
 import { Ledger } from "./ledger.ts";

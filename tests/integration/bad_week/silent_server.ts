@@ -6,7 +6,7 @@ import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { MAX_WAIT_MS, requireShortWaits } from "../../../lib/verify/chaos/silence.ts";
 import { TimedClients } from "../../../lib/verify/waits/timed_clients.ts";
 import { WaitMeter } from "../../../lib/verify/waits/wait_meter.ts";
-import { nowMs, sleep } from "../../e2e/harness.ts";
+import { nowMs, sleep } from "../../../tools/harness/harness.ts";
 import { type Machine, PORT } from "./machines.ts";
 import { AS_USER } from "./operator.ts";
 

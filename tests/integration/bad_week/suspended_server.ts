@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { nowMs, sleep } from "../../e2e/harness.ts";
+import { nowMs, sleep } from "../../../tools/harness/harness.ts";
 import { type Machine, PORT } from "./machines.ts";
 import { AS_USER } from "./operator.ts";
 

@@ -3,8 +3,8 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { Prng } from "../../../lib/base/prng.ts";
 import { right, tableLines } from "../../../lib/terminal/table.ts";
-import { type Harness, nowMs, withHarness } from "../../e2e/harness.ts";
-import { enterWorkspace } from "../../runner/workspace.ts";
+import { type Harness, nowMs, withHarness } from "../../../tools/harness/harness.ts";
+import { enterWorkspace } from "../../../tools/harness/workspace.ts";
 import { Site } from "../restic/site.ts";
 import { Advice } from "./advice.ts";
 import { EVENTS, PROMPT_ORDERS } from "./events.ts";

@@ -1,8 +1,8 @@
 /** This module runs a PostgreSQL server for one test. */
 
 import { dirname, join } from "@std/path";
-import { freePort, type Harness } from "../../e2e/harness.ts";
-import { findProgram } from "../../support/programs.ts";
+import { freePort, type Harness } from "../../../tools/harness/harness.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 
 /** PostgreSQL does not run as root, so root runs it as an ordinary user of a new user namespace. */
 const AS_USER = ["--map-user=65534", "--map-group=65534"];

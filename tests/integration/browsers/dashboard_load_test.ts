@@ -23,11 +23,11 @@ import {
   metricsMethod,
 } from "../../../lib/protocol/mod.ts";
 import { dashboardRoutes } from "../../../lib/monitor/dashboard/mod.ts";
-import { sleep } from "../../e2e/harness.ts";
+import { sleep } from "../../../tools/harness/harness.ts";
 import { processorMs } from "../../support/processor_time.ts";
 import { broker, cluster, partition } from "../../manager/status_fixture.ts";
 import { launch, openPage } from "../browser.ts";
-import { findChromium } from "../../support/programs.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
 import { registrationHandlers } from "../../../lib/gateways/registrations/routes.ts";
 
 const PARTITIONS = 1_000;

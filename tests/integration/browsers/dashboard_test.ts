@@ -3,10 +3,10 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "../browser.ts";
-import { findChromium } from "../../support/programs.ts";
-import { eventually, nowMs, skippedIf, TIMEOUT_MS } from "../../e2e/harness.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
+import { eventually, nowMs, skippedIf, TIMEOUT_MS } from "../../../tools/harness/harness.ts";
 import { sendRequest } from "../../e2e/http_client.ts";
-import { numberedLines, QueueCluster } from "../../e2e/queue_cluster.ts";
+import { numberedLines, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { sweepCases } from "../../runner/sweeps.ts";
 
 const path = findChromium();

@@ -1,7 +1,7 @@
 /** This module takes an order of an imaginary shop through its steps, until it awaits a review. */
 
 import { Client, PermanentError } from "../../../lib/client/mod.ts";
-import { type Harness, sleep } from "../../e2e/harness.ts";
+import { type Harness, sleep } from "../../../tools/harness/harness.ts";
 
 /** Resolves when the job `orders/0/0` has reached its last wait. */
 export async function startDemoOrder(harness: Harness, bootstrap: string): Promise<void> {

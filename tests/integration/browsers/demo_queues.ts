@@ -1,7 +1,7 @@
 /** This module runs the job queues of an imaginary shop, which the screenshots show. */
 
 import { Client, type Job, PermanentError } from "../../../lib/client/mod.ts";
-import { type Harness, nowMs, sleep } from "../../e2e/harness.ts";
+import { type Harness, nowMs, sleep } from "../../../tools/harness/harness.ts";
 
 const QUEUES = { senders: "mail", thumbnails: "images", reporters: "reports", webhooks: "hooks" };
 const NAMES = ["ann", "bo", "cem", "dee", "eli", "fay", "gus"];

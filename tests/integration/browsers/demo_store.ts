@@ -1,8 +1,8 @@
 /** This module fills a server's key-value store with locks, folders and hostile keys. */
 
-import type { Harness } from "../../e2e/harness.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
 import { RetryingClient } from "../../e2e/http_client.ts";
-import { Servers } from "../../e2e/servers.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 /** Markup that would create an element and run a script if the page interpreted it. */
 export const MARKUP = "<img src=x onerror=\"document.title='run'\">";

@@ -4,7 +4,7 @@ import { checkHistory } from "../../../lib/verify/check/linearizability.ts";
 import { renderPage } from "../../../lib/verify/check/picture.ts";
 import { controlBuild } from "../../chaos/control.ts";
 import { MUTANTS } from "../../mutants/mutants.ts";
-import { execute } from "../../support/programs.ts";
+import { execute } from "../../../tools/harness/programs.ts";
 import { type Bar, historyOf } from "../../verify/check/bars.ts";
 
 /** Builds a mutant in `directory` and runs its simulator, which writes a failure page to `file`. */

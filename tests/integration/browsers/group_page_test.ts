@@ -6,10 +6,10 @@
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { assertAccessible, launch, openPage } from "../browser.ts";
-import { findChromium } from "../../support/programs.ts";
-import { AtmCluster } from "../../e2e/atm_cluster.ts";
-import { type RunningProcess, skippedIf } from "../../e2e/harness.ts";
-import { KvCluster } from "../../e2e/kv_cluster.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
+import { AtmCluster } from "../../../tools/harness/atm_cluster.ts";
+import { type RunningProcess, skippedIf } from "../../../tools/harness/harness.ts";
+import { KvCluster } from "../../../tools/harness/kv_cluster.ts";
 
 const path = findChromium();
 const inBrowser = skippedIf(path === null);

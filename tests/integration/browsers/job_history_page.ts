@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import type { Page } from "../../support/packages.ts";
-import { eventually } from "../../e2e/harness.ts";
+import { eventually } from "../../../tools/harness/harness.ts";
 import type { RetryingClient } from "../../e2e/http_client.ts";
 
 const MARKUP = "<img src=x onerror=\"document.title='run'\"><b>bold</b>";

@@ -13,7 +13,7 @@ import { referenceImplementation } from "../../../lib/course/scenarios/implement
 import { RaftCluster } from "../../../lib/course/scenarios/raft_cluster.ts";
 import { record, type World } from "../../../lib/course/scenarios/world.ts";
 import { failingSeed, staleReadPage } from "./failure_pages.ts";
-import { findChromium } from "../../support/programs.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
 import { assertAccessible, collectErrors, launch } from "../browser.ts";
 
 const chromium = findChromium();

@@ -3,10 +3,10 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Page } from "../../support/packages.ts";
 import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "../browser.ts";
-import { findChromium } from "../../support/programs.ts";
-import { eventually, type Harness, skippedIf } from "../../e2e/harness.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
+import { eventually, type Harness, skippedIf } from "../../../tools/harness/harness.ts";
 import { RetryingClient } from "../../e2e/http_client.ts";
-import { Servers } from "../../e2e/servers.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 const path = findChromium();
 

@@ -10,11 +10,11 @@ import type { Browser, Page } from "../../support/packages.ts";
 import { launch } from "../browser.ts";
 import { startDemoOrder } from "./demo_order.ts";
 import { startDemoQueues } from "./demo_queues.ts";
-import { findChromium, findProgram } from "../../support/programs.ts";
-import { AtmCluster } from "../../e2e/atm_cluster.ts";
-import { type Harness, nowMs, sleep, withHarness } from "../../e2e/harness.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
-import { Servers } from "../../e2e/servers.ts";
+import { findChromium, findProgram } from "../../../tools/harness/programs.ts";
+import { AtmCluster } from "../../../tools/harness/atm_cluster.ts";
+import { type Harness, nowMs, sleep, withHarness } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 const IMAGES = join(import.meta.dirname!, "../../../docs/images");
 const SIZE = { width: 1120, height: 760 };

@@ -1,8 +1,8 @@
 /** This test uses the Store page of a real server in a real browser. */
 
 import { assertEquals } from "@std/assert";
-import { skippedIf } from "../../e2e/harness.ts";
-import { findChromium } from "../../support/programs.ts";
+import { skippedIf } from "../../../tools/harness/harness.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
 import { assertAccessible, HORIZONTAL_OVERFLOW, launch, openPage } from "../browser.ts";
 import { MARKUP, serverWithStore } from "./demo_store.ts";
 

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertAccessible, launch, openPage } from "../browser.ts";
-import { findChromium } from "../../support/programs.ts";
-import { skippedIf } from "../../e2e/harness.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
+import { skippedIf } from "../../../tools/harness/harness.ts";
 import { HELD_REASON, serverWithVersions } from "../../e2e/versioned_jobs.ts";
 
 const path = findChromium();

@@ -2,10 +2,10 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertAccessible, launch, openPage } from "../browser.ts";
-import { findChromium } from "../../support/programs.ts";
-import { type Harness, skippedIf } from "../../e2e/harness.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
+import { type Harness, skippedIf } from "../../../tools/harness/harness.ts";
 import { RetryingClient } from "../../e2e/http_client.ts";
-import { Servers } from "../../e2e/servers.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 const path = findChromium();
 const ERROR = { name: "CarrierError", message: "<b>no</b> carrier", may_have_succeeded: true };

@@ -10,8 +10,8 @@ import { join } from "@std/path";
 import { Client } from "../../../lib/client/mod.ts";
 import { partitionRows } from "../../../lib/monitor/explain/cluster_state.ts";
 import { clusterStatusMethod } from "../../../lib/protocol/mod.ts";
-import { eventually, nowMs, sleep, withHarness } from "../../e2e/harness.ts";
-import { Servers } from "../../e2e/servers.ts";
+import { eventually, nowMs, sleep, withHarness } from "../../../tools/harness/harness.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 const NUMBERS = [1, 2, 3, 4, 5];
 const CALLERS = 4;

@@ -6,9 +6,9 @@
 
 import { assertEquals } from "@std/assert";
 import { Client } from "../../../lib/client/mod.ts";
-import { eventually, type Harness, type RunningProcess } from "../../e2e/harness.ts";
+import { eventually, type Harness, type RunningProcess } from "../../../tools/harness/harness.ts";
 import { Pace } from "../../e2e/pace.ts";
-import { Servers } from "../../e2e/servers.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 /** What a worker program must do. It prints the input of each job, a number, on a line of its own. */
 export interface WorkerPlan {

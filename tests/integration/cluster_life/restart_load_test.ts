@@ -5,7 +5,7 @@
 
 import { join } from "@std/path";
 import { sweepSize } from "../../runner/sweeps.ts";
-import { processes, ROOT } from "../../e2e/harness.ts";
+import { processes, ROOT } from "../../../tools/harness/harness.ts";
 import { checkRestartsUnderLoad } from "./restart_load.ts";
 
 const PROGRAM = join(import.meta.dirname!, "restart_load_program.ts");

@@ -7,8 +7,8 @@ import { assert, assertEquals } from "@std/assert";
 import { rackToleranceOf } from "../../../lib/monitor/explain/reports/rack_tolerance.ts";
 import { Client } from "../../../lib/client/mod.ts";
 import { clusterStatusMethod } from "../../../lib/protocol/mod.ts";
-import { eventually, processes, sleep, TIMEOUT_MS } from "../../e2e/harness.ts";
-import { Servers } from "../../e2e/servers.ts";
+import { eventually, processes, sleep, TIMEOUT_MS } from "../../../tools/harness/harness.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 const ZONES = { a: [1, 2], b: [3, 4], c: [5] };
 const TENANTS = ["acme", "globex", "initech"];

@@ -1,7 +1,7 @@
 /** This test counts each effect of TypeScript's workflows through five releases of their code. */
 
 import { join } from "@std/path";
-import { onLinux, ROOT } from "../../e2e/harness.ts";
+import { onLinux, ROOT } from "../../../tools/harness/harness.ts";
 import { checkFiveReleases } from "../workflows/five_releases.ts";
 
 const APPLICATION = join(ROOT, "tests/integration/workflows/releases_application.ts");

@@ -6,12 +6,12 @@
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { type Harness, type RunningProcess, skippedIf } from "../../e2e/harness.ts";
-import { isFree } from "../../e2e/ports.ts";
+import { type Harness, type RunningProcess, skippedIf } from "../../../tools/harness/harness.ts";
+import { isFree } from "../../../tools/harness/ports.ts";
 import { copyAsClone } from "../../support/clean_copy.ts";
-import { findProgram } from "../../support/programs.ts";
-import { partsOf, readPage } from "../docs/page.ts";
-import { skipIf } from "../../runner/skipping.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
+import { partsOf, readPage } from "../../../tools/harness/manual_page.ts";
+import { skipIf } from "../../../tools/harness/skipping.ts";
 
 const git = findProgram("git");
 const npx = findProgram("npx");

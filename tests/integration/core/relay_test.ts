@@ -5,12 +5,13 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { type Harness, skippedIf } from "../../e2e/harness.ts";
-import { clientArchive, runOk, startIn } from "../../e2e/npm_project.ts";
-import { findProgram } from "../../support/programs.ts";
+import { type Harness, skippedIf } from "../../../tools/harness/harness.ts";
+import { clientArchive, runOk, startIn } from "../../../tools/harness/npm_project.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { findPostgres } from "../bridges/postgres.ts";
-import { addProgram, projectWith, startServer } from "../bridges/project.ts";
-import { partsOf, readPage } from "../docs/page.ts";
+import { addProgram, projectWith } from "../bridges/project.ts";
+import { startServer } from "../../../tools/harness/one_server.ts";
+import { partsOf, readPage } from "../../../tools/harness/manual_page.ts";
 
 const [npm, node] = ["npm", "node"].map((name) => findProgram(name));
 const startPostgres = findPostgres();

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { onLinux, type RunningProcess } from "../../e2e/harness.ts";
+import { onLinux, type RunningProcess } from "../../../tools/harness/harness.ts";
 import { Shop, WORKFLOWS } from "../workflows/shop.ts";
 
 /** A step of each workflow, which is running when its worker gets a signal. */

@@ -4,9 +4,9 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Client, StoreClient } from "../../../lib/client/mod.ts";
-import { withHarness } from "../../e2e/harness.ts";
-import { KvCluster } from "../../e2e/kv_cluster.ts";
-import { Servers } from "../../e2e/servers.ts";
+import { withHarness } from "../../../tools/harness/harness.ts";
+import { KvCluster } from "../../../tools/harness/kv_cluster.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 const PATIENT = { timeoutMs: 60_000 };
 

@@ -3,9 +3,9 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { startServer } from "../../../lib/client/testing/mod.ts";
-import { eventually, processes, skippedIf } from "../../e2e/harness.ts";
-import { builtPackage, runOk } from "../../e2e/npm_project.ts";
-import { findProgram } from "../../support/programs.ts";
+import { eventually, processes, skippedIf } from "../../../tools/harness/harness.ts";
+import { builtPackage, runOk } from "../../../tools/harness/npm_project.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { failure } from "../../coordinator/jobs/results/scenario.ts";
 
 const DAY_MS = 86_400_000;

@@ -7,12 +7,12 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { Prng } from "../../../lib/base/prng.ts";
 import { Client } from "../../../lib/client/mod.ts";
-import { eventually, skippedIf } from "../../e2e/harness.ts";
+import { eventually, skippedIf } from "../../../tools/harness/harness.ts";
 import { sweepSize } from "../../runner/sweeps.ts";
 import { comparable, generatedJson } from "../../support/json_values.ts";
-import { outputOf } from "../../support/programs.ts";
-import { startServer } from "../bridges/project.ts";
-import { findModernPython, PACKAGE, pythonWithTools } from "../python/tools.ts";
+import { outputOf } from "../../../tools/harness/programs.ts";
+import { startServer } from "../../../tools/harness/one_server.ts";
+import { findModernPython, PACKAGE, pythonWithTools } from "../../../tools/harness/python_tools.ts";
 import * as parties from "../values/parties.ts";
 
 const { PARTIES, LOSSY_MARK } = parties;

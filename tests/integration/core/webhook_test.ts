@@ -2,10 +2,11 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { assertFails, jsonLines, skippedIf } from "../../e2e/harness.ts";
-import { startIn } from "../../e2e/npm_project.ts";
-import { findProgram } from "../../support/programs.ts";
-import { addProgram, projectWith, startServer } from "../bridges/project.ts";
+import { assertFails, jsonLines, skippedIf } from "../../../tools/harness/harness.ts";
+import { startIn } from "../../../tools/harness/npm_project.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
+import { addProgram, projectWith } from "../bridges/project.ts";
+import { startServer } from "../../../tools/harness/one_server.ts";
 
 const [npm, node] = ["npm", "node"].map((name) => findProgram(name));
 const [OLD_SECRET, SECRET] = ["old", "new"].map((word) => `whsec_${btoa(word.repeat(11) + "?")}`);

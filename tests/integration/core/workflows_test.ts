@@ -2,7 +2,7 @@
 
 import { assertEquals, assertGreater } from "@std/assert";
 import { join } from "@std/path";
-import { execute, findProgram, outputOf } from "../../support/programs.ts";
+import { execute, findProgram, outputOf } from "../../../tools/harness/programs.ts";
 import { PARTS } from "../../ci/parts.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 

@@ -17,12 +17,16 @@ import {
   ROOT,
   type RunningProcess,
   skippedIf,
-} from "../../e2e/harness.ts";
-import { Servers } from "../../e2e/servers.ts";
-import { findChromium, findProgram } from "../../support/programs.ts";
-import { archive, runOk, startIn } from "../../e2e/npm_project.ts";
+} from "../../../tools/harness/harness.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
+import { findChromium, findProgram } from "../../../tools/harness/programs.ts";
+import { archive, runOk, startIn } from "../../../tools/harness/npm_project.ts";
 import { launch, openPage } from "../browser.ts";
-import { findModernPython, installedWheel, pythonWithTools } from "../python/tools.ts";
+import {
+  findModernPython,
+  installedWheel,
+  pythonWithTools,
+} from "../../../tools/harness/python_tools.ts";
 
 const [npm, node] = ["npm", "node"].map((name) => findProgram(name));
 const python = findModernPython();

@@ -1,7 +1,7 @@
 /** This script follows the section "Repair" of docs/jobs/after-an-incident.md in a real browser. */
 
 import { assertEquals } from "@std/assert";
-import { findChromium } from "../../support/programs.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
 import { assertAccessible, launch, openPage } from "../browser.ts";
 
 await using browser = await launch(findChromium()!);

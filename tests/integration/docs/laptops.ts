@@ -1,9 +1,9 @@
 /** This module types a transcript into three laptops, each with a network namespace and a folder. */
 
 import { assertMatch } from "@std/assert";
-import { ContainerNetwork } from "../container_network.ts";
+import { ContainerNetwork } from "../../../tools/harness/container_network.ts";
 import { patternOfOutput } from "./expected_output.ts";
-import { eventually, type Harness, type RunningProcess } from "../../e2e/harness.ts";
+import { eventually, type Harness, type RunningProcess } from "../../../tools/harness/harness.ts";
 
 const NAMES = ["laptop1", "laptop2", "laptop3"];
 

@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { withContainers } from "../container_network.ts";
-import { partsOf, readPage } from "./page.ts";
+import { withContainers } from "../../../tools/harness/container_network.ts";
+import { partsOf, readPage } from "../../../tools/harness/manual_page.ts";
 import { Laptops } from "./laptops.ts";
 
 const [

@@ -2,7 +2,7 @@
 
 import { existsSync } from "@std/fs";
 import { dirname, join } from "node:path/posix";
-import { proseOf, readPage, ROOT } from "./page.ts";
+import { proseOf, readPage, ROOT } from "../../../tools/harness/manual_page.ts";
 
 export interface Link {
   /** The path from the root of the repository. */

@@ -3,11 +3,11 @@
  * under Next.js and Vite, with the installed package. Like a page, they have no outside network.
  */
 
-import { clientArchive } from "../../e2e/npm_project.ts";
-import { withHarness } from "../../e2e/harness.ts";
-import { findProgram } from "../../support/programs.ts";
+import { clientArchive } from "../../../tools/harness/npm_project.ts";
+import { withHarness } from "../../../tools/harness/harness.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { projectWith } from "../bridges/project.ts";
-import { partsOf, readPage } from "./page.ts";
+import { partsOf, readPage } from "../../../tools/harness/manual_page.ts";
 import { runScript } from "./run.ts";
 import { scriptOf } from "./script.ts";
 

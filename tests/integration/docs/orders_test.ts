@@ -5,9 +5,15 @@
 
 import { assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { eventually, freeAddress, type Harness, ROOT, skippedIf } from "../../e2e/harness.ts";
-import { Servers } from "../../e2e/servers.ts";
-import { findProgram } from "../../support/programs.ts";
+import {
+  eventually,
+  freeAddress,
+  type Harness,
+  ROOT,
+  skippedIf,
+} from "../../../tools/harness/harness.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { kcatFlags } from "../kafka/kcat.ts";
 
 const kcat = findProgram("kcat", ["kcat"], ["-V"]);

@@ -4,7 +4,7 @@
  */
 
 import { pagesWithSteps } from "../../runner/manual_pages.ts";
-import { readPage } from "./page.ts";
+import { readPage } from "../../../tools/harness/manual_page.ts";
 import { canRun, runScript } from "./run.ts";
 import { scriptOf } from "./script.ts";
 

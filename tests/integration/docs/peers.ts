@@ -5,12 +5,12 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { freeAddress, withHarness } from "../../e2e/harness.ts";
-import { runOk, startIn } from "../../e2e/npm_project.ts";
-import { findProgram } from "../../support/programs.ts";
+import { freeAddress, withHarness } from "../../../tools/harness/harness.ts";
+import { runOk, startIn } from "../../../tools/harness/npm_project.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { projectWith } from "../bridges/project.ts";
-import { environmentWith } from "../python/tools.ts";
-import { partsOf, readPage } from "./page.ts";
+import { environmentWith } from "../../../tools/harness/python_tools.ts";
+import { partsOf, readPage } from "../../../tools/harness/manual_page.ts";
 
 const [redis, npm, node] = ["redis-server", "npm", "node"].map((name) => findProgram(name));
 if (!redis || !npm || !node) throw new Error("Cannot run the programs: a program is missing");

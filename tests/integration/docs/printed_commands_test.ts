@@ -6,11 +6,11 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { argumentWord } from "../../../lib/base/text/shell_words.ts";
 import { Client } from "../../../lib/client/mod.ts";
-import { eventually, withHarness } from "../../e2e/harness.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
+import { eventually, withHarness } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { Program } from "../../releases/program.ts";
 import { requirePackage } from "../../support/packages.ts";
-import { outputOf } from "../../support/programs.ts";
+import { outputOf } from "../../../tools/harness/programs.ts";
 
 const QUEUES = ["-mail", "--json", "-h", "--"];
 const KAFKA_GROUPS = ["billing:v1", "it's $HOME; größe", "-x y", "tab\there", ".._plain"];

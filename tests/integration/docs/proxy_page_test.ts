@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, freeAddress, ROOT, skippedIf } from "../../e2e/harness.ts";
-import { findChromium, findProgram } from "../../support/programs.ts";
+import { eventually, freeAddress, ROOT, skippedIf } from "../../../tools/harness/harness.ts";
+import { findChromium, findProgram } from "../../../tools/harness/programs.ts";
 import { launch, openPage } from "../browser.ts";
 
 const [chromium, nginx] = [findChromium(), findProgram("nginx", ["nginx"], ["-v"])];

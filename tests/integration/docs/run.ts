@@ -9,8 +9,8 @@ import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { ENTRY_POINTS, FORMATS, LIBRARY } from "../../../tools/package/entry_points.ts";
 import { makeModule } from "../../../tools/package_client.ts";
-import { binary } from "../../e2e/harness.ts";
-import { linkCommand } from "../../e2e/launcher.ts";
+import { binary } from "../../../tools/harness/harness.ts";
+import { linkCommand } from "../../../tools/harness/launcher.ts";
 import {
   execute,
   findChromium,
@@ -18,17 +18,17 @@ import {
   findProgram,
   findPython,
   outputOf,
-} from "../../support/programs.ts";
-import { WORKSPACE_VARIABLE } from "../../runner/processes.ts";
-import { sharedFolder } from "../../runner/shared_folders.ts";
-import { currentWorkspace } from "../../runner/workspace.ts";
+} from "../../../tools/harness/programs.ts";
+import { WORKSPACE_VARIABLE } from "../../../tools/harness/workspace_processes.ts";
+import { sharedFolder } from "../../../tools/harness/shared_folders.ts";
+import { currentWorkspace } from "../../../tools/harness/workspace.ts";
 import {
   findModernPython,
   installedWheel,
   pythonWithFrameworks,
   pythonWithTools,
-} from "../python/tools.ts";
-import { readPage, ROOT } from "./page.ts";
+} from "../../../tools/harness/python_tools.ts";
+import { readPage, ROOT } from "../../../tools/harness/manual_page.ts";
 import { scriptOf } from "./script.ts";
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { patternOfOutput } from "./expected_output.ts";
-import { type CodeBlock, isExempt, partsOf } from "./page.ts";
+import { type CodeBlock, isExempt, partsOf } from "../../../tools/harness/manual_page.ts";
 
 /** The commands that keep running, and therefore need a terminal of their own. */
 const SERVER_PATTERN =

@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { buildSite, OUTPUT } from "../../../tools/site/build.ts";
 import { serveSite } from "../../../tools/site/server.ts";
-import { findChromium, findProgram } from "../../support/programs.ts";
+import { findChromium, findProgram } from "../../../tools/harness/programs.ts";
 import { launch } from "../browser.ts";
 import { QUESTIONS } from "../site/questions.ts";
 import { Reader, WIDTHS } from "../site/reader.ts";

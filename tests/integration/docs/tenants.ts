@@ -7,7 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
 import { startServers } from "../../../tools/bench/job_queues.ts";
-import { eventually, ROOT, withHarness } from "../../e2e/harness.ts";
+import { eventually, ROOT, withHarness } from "../../../tools/harness/harness.ts";
 
 const QUEUE = "sync";
 const COMPLETED_BEFORE_KILL = 2_000;

@@ -1,7 +1,7 @@
 /** This module gives the tests one interface to several third-party Kafka clients. */
 
 import { join } from "@std/path";
-import { type Harness, sleep } from "../../e2e/harness.ts";
+import { type Harness, sleep } from "../../../tools/harness/harness.ts";
 import { kcatFlags } from "./kcat.ts";
 
 /** The number of distinct keys, which messages use in round-robin order. */

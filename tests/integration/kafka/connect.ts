@@ -4,8 +4,13 @@
  */
 
 import { join } from "@std/path";
-import { eventually, freePort, type Harness, type RunningProcess } from "../../e2e/harness.ts";
-import { asText } from "../../e2e/queue_cluster.ts";
+import {
+  eventually,
+  freePort,
+  type Harness,
+  type RunningProcess,
+} from "../../../tools/harness/harness.ts";
+import { asText } from "../../../tools/harness/queue_cluster.ts";
 import { START_MS } from "./java.ts";
 
 const JSON_CONVERTER = "org.apache.kafka.connect.json.JsonConverter";

@@ -4,9 +4,10 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { execute, findProgram, outputOf } from "../../support/programs.ts";
-import { eventually, type RunningProcess } from "../../e2e/harness.ts";
-import { skipIf } from "../../runner/skipping.ts";
+import { execute, findProgram, outputOf } from "../../../tools/harness/programs.ts";
+import { eventually, type RunningProcess } from "../../../tools/harness/harness.ts";
+import { skipIf } from "../../../tools/harness/skipping.ts";
+import { QUICK_START, quickMaven } from "../../../tools/harness/java_options.ts";
 
 /** For each source directory, the last library that Maven downloads and the JVM options. */
 const PROGRAMS = {
@@ -18,19 +19,6 @@ const PROGRAMS = {
   mirror: { library: "connect-mirror-4.3.2.jar", options: ["-Xmx512m"] },
   spring: { library: "spring-kafka-4.2.0.jar", options: ["-Xmx256m"] },
 } as const;
-
-/** The JVM options for programs that run for seconds, and whose start dominates their cost. */
-export const QUICK_START = [
-  "-XX:+UseSerialGC",
-  "-XX:TieredStopAtLevel=1",
-  "-XX:+UnlockDiagnosticVMOptions",
-  "-XX:-BytecodeVerificationRemote",
-];
-
-/** Returns the environment in which Maven starts quickly. */
-export function quickMaven(): Record<string, string> {
-  return { MAVEN_OPTS: [...QUICK_START, Deno.env.get("MAVEN_OPTS") ?? ""].join(" ") };
-}
 
 /** Compiles only if a source has changed, because other tests may be loading the classes. */
 async function compile(javac: string, sources: string, directory: string): Promise<void> {

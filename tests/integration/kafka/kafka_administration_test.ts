@@ -4,9 +4,9 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { processes, sleep } from "../../e2e/harness.ts";
+import { processes, sleep } from "../../../tools/harness/harness.ts";
 import { RetryingClient } from "../../e2e/http_client.ts";
-import { numberedLines, QueueCluster } from "../../e2e/queue_cluster.ts";
+import { numberedLines, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { withoutDuplicates } from "./client.ts";
 import { kafkaClients } from "./present.ts";
 

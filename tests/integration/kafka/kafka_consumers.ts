@@ -1,8 +1,8 @@
 /** This module runs third-party Kafka consumers and finds out which of them are installed. */
 
 import { join } from "@std/path";
-import type { Harness, RunningProcess } from "../../e2e/harness.ts";
-import { findProgram, findPython } from "../../support/programs.ts";
+import type { Harness, RunningProcess } from "../../../tools/harness/harness.ts";
+import { findProgram, findPython } from "../../../tools/harness/programs.ts";
 import { kcatFlags } from "./kcat.ts";
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { assert } from "@std/assert";
-import { skippedIf } from "../../e2e/harness.ts";
+import { skippedIf } from "../../../tools/harness/harness.ts";
 import { compare, hasPrograms } from "./differential/program.ts";
 
 skippedIf(!hasPrograms()).test(

@@ -1,7 +1,7 @@
 /** This test runs the comparison of `deno task suite kafka-gaps`, without writing its table. */
 
 import { assertEquals } from "@std/assert";
-import { withHarness } from "../../e2e/harness.ts";
+import { withHarness } from "../../../tools/harness/harness.ts";
 import { CLIENTS, titleOf } from "./gaps/clients.ts";
 import { canRunKafka, compareClients } from "./gaps/comparison.ts";
 import { sweepCases } from "../../runner/sweeps.ts";

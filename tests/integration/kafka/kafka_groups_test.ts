@@ -3,10 +3,10 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { allCommitted, describeGroup, settled } from "../../e2e/group_members.ts";
-import { eventually, type Harness, processes, skippedIf } from "../../e2e/harness.ts";
+import { eventually, type Harness, processes, skippedIf } from "../../../tools/harness/harness.ts";
 import { kafkaOf, withAdmin } from "./kafkajs_client.ts";
 import { installedClients, startConsumer } from "./kafka_consumers.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { sweepCases } from "../../runner/sweeps.ts";
 
 const PARTITIONS = 6;

@@ -6,8 +6,8 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { settled } from "../../e2e/group_members.ts";
-import { eventually, skippedIf } from "../../e2e/harness.ts";
-import { numberedLines, QueueCluster } from "../../e2e/queue_cluster.ts";
+import { eventually, skippedIf } from "../../../tools/harness/harness.ts";
+import { numberedLines, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { Connect } from "./connect.ts";
 import { findJavaPrograms, START_MS, waitForCount } from "./java.ts";
 import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";

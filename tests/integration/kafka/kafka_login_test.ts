@@ -5,10 +5,15 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, processes, type ProcessResult } from "../../e2e/harness.ts";
+import {
+  eventually,
+  type Harness,
+  processes,
+  type ProcessResult,
+} from "../../../tools/harness/harness.ts";
 import { kafkaOf, withAdmin } from "./kafkajs_client.ts";
 import { installedClients } from "./kafka_consumers.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 /** A script that sends one message. */
 const pythonProgram = `

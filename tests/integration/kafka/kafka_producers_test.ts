@@ -4,10 +4,10 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { eventually, type Harness, processes } from "../../e2e/harness.ts";
+import { eventually, type Harness, processes } from "../../../tools/harness/harness.ts";
 import { type KafkaClient, KEYS, withoutDuplicates } from "./client.ts";
 import { kafkaClients } from "./present.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { sweepSize } from "../../runner/sweeps.ts";
 
 /** The number of messages that each client sends, in total over all its compression codecs. */

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { type Harness, processes } from "../../e2e/harness.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
+import { type Harness, processes } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import { withoutDuplicates } from "./client.ts";
 import { kafkaClients } from "./present.ts";
 

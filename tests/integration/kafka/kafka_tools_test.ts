@@ -5,9 +5,9 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { skippedIf } from "../../e2e/harness.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
-import { readReadmeTable } from "../../support/readme_table.ts";
+import { skippedIf } from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
+import { readReadmeTable } from "../../../tools/harness/readme_table.ts";
 import { findJavaPrograms } from "./java.ts";
 
 const TOOLS = 31;

@@ -9,10 +9,10 @@ import {
   type RunningProcess,
   skippedIf,
   sleep,
-} from "../../e2e/harness.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
-import { Servers } from "../../e2e/servers.ts";
-import { findPython } from "../../support/programs.ts";
+} from "../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
+import { findPython } from "../../../tools/harness/programs.ts";
 import { findJavaPrograms, START_MS, waitForCount } from "./java.ts";
 import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
 

@@ -3,7 +3,7 @@
  * clients print.
  */
 
-import { eventually, sleep } from "../../e2e/harness.ts";
+import { eventually, sleep } from "../../../tools/harness/harness.ts";
 import { type Connection, type KafkaClient, KEYS } from "./client.ts";
 import {
   type Admin,

@@ -2,9 +2,9 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { allCommitted, describeGroup } from "../../e2e/group_members.ts";
-import { eventually, type Harness, processes, skippedIf } from "../../e2e/harness.ts";
+import { eventually, type Harness, processes, skippedIf } from "../../../tools/harness/harness.ts";
 import { installedClients } from "./kafka_consumers.ts";
-import { numberedLines, QueueCluster } from "../../e2e/queue_cluster.ts";
+import { numberedLines, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
 /** Returns all messages of a topic, independently of how they are batched. */
 async function contents(cluster: QueueCluster, topic: string): Promise<string[]> {

@@ -1,6 +1,6 @@
 /** This module finds the Kafka clients that are installed on this machine. */
 
-import type { Harness } from "../../e2e/harness.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
 import { installedClients } from "./kafka_consumers.ts";
 import { type Connection, type KafkaClient, kcatClient, pythonClient } from "./client.ts";
 import { kafkaJsClient } from "./kafkajs_client.ts";

@@ -9,7 +9,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { REAL } from "../../broker/cluster.ts";
 import { KafkaWorld } from "../../gateways/kafka/world.ts";
 import { raiseLevel } from "../../../lib/broker/feature_level.ts";
-import { eventually } from "../../e2e/waiting.ts";
+import { eventually } from "../../../tools/harness/waiting.ts";
 
 const MESSAGES = 30;
 /** The broker forgets the producer whenever it has stored this many further messages. */

@@ -1,7 +1,7 @@
 /** This module compares the outcomes of LocalStack's tests with the failures that are expected. */
 
 import { join } from "@std/path";
-import { markdownTable, writeReadmeTable } from "../../support/readme_table.ts";
+import { markdownTable, writeReadmeTable } from "../../../tools/harness/readme_table.ts";
 import { REASONS } from "./reasons.ts";
 
 const PAGE = join(import.meta.dirname!, "README.md");

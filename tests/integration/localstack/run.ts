@@ -12,8 +12,8 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { binary, eventually, type Harness, withHarness } from "../../e2e/harness.ts";
-import { findProgram, findPython, outputOf } from "../../support/programs.ts";
+import { binary, eventually, type Harness, withHarness } from "../../../tools/harness/harness.ts";
+import { findProgram, findPython, outputOf } from "../../../tools/harness/programs.ts";
 import { type Outcome, report } from "./report.ts";
 
 const REPOSITORY = Deno.env.get("LOCALSTACK_REPOSITORY") ??

@@ -12,8 +12,8 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, type Harness, withHarness } from "../../e2e/harness.ts";
-import { findPython } from "../../support/programs.ts";
+import { eventually, type Harness, withHarness } from "../../../tools/harness/harness.ts";
+import { findPython } from "../../../tools/harness/programs.ts";
 
 const HERE = import.meta.dirname!;
 const TOOLS = ["schemathesis==4.32.5", "openapi-python-client==0.29.1"];

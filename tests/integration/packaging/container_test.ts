@@ -13,9 +13,9 @@ import {
   ROOT,
   type RunningProcess,
   skippedIf,
-} from "../../e2e/harness.ts";
-import { isSelfExtracting } from "../../e2e/forms.ts";
-import { findProgram } from "../../support/programs.ts";
+} from "../../../tools/harness/harness.ts";
+import { isSelfExtracting } from "../../../tools/harness/forms.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
 const inContainer = skippedIf(unshare === null);

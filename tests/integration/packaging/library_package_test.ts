@@ -4,7 +4,7 @@ import { assertEquals, assertLess, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { copyPackages } from "../../../tools/release.ts";
-import { processes, skippedIf } from "../../e2e/harness.ts";
+import { processes, skippedIf } from "../../../tools/harness/harness.ts";
 import {
   builtPackage,
   clientArchive,
@@ -12,9 +12,10 @@ import {
   OPEN_TELEMETRY,
   runOk,
   startIn,
-} from "../../e2e/npm_project.ts";
-import { findProgram } from "../../support/programs.ts";
-import { addProgram, projectWith, startServer } from "../bridges/project.ts";
+} from "../../../tools/harness/npm_project.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
+import { addProgram, projectWith } from "../bridges/project.ts";
+import { startServer } from "../../../tools/harness/one_server.ts";
 
 const [npm, node] = ["npm", "node"].map((name) => findProgram(name));
 

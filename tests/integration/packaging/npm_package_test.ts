@@ -3,8 +3,8 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { type Harness, portBlock, ROOT, skippedIf } from "../../e2e/harness.ts";
-import { findProgram } from "../../support/programs.ts";
+import { type Harness, portBlock, ROOT, skippedIf } from "../../../tools/harness/harness.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import {
   archive,
   copySources,
@@ -12,9 +12,9 @@ import {
   OPEN_TELEMETRY,
   runOk,
   startIn,
-} from "../../e2e/npm_project.ts";
+} from "../../../tools/harness/npm_project.ts";
 import { sweepCases } from "../../runner/sweeps.ts";
-import { allPages, partsOf, readPage } from "../docs/page.ts";
+import { allPages, partsOf, readPage } from "../../../tools/harness/manual_page.ts";
 
 const [npm, node, git] = ["npm", "node", "git"].map((name) => findProgram(name));
 

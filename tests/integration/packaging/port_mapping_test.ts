@@ -5,9 +5,13 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, ROOT } from "../../e2e/harness.ts";
-import { findProgram } from "../../support/programs.ts";
-import { ContainerNetwork, type Namespace, withContainers } from "../container_network.ts";
+import { eventually, type Harness, ROOT } from "../../../tools/harness/harness.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
+import {
+  ContainerNetwork,
+  type Namespace,
+  withContainers,
+} from "../../../tools/harness/container_network.ts";
 import { kcatFlags } from "../kafka/kcat.ts";
 
 const kcat = findProgram("kcat", ["kcat"], ["-V"]);

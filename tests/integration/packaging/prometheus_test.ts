@@ -3,8 +3,14 @@
 import { assert, assertEquals } from "@std/assert";
 import { basename, join } from "@std/path";
 import { METRICS } from "../../../lib/base/metric_catalog.ts";
-import { eventually, freeAddress, type Harness, ROOT, skippedIf } from "../../e2e/harness.ts";
-import { execute, findProgram } from "../../support/programs.ts";
+import {
+  eventually,
+  freeAddress,
+  type Harness,
+  ROOT,
+  skippedIf,
+} from "../../../tools/harness/harness.ts";
+import { execute, findProgram } from "../../../tools/harness/programs.ts";
 import {
   ALERT_CASES,
   DEFAULT_LABELS,

@@ -3,8 +3,8 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
-import { eventually, skippedIf } from "../../e2e/harness.ts";
-import { skipIf } from "../../runner/skipping.ts";
+import { eventually, skippedIf } from "../../../tools/harness/harness.ts";
+import { skipIf } from "../../../tools/harness/skipping.ts";
 import { Members, NAMES, NODE } from "./raft_members.ts";
 
 const probeFolder = Deno.makeTempDirSync({ prefix: "trilog-mount-" });

@@ -5,7 +5,13 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { CAN_SUSPEND, eventually, nowMs, skippedIf, sleep } from "../../e2e/harness.ts";
+import {
+  CAN_SUSPEND,
+  eventually,
+  nowMs,
+  skippedIf,
+  sleep,
+} from "../../../tools/harness/harness.ts";
 import { Members, NAMES, NODE } from "./raft_members.ts";
 
 const SECONDS = Number(Deno.env.get("TRILOG_HISTORY_SECONDS") ?? 15);

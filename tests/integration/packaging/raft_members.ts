@@ -2,9 +2,14 @@
 
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, freeAddress, type Harness, type RunningProcess } from "../../e2e/harness.ts";
-import { builtPackage } from "../../e2e/npm_project.ts";
-import { findProgram } from "../../support/programs.ts";
+import {
+  eventually,
+  freeAddress,
+  type Harness,
+  type RunningProcess,
+} from "../../../tools/harness/harness.ts";
+import { builtPackage } from "../../../tools/harness/npm_project.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 
 export const NODE = findProgram("node");
 export const NAMES = ["a", "b", "c"];

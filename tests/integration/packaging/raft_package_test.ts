@@ -4,10 +4,10 @@ import { assertEquals } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
 import { issueCertificate, openAuthority } from "../../../lib/cli/tls/certificate_authority.ts";
-import { type Harness, processes, skippedIf } from "../../e2e/harness.ts";
-import { builtPackage } from "../../e2e/npm_project.ts";
-import { freePort } from "../../e2e/ports.ts";
-import { execute, findProgram } from "../../support/programs.ts";
+import { type Harness, processes, skippedIf } from "../../../tools/harness/harness.ts";
+import { builtPackage } from "../../../tools/harness/npm_project.ts";
+import { freePort } from "../../../tools/harness/ports.ts";
+import { execute, findProgram } from "../../../tools/harness/programs.ts";
 
 const node = findProgram("node");
 const DENO = [Deno.execPath(), "run", "--quiet", "--no-prompt"];

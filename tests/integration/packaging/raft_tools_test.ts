@@ -4,7 +4,7 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { Cluster, pay } from "../../apps/library/cluster.ts";
 import { Diary, STORED_LINES, storedCluster } from "../../apps/library/stored_nodes.ts";
-import { assertFails, eventually, processes } from "../../e2e/harness.ts";
+import { assertFails, eventually, processes } from "../../../tools/harness/harness.ts";
 
 processes.test("inspect shows and compares the commands, and verify finds a flipped bit", async (harness) => {
   const { root } = storedCluster();

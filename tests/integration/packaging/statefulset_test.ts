@@ -6,8 +6,13 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, type RunningProcess, skippedIf } from "../../e2e/harness.ts";
-import { findProgram } from "../../support/programs.ts";
+import {
+  eventually,
+  type Harness,
+  type RunningProcess,
+  skippedIf,
+} from "../../../tools/harness/harness.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
 const nsenter = findProgram("nsenter");

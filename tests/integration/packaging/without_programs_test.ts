@@ -6,8 +6,8 @@
 import { assertStringIncludes } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
-import { processes } from "../../e2e/harness.ts";
-import { outputOf } from "../../support/programs.ts";
+import { processes } from "../../../tools/harness/harness.ts";
+import { outputOf } from "../../../tools/harness/programs.ts";
 
 const ROOT = join(import.meta.dirname!, "../../..");
 

@@ -5,12 +5,12 @@
  */
 
 import { join } from "@std/path";
-import { withHarness } from "../../e2e/harness.ts";
-import { findProgram, outputOf } from "../../support/programs.ts";
+import { withHarness } from "../../../tools/harness/harness.ts";
+import { findProgram, outputOf } from "../../../tools/harness/programs.ts";
 import { findPostgres } from "../bridges/postgres.ts";
-import { CACHE, installOnce } from "../installation.ts";
+import { CACHE, installOnce } from "../../../tools/harness/installation.ts";
 import { testFrameworks } from "./frameworks.ts";
-import { environmentWith, frameworkRequirements } from "./tools.ts";
+import { environmentWith, frameworkRequirements } from "../../../tools/harness/python_tools.ts";
 
 interface Versions {
   readonly python: string;

@@ -3,10 +3,10 @@
 import { assert } from "@std/assert";
 import { dirname } from "@std/path";
 import { outboxSchema } from "../../../lib/client/mod.ts";
-import { freePort, type Harness } from "../../e2e/harness.ts";
-import { execute, findProgram } from "../../support/programs.ts";
+import { freePort, type Harness } from "../../../tools/harness/harness.ts";
+import { execute, findProgram } from "../../../tools/harness/programs.ts";
 import { runSelectedTest, SELECTED_TEST } from "./selection.ts";
-import { installedWheel, PACKAGE } from "./tools.ts";
+import { installedWheel, PACKAGE } from "../../../tools/harness/python_tools.ts";
 
 /** The files of one session share a server. */
 const SESSIONS = [["test_django.py"], ["test_outbox.py", "test_django_command.py"]];

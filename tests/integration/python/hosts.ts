@@ -4,8 +4,13 @@
  */
 
 import { join } from "@std/path";
-import { freePort, withHarness } from "../../e2e/harness.ts";
-import { environmentWith, frameworkRequirements, installedWheel, PACKAGE } from "./tools.ts";
+import { freePort, withHarness } from "../../../tools/harness/harness.ts";
+import {
+  environmentWith,
+  frameworkRequirements,
+  installedWheel,
+  PACKAGE,
+} from "../../../tools/harness/python_tools.ts";
 
 const HOSTS = ["gevent==26.9.0", "gunicorn==27.0.1", "pyuwsgi==2.0.31", "tornado==6.6.2"];
 

@@ -9,12 +9,12 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
 import { buildWheels } from "../../../tools/release.ts";
-import { ROOT, withHarness } from "../../e2e/harness.ts";
-import { outputOf } from "../../support/programs.ts";
-import { partsOf, readPage } from "../docs/page.ts";
+import { ROOT, withHarness } from "../../../tools/harness/harness.ts";
+import { outputOf } from "../../../tools/harness/programs.ts";
+import { partsOf, readPage } from "../../../tools/harness/manual_page.ts";
 import { runScript } from "../docs/run.ts";
 import { scriptOf } from "../docs/script.ts";
-import { findModernPython } from "./tools.ts";
+import { findModernPython } from "../../../tools/harness/python_tools.ts";
 
 const PRODUCTION = "docs/jobs/python-production.md";
 const TEST = `

@@ -1,9 +1,9 @@
 /** This test checks Python's Django backend, with the backport of the Tasks API, and its relay. */
 
-import { skippedIf } from "../../e2e/harness.ts";
+import { skippedIf } from "../../../tools/harness/harness.ts";
 import { findPostgres } from "../bridges/postgres.ts";
 import { testFrameworks } from "./frameworks.ts";
-import { findModernPython, pythonWithFrameworks } from "./tools.ts";
+import { findModernPython, pythonWithFrameworks } from "../../../tools/harness/python_tools.ts";
 
 skippedIf(!findModernPython() || !findPostgres()).test(
   "Django's backend and Python's relay pass pytest against PostgreSQL",

@@ -14,7 +14,7 @@ import {
 } from "../../coordinator/workflows/generated/sweep.ts";
 import { CORES } from "../../runner/schedule.ts";
 import { IS_FULL_SWEEP, sweepSize } from "../../runner/sweeps.ts";
-import { findModernPython, pythonWithTools } from "./tools.ts";
+import { findModernPython, pythonWithTools } from "../../../tools/harness/python_tools.ts";
 
 const ignore = findModernPython() === null;
 

@@ -1,6 +1,6 @@
 /** This test checks the style of the Python code in the repository, and the types of the package. */
 
-import { findModernPython, runTool } from "./tools.ts";
+import { findModernPython, runTool } from "../../../tools/harness/python_tools.ts";
 
 const ignore = findModernPython() === null;
 

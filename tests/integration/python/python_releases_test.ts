@@ -1,9 +1,9 @@
 /** This test counts each effect of Python's workflows through five releases of their code. */
 
 import { join } from "@std/path";
-import { ROOT, skippedIf } from "../../e2e/harness.ts";
+import { ROOT, skippedIf } from "../../../tools/harness/harness.ts";
 import { checkFiveReleases } from "../workflows/five_releases.ts";
-import { findModernPython, PACKAGE, pythonWithTools } from "./tools.ts";
+import { findModernPython, PACKAGE, pythonWithTools } from "../../../tools/harness/python_tools.ts";
 
 const FOLDER = join(ROOT, "tests/integration/workflows");
 

@@ -4,10 +4,10 @@
  */
 
 import { join } from "@std/path";
-import { skippedIf } from "../../e2e/harness.ts";
+import { skippedIf } from "../../../tools/harness/harness.ts";
 import { checkRestartsUnderLoad } from "../cluster_life/restart_load.ts";
 import { sweepSize } from "../../runner/sweeps.ts";
-import { findModernPython, PACKAGE, pythonWithTools } from "./tools.ts";
+import { findModernPython, PACKAGE, pythonWithTools } from "../../../tools/harness/python_tools.ts";
 
 const PROGRAM = join(PACKAGE, "tests", "restart_load_program.py");
 

@@ -8,13 +8,19 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { Client } from "../../../lib/client/mod.ts";
-import { eventually, freeAddress, ROOT, skippedIf } from "../../e2e/harness.ts";
-import { outputOf } from "../../support/programs.ts";
-import { startServer } from "../bridges/project.ts";
+import { eventually, freeAddress, ROOT, skippedIf } from "../../../tools/harness/harness.ts";
+import { outputOf } from "../../../tools/harness/programs.ts";
+import { startServer } from "../../../tools/harness/one_server.ts";
 import { outcomeOf, startInterpreter } from "./interpreter.ts";
 import { ALL_SCENARIOS, assertOutcome, QUEUES } from "./scenarios.ts";
 import { runSelectedTest, SELECTED_TEST } from "./selection.ts";
-import { findModernPython, installedWheel, PACKAGE, pythonWithTools, runTool } from "./tools.ts";
+import {
+  findModernPython,
+  installedWheel,
+  PACKAGE,
+  pythonWithTools,
+  runTool,
+} from "../../../tools/harness/python_tools.ts";
 
 const ignore = findModernPython() === null;
 

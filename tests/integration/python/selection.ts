@@ -5,9 +5,9 @@
 
 import { assert } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
-import type { Harness } from "../../e2e/harness.ts";
-import { execute } from "../../support/programs.ts";
-import { PACKAGE } from "./tools.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
+import { execute } from "../../../tools/harness/programs.ts";
+import { PACKAGE } from "../../../tools/harness/python_tools.ts";
 
 export const SELECTED_TEST = parseArgs(Deno.args, { string: ["pytest"] })
   .pytest as string | undefined;

@@ -7,11 +7,11 @@ import { assertEquals } from "@std/assert";
 import { emptyDirSync } from "@std/fs";
 import { join } from "@std/path";
 import { VERSION } from "../../../lib/base/version.ts";
-import { withHarness } from "../../e2e/harness.ts";
-import { runOk } from "../../e2e/npm_project.ts";
-import { findProgram } from "../../support/programs.ts";
+import { withHarness } from "../../../tools/harness/harness.ts";
+import { runOk } from "../../../tools/harness/npm_project.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { findPostgres } from "../bridges/postgres.ts";
-import { startServer } from "../bridges/project.ts";
+import { startServer } from "../../../tools/harness/one_server.ts";
 
 const ROOT = join(import.meta.dirname!, "../../..");
 const PROJECT = join(Deno.env.get("HOME")!, ".cache", "trilog-relay");

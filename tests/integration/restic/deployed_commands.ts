@@ -1,7 +1,7 @@
 /** This module reads the commands and variables of the units and CronJobs in deploy/backup. */
 
 import { join } from "@std/path";
-import { ROOT } from "../../e2e/harness.ts";
+import { ROOT } from "../../../tools/harness/harness.ts";
 
 export const DEPLOYED = join(ROOT, "deploy/backup");
 

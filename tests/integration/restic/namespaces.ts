@@ -2,8 +2,8 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { findProgram, outputOf } from "../../support/programs.ts";
-import { pythonWithTools } from "../python/tools.ts";
+import { findProgram, outputOf } from "../../../tools/harness/programs.ts";
+import { pythonWithTools } from "../../../tools/harness/python_tools.ts";
 
 /** Root needs no user namespace, in which it could not give priority to the wire of `bad-week`. */
 const NETWORK = Deno.uid() === 0 ? "-n" : "-rn";

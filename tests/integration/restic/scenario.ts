@@ -5,8 +5,8 @@
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, withHarness } from "../../e2e/harness.ts";
-import { findProgram } from "../../support/programs.ts";
+import { eventually, type Harness, withHarness } from "../../../tools/harness/harness.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { cronJobCommand, DEPLOYED, unitCommand } from "./deployed_commands.ts";
 import { FOLDER, MIB, RESTORE, Site } from "./site.ts";
 

@@ -1,6 +1,6 @@
 /** This module starts a program again whenever it has ended, as systemd's `Restart=always` does. */
 
-import type { Harness } from "../../e2e/harness.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
 
 export class Service {
   readonly runs = [];

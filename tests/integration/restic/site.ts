@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import type { Harness } from "../../e2e/harness.ts";
-import { execute } from "../../support/programs.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
+import { execute } from "../../../tools/harness/programs.ts";
 import { DEPLOYED } from "./deployed_commands.ts";
 
 export const BOOTSTRAP = "127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003";

@@ -5,8 +5,8 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, ROOT, withHarness } from "../../e2e/harness.ts";
-import { pythonWithTools } from "../python/tools.ts";
+import { eventually, type Harness, ROOT, withHarness } from "../../../tools/harness/harness.ts";
+import { pythonWithTools } from "../../../tools/harness/python_tools.ts";
 import { Service } from "./service.ts";
 import { BOOTSTRAP, FOLDER, RESTORE, Site } from "./site.ts";
 

@@ -5,7 +5,7 @@
  */
 
 import { connect, createServer, type Socket } from "node:net";
-import { freeAddress } from "../../e2e/harness.ts";
+import { freeAddress } from "../../../tools/harness/harness.ts";
 
 function endpointOf(address: string) {
   const [host, port] = address.split(":");

@@ -4,8 +4,8 @@
  */
 
 import { join } from "@std/path";
-import type { Harness, RunningProcess } from "../../e2e/harness.ts";
-import { Servers } from "../../e2e/servers.ts";
+import type { Harness, RunningProcess } from "../../../tools/harness/harness.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 import { startBalancer } from "./balancer.ts";
 
 export class SqsCluster {

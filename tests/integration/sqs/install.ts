@@ -4,8 +4,8 @@
  */
 
 import { join } from "@std/path";
-import { findProgram, findPython, outputOf } from "../../support/programs.ts";
-import { CACHE, installOnce } from "../installation.ts";
+import { findProgram, findPython, outputOf } from "../../../tools/harness/programs.ts";
+import { CACHE, installOnce } from "../../../tools/harness/installation.ts";
 
 export const SOURCES = import.meta.dirname!;
 export const INSTALLED = join(CACHE, "trilog-sqs");

@@ -3,8 +3,8 @@
  * it in a network namespace.
  */
 
-import { withHarness } from "../../e2e/harness.ts";
-import { outputOf } from "../../support/programs.ts";
+import { withHarness } from "../../../tools/harness/harness.ts";
+import { outputOf } from "../../../tools/harness/programs.ts";
 import { SqsCluster } from "./cluster.ts";
 import { INSTALLED } from "./install.ts";
 import { runJobs } from "./jobs.ts";

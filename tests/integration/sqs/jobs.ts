@@ -7,7 +7,12 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually, type Harness, type RunningProcess, sleep } from "../../e2e/harness.ts";
+import {
+  eventually,
+  type Harness,
+  type RunningProcess,
+  sleep,
+} from "../../../tools/harness/harness.ts";
 import type { SqsCluster } from "./cluster.ts";
 import type { Command, Framework } from "./programs.ts";
 

@@ -9,9 +9,13 @@
  */
 
 import { join } from "@std/path";
-import { binary, ROOT } from "../../e2e/harness.ts";
-import { findProgram } from "../../support/programs.ts";
-import { markdownTable, readReadmeTable, writeReadmeTable } from "../../support/readme_table.ts";
+import { binary, ROOT } from "../../../tools/harness/harness.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
+import {
+  markdownTable,
+  readReadmeTable,
+  writeReadmeTable,
+} from "../../../tools/harness/readme_table.ts";
 import { SOURCES } from "./install.ts";
 import { type Program, programs } from "./programs.ts";
 

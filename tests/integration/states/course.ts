@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import type { Harness } from "../../e2e/harness.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
 import { MISSPELT, solution, VOTES_TWICE } from "../../course/grade/solution.ts";
 import { failingSeed, staleReadPage } from "../browsers/failure_pages.ts";
 import type { Camera } from "./camera.ts";

@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import { LESSONS } from "../../../lib/course/lab/engine/lessons.ts";
-import type { Harness } from "../../e2e/harness.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
 import type { Camera } from "./camera.ts";
 
 export async function lessons(harness: Harness, camera: Camera): Promise<void> {

@@ -7,8 +7,8 @@ import { walkSync } from "@std/fs";
 import { join } from "@std/path";
 import type { Page } from "../../support/packages.ts";
 import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
-import { eventually, type Harness, nowMs, sleep } from "../../e2e/harness.ts";
-import { numberedLines, QueueCluster } from "../../e2e/queue_cluster.ts";
+import { eventually, type Harness, nowMs, sleep } from "../../../tools/harness/harness.ts";
+import { numberedLines, QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 import type { Camera } from "./camera.ts";
 
 const headlineWith = (words: string) => `.headline h2:has-text("${words}")`;

@@ -5,8 +5,8 @@
  */
 
 import { join } from "@std/path";
-import { type Harness, withHarness } from "../../e2e/harness.ts";
-import { findChromium } from "../../support/programs.ts";
+import { type Harness, withHarness } from "../../../tools/harness/harness.ts";
+import { findChromium } from "../../../tools/harness/programs.ts";
 import { launch } from "../browser.ts";
 import { Camera, writeIndex } from "./camera.ts";
 import { course, failures } from "./course.ts";

@@ -1,6 +1,6 @@
 /** This module captures the Store page before the first use of the store, and with hostile keys. */
 
-import type { Harness } from "../../e2e/harness.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
 import { serverWithStore } from "../browsers/demo_store.ts";
 import type { Camera } from "./camera.ts";
 

@@ -1,6 +1,6 @@
 /** This module captures a workflow whose jobs are held, stopped, postponed, restarted and cleaned up. */
 
-import type { Harness } from "../../e2e/harness.ts";
+import type { Harness } from "../../../tools/harness/harness.ts";
 import { serverWithVersions } from "../../e2e/versioned_jobs.ts";
 import type { Camera } from "./camera.ts";
 

@@ -5,7 +5,7 @@
  */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import type { Harness, RunningProcess } from "../../e2e/harness.ts";
+import type { Harness, RunningProcess } from "../../../tools/harness/harness.ts";
 import { PATIENCE_MS, Shop } from "./shop.ts";
 
 /** The commands of the application in one language. */

@@ -3,8 +3,14 @@
 import { assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import { Client } from "../../../lib/client/mod.ts";
-import { eventually, type Harness, ROOT, type RunningProcess, sleep } from "../../e2e/harness.ts";
-import { Servers } from "../../e2e/servers.ts";
+import {
+  eventually,
+  type Harness,
+  ROOT,
+  type RunningProcess,
+  sleep,
+} from "../../../tools/harness/harness.ts";
+import { Servers } from "../../../tools/harness/servers.ts";
 
 export const WORKFLOWS = ["saga", "dunning", "approval", "fanout", "campaign", "webhook"];
 /** The jobs of a killed worker wait for the default lease of 30 seconds. */

@@ -2,8 +2,8 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, freeAddress, type Harness } from "../../e2e/harness.ts";
-import { isFree } from "../../e2e/ports.ts";
+import { eventually, freeAddress, type Harness } from "../../../tools/harness/harness.ts";
+import { isFree } from "../../../tools/harness/ports.ts";
 import type { WineMachine } from "./machine.ts";
 
 export interface Check {

@@ -4,9 +4,9 @@ import { assertEquals } from "@std/assert";
 import { emptyDirSync, existsSync, walkSync } from "@std/fs";
 import { join, relative } from "@std/path";
 import { directCommand } from "../../../tools/build/folder.ts";
-import type { Harness, RunningProcess } from "../../e2e/harness.ts";
+import type { Harness, RunningProcess } from "../../../tools/harness/harness.ts";
 import { copyAsClone } from "../../support/clean_copy.ts";
-import { execute, outputOf } from "../../support/programs.ts";
+import { execute, outputOf } from "../../../tools/harness/programs.ts";
 import {
   DENO_FOLDER,
   PYTHON_FOLDER,

@@ -10,9 +10,9 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { binary, withHarness } from "../../e2e/harness.ts";
+import { binary, withHarness } from "../../../tools/harness/harness.ts";
 import { refuse } from "../../runner/arguments.ts";
-import { currentWorkspace, enterWorkspace } from "../../runner/workspace.ts";
+import { currentWorkspace, enterWorkspace } from "../../../tools/harness/workspace.ts";
 import { type Check, CHECKS } from "./checks.ts";
 import { WineMachine } from "./machine.ts";
 import { ISOLATED } from "./namespaces.ts";
@@ -22,7 +22,7 @@ import { setUp } from "./setup.ts";
 const CI_LIMIT_MS = 330_000;
 /** Wine can delay a call for seconds, so in CI a check fails only if it fails twice in a row. */
 const CI_ATTEMPTS = 2;
-/** This panic of the tests' own runtime says nothing about trilog (`tests/e2e/child.ts`). */
+/** This panic of the tests' own runtime says nothing about trilog (`tools/harness/child.ts`). */
 const PIPE_PANIC = /panicked at \S+named_pipe\.rs/;
 const MAX_PANICS = 5;
 

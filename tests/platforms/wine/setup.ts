@@ -7,10 +7,10 @@
 import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { downloadDeno, npmPackage } from "../../../tools/build/runtime.ts";
-import { CACHE, installOnce } from "../../integration/installation.ts";
-import { ROOT } from "../../runner/durations.ts";
+import { CACHE, installOnce } from "../../../tools/harness/installation.ts";
+import { ROOT } from "../../../tools/harness/repository.ts";
 import { requirePackage } from "../../support/packages.ts";
-import { findProgram, outputOf } from "../../support/programs.ts";
+import { findProgram, outputOf } from "../../../tools/harness/programs.ts";
 import { ISOLATED } from "./namespaces.ts";
 
 const FOLDER = join(CACHE, "trilog-wine");

@@ -1,7 +1,7 @@
 /** This test checks that the reference matches the table that the permission tests run. */
 
 import { assertEquals } from "@std/assert";
-import { readMarkedText } from "../../support/readme_table.ts";
+import { readMarkedText } from "../../../tools/harness/readme_table.ts";
 import { documentedText, PAGE, PROTOCOLS, WRITE_PAGE } from "./table/mod.ts";
 
 /** The formatter wraps lines, so only the words are compared. */

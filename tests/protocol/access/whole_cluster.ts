@@ -30,7 +30,7 @@ import { startBroker } from "../../../lib/server/broker.ts";
 import { ClusterHttp } from "../../../lib/server/cluster_http.ts";
 import { startManager } from "../../../lib/server/manager.ts";
 import { newClient } from "../../consensus/net/helpers.ts";
-import { freePort } from "../../e2e/ports.ts";
+import { freePort } from "../../../tools/harness/ports.ts";
 import { eventually, serverOptions } from "../../support/real_time.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { RawKafkaClient } from "../../gateways/kafka/client.ts";

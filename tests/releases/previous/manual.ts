@@ -1,13 +1,13 @@
 /** This module runs the pages of the release's manual, each with its expected differences. */
 
 import { patternOfOutput } from "../../integration/docs/expected_output.ts";
-import { partsOf } from "../../integration/docs/page.ts";
+import { partsOf } from "../../../tools/harness/manual_page.ts";
 import { canRun, runScript, usesLibraries } from "../../integration/docs/run.ts";
 import { commandsOf, scriptOf } from "../../integration/docs/script.ts";
 import { sourcesOf } from "../builds.ts";
 import type { Check, Outcome } from "./check.ts";
 import { PAGE_DIFFERENCES, type PageDifference } from "./page_differences.ts";
-import { type Age, COMMIT, importReleased, librariesOf } from "./release.ts";
+import { type Age, COMMIT, importPageReader, librariesOf } from "./release.ts";
 
 /** Returns the output that a page shows for the last command at or above a line. */
 function outputAt(markdown: string, line: number): string[] {
@@ -36,7 +36,7 @@ function withDifference(markdown: string, { line, was, is }: PageDifference): st
 }
 
 async function runPage(page: string, age: Age): Promise<Outcome> {
-  const { readPage } = await importReleased("tests/clients/docs/page.ts");
+  const { readPage } = await importPageReader();
   const differences = PAGE_DIFFERENCES
     .filter((one) => one.page === page)
     .toSorted((one, other) => one.line - other.line);
@@ -55,7 +55,7 @@ async function runPage(page: string, age: Age): Promise<Outcome> {
 export const manual = {
   /** A page that uses no library runs only once, with the old ones. */
   async files(age: Age): Promise<string[]> {
-    const { allPages, readPage } = await importReleased("tests/clients/docs/page.ts");
+    const { allPages, readPage } = await importPageReader();
     return allPages().filter((page: string) => {
       const script = scriptOf(readPage(page));
       return age === "old" ? script !== "" : usesLibraries(script);

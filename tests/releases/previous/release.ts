@@ -1,10 +1,11 @@
 /** This module exports release 0.8.0 from the history, and builds its client libraries. */
 
+import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { CURRENT_LIBRARIES, ESM, type Libraries } from "../../integration/docs/run.ts";
-import { environmentWith } from "../../integration/python/tools.ts";
-import { sharedFolder } from "../../runner/shared_folders.ts";
-import { outputOf } from "../../support/programs.ts";
+import { environmentWith } from "../../../tools/harness/python_tools.ts";
+import { sharedFolder } from "../../../tools/harness/shared_folders.ts";
+import { outputOf } from "../../../tools/harness/programs.ts";
 import { LEVEL_7_RELEASE, sourcesOf } from "../builds.ts";
 
 export const VERSION = "0.8.0";
@@ -46,4 +47,11 @@ export async function librariesOf(age: Age): Promise<Libraries> {
         await outputOf([...pip, ...flags, join(repository, "python")]);
       }),
   };
+}
+
+/** Imports the module that reads the release's manual. Releases up to 0.9.0 keep it among their tests. */
+export async function importPageReader() {
+  const path = "tools/harness/manual_page.ts";
+  const hasHarness = existsSync(join(await sourcesOf(COMMIT), path));
+  return await importReleased(hasHarness ? path : "tests/clients/docs/page.ts");
 }

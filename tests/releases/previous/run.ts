@@ -8,9 +8,9 @@
  *     deno task suite previous-release new docs/jobs/README.md test_outages.py
  */
 
-import { binary } from "../../e2e/harness.ts";
+import { binary } from "../../../tools/harness/harness.ts";
 import { refuse } from "../../runner/arguments.ts";
-import { enterWorkspace } from "../../runner/workspace.ts";
+import { enterWorkspace } from "../../../tools/harness/workspace.ts";
 import { hasSources } from "../builds.ts";
 import { type Check, type Outcome, STATES } from "./check.ts";
 import { manual } from "./manual.ts";

@@ -8,7 +8,7 @@ import { join } from "@std/path";
 import { readHistory } from "../../../lib/verify/check/history.ts";
 import { checkHistory } from "../../../lib/verify/check/linearizability.ts";
 import type { ModelName } from "../../../lib/verify/check/models/models.ts";
-import { skipWithoutData } from "../../runner/skipping.ts";
+import { skipWithoutData } from "../../../tools/harness/skipping.ts";
 
 const DATA = join(import.meta.dirname!, "../../../../shared/data/porcupine");
 const ignore = skipWithoutData(DATA);

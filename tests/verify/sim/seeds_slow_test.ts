@@ -5,7 +5,7 @@ import { FAULT_KINDS, SYSTEMS } from "../../../lib/verify/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/verify/sim/seed_options.ts";
 import { simulate } from "../../../lib/verify/sim/simulate.ts";
 import { cleanSweep, seedsFrom } from "./clean_run.ts";
-import { runDeno } from "../../support/programs.ts";
+import { runDeno } from "../../../tools/harness/programs.ts";
 import { IS_FULL_SWEEP, sweepCases, sweepSize } from "../../runner/sweeps.ts";
 
 const SEEDS = 200;

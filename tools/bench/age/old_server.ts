@@ -9,7 +9,7 @@ import {
   nowMs,
   type RunningProcess,
   sleep,
-} from "../../../tests/e2e/harness.ts";
+} from "../../harness/harness.ts";
 import { checkRange, createOldTopic, fetchOld, PATIENCE_MS } from "./old_topic.ts";
 import { generate, type OffsetRange, SEGMENT_BYTES, TOPIC } from "./generate.ts";
 

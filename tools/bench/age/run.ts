@@ -9,7 +9,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { type Harness, withHarness } from "../../../tests/e2e/harness.ts";
+import { type Harness, withHarness } from "../../harness/harness.ts";
 import { formatInteger, report } from "../figures.ts";
 import { enforcedLimit } from "../memory_limit.ts";
 import { OldServer } from "./old_server.ts";

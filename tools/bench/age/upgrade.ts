@@ -1,7 +1,7 @@
 /** This module upgrades the data of an earlier build, and kills the server during the migration. */
 
 import { resolve } from "@std/path";
-import { type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
+import { type Harness, nowMs, sleep } from "../../harness/harness.ts";
 import { formatInteger, report } from "../figures.ts";
 import { OldServer } from "./old_server.ts";
 import { PATIENCE_MS } from "./old_topic.ts";

@@ -4,8 +4,8 @@ import { assertEquals } from "@std/assert";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
 import type { Client } from "../../../lib/client/mod.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
-import { type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
-import { Servers } from "../../../tests/e2e/servers.ts";
+import { type Harness, nowMs, sleep } from "../../harness/harness.ts";
+import { Servers } from "../../harness/servers.ts";
 import { median, quantileOf } from "../figures.ts";
 import { type OpenQueue, PAYLOAD, startServers } from "../job_queues.ts";
 

@@ -3,8 +3,8 @@
  * are separate Node.js processes, for trilog as for BullMQ.
  */
 
-import { Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
-import { Servers } from "../../../tests/e2e/servers.ts";
+import { Harness, nowMs, sleep } from "../../harness/harness.ts";
+import { Servers } from "../../harness/servers.ts";
 import { type Build, bundleLibrary, releaseTitle } from "../checkouts.ts";
 import { comparedCells, measureInterleaved, median, report } from "../figures.ts";
 import { REDIS_SYNCED, startRedis } from "../peers/bullmq.ts";

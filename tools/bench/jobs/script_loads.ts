@@ -1,10 +1,10 @@
 /** This module has the loads of scripts and web applications: short commands, and Python's adds. */
 
 import { join } from "@std/path";
-import { startServer } from "../../../tests/integration/bridges/project.ts";
-import { pythonWithTools } from "../../../tests/integration/python/tools.ts";
-import { freeAddress, type Harness, nowMs } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/support/programs.ts";
+import { startServer } from "../../harness/one_server.ts";
+import { pythonWithTools } from "../../harness/python_tools.ts";
+import { freeAddress, type Harness, nowMs } from "../../harness/harness.ts";
+import { outputOf } from "../../harness/programs.ts";
 import type { Build } from "../checkouts.ts";
 import { sequentialAdds } from "../python/adds.ts";
 import { workerRound } from "../python/celery.ts";

@@ -4,7 +4,7 @@ import { assert } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
 import type { Client } from "../../../lib/client/mod.ts";
-import { eventually, type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
+import { eventually, type Harness, nowMs, sleep } from "../../harness/harness.ts";
 import { median } from "../figures.ts";
 import { PAYLOAD, startServers } from "../job_queues.ts";
 import { load } from "../load.ts";

@@ -6,14 +6,8 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
-import {
-  eventually,
-  freeAddress,
-  type Harness,
-  ROOT,
-  withHarness,
-} from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/support/programs.ts";
+import { eventually, freeAddress, type Harness, ROOT, withHarness } from "../../harness/harness.ts";
+import { outputOf } from "../../harness/programs.ts";
 import { ENTRY_POINTS, exportsOf, FORMATS } from "../../package/entry_points.ts";
 import { writeJson } from "../../package/files.ts";
 import { makeModule } from "../../package_client.ts";

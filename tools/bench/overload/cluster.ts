@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import type { Client } from "../../../lib/client/mod.ts";
-import { freeAddress, type Harness, type RunningProcess } from "../../../tests/e2e/harness.ts";
+import { freeAddress, type Harness, type RunningProcess } from "../../harness/harness.ts";
 
 const START_MS = 60_000;
 

@@ -1,7 +1,7 @@
 /** This module measures elections and the waits of jobs while syncs are slow. */
 
 import { compileShim, ShimControl } from "../../../lib/verify/chaos/shim.ts";
-import { nowMs, sleep } from "../../../tests/e2e/harness.ts";
+import { nowMs, sleep } from "../../harness/harness.ts";
 import type { Cluster, Figure } from "./cluster.ts";
 
 const QUEUES = 6;

@@ -1,7 +1,7 @@
 /** This module offers jobs at a rate, records each outcome, and compares them with the topic. */
 
 import type { Client } from "../../../lib/client/mod.ts";
-import { nowMs, sleep } from "../../../tests/e2e/harness.ts";
+import { nowMs, sleep } from "../../harness/harness.ts";
 import { type Outcome, PATIENCE_MS, type Send } from "./senders.ts";
 
 /** This bounds the benchmark's own memory. */

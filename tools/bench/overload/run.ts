@@ -10,8 +10,8 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { nowMs, withHarness } from "../../../tests/e2e/harness.ts";
-import { findPython } from "../../../tests/support/programs.ts";
+import { nowMs, withHarness } from "../../harness/harness.ts";
+import { findPython } from "../../harness/programs.ts";
 import { comparedBuilds } from "../checkouts.ts";
 import { formatInteger, refuse, report, runBench } from "../figures.ts";
 import { Cluster, type Figure } from "./cluster.ts";

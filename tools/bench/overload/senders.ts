@@ -5,7 +5,7 @@ import { connect, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { join } from "@std/path";
 import { parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
-import { findPython } from "../../../tests/support/programs.ts";
+import { findPython } from "../../harness/programs.ts";
 import { createQueue } from "../sqs_load.ts";
 import type { Cluster } from "./cluster.ts";
 

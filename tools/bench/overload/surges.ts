@@ -1,6 +1,6 @@
 /** This module measures one kind of client during a burst, a surge and a lasting overload. */
 
-import { eventually, nowMs } from "../../../tests/e2e/harness.ts";
+import { eventually, nowMs } from "../../harness/harness.ts";
 import { formatInteger } from "../figures.ts";
 import { memoryMiB } from "../processor_time.ts";
 import type { Cluster, Figure } from "./cluster.ts";

@@ -3,8 +3,8 @@
  * the npm packages `bullmq` and `ioredis` in a folder that NODE_PATH names.
  */
 
-import { freePort, type Harness } from "../../../tests/e2e/harness.ts";
-import { findProgram } from "../../../tests/support/programs.ts";
+import { freePort, type Harness } from "../../harness/harness.ts";
+import { findProgram } from "../../harness/programs.ts";
 import type { JobQueue } from "../job_queues.ts";
 import type { Measurement } from "../steps/trilog_loads.ts";
 import { startNodeProgram } from "./node_program.ts";

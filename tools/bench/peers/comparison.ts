@@ -1,6 +1,6 @@
 /** This module builds the tables that compare trilog with one other system or load in each row. */
 
-import { markdownTable } from "../../../tests/support/readme_table.ts";
+import { markdownTable } from "../../harness/readme_table.ts";
 import { median } from "../figures.ts";
 import { DEFAULT_ROUNDS, OTHER_BUILDS, type Row } from "./part.ts";
 import { formatFigure } from "./rows.ts";

@@ -4,8 +4,8 @@
  * `@dbos-inc/dbos-sdk` in a folder that NODE_PATH names.
  */
 
-import { freePort, type Harness } from "../../../tests/e2e/harness.ts";
-import { findProgram, outputOf } from "../../../tests/support/programs.ts";
+import { freePort, type Harness } from "../../harness/harness.ts";
+import { findProgram, outputOf } from "../../harness/programs.ts";
 import type { Measurement } from "../steps/trilog_loads.ts";
 import { startNodeProgram } from "./node_program.ts";
 import { versionOf } from "./peer.ts";

@@ -2,8 +2,8 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { freePort, type Harness, ROOT } from "../../../tests/e2e/harness.ts";
-import { findProgram, outputOf } from "../../../tests/support/programs.ts";
+import { freePort, type Harness, ROOT } from "../../harness/harness.ts";
+import { findProgram, outputOf } from "../../harness/programs.ts";
 import type { SqsServers } from "../sqs_load.ts";
 
 export const ELASTICMQ_VERSION = "1.7.1";

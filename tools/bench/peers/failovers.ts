@@ -1,6 +1,6 @@
 /** This module repeats the failover of a system whose killed node the benchmark cannot restart. */
 
-import { withHarness } from "../../../tests/e2e/harness.ts";
+import { withHarness } from "../../harness/harness.ts";
 import { MAX_PEER_KILLS, type Peer } from "./peer.ts";
 
 /** Returns a peer that starts three new nodes for each kill after the first. */

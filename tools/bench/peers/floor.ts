@@ -1,7 +1,7 @@
 /** This module runs three minimal replicators, whose figures are the floor for those of trilog. */
 
 import { join } from "@std/path";
-import { freePort } from "../../../tests/e2e/harness.ts";
+import { freePort } from "../../harness/harness.ts";
 import type { Peer } from "./peer.ts";
 
 const PROGRAM = join(import.meta.dirname!, "floor_replicator.ts");

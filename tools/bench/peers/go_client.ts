@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { findProgram, outputOf } from "../../../tests/support/programs.ts";
+import { findProgram, outputOf } from "../../harness/programs.ts";
 import { withServerMicros } from "../processor_time.ts";
 import { type Figures, type QueueLoad, queueSetResizer } from "./peer.ts";
 

@@ -4,8 +4,8 @@
  */
 
 import { join } from "@std/path";
-import { eventually, freePort } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/support/programs.ts";
+import { eventually, freePort } from "../../harness/harness.ts";
+import { outputOf } from "../../harness/programs.ts";
 import {
   classPath,
   hasJava,

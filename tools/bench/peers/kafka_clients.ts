@@ -2,9 +2,9 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { quickMaven } from "../../../tests/integration/kafka/java.ts";
-import { type Harness, nowMs, type RunningProcess } from "../../../tests/e2e/harness.ts";
-import { findProgram, findPython, outputOf } from "../../../tests/support/programs.ts";
+import { quickMaven } from "../../harness/java_options.ts";
+import { type Harness, nowMs, type RunningProcess } from "../../harness/harness.ts";
+import { findProgram, findPython, outputOf } from "../../harness/programs.ts";
 import type { Figures, KafkaEndpoint } from "./peer.ts";
 
 export const KAFKA_VERSION = "4.4.0";

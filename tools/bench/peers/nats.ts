@@ -4,8 +4,8 @@
  */
 
 import { join } from "@std/path";
-import { freePort } from "../../../tests/e2e/harness.ts";
-import { findProgram } from "../../../tests/support/programs.ts";
+import { freePort } from "../../harness/harness.ts";
+import { findProgram } from "../../harness/programs.ts";
 import { GoClient, hasGo } from "./go_client.ts";
 import { type Peer, versionOf, waitForPorts } from "./peer.ts";
 

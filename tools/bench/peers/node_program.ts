@@ -1,7 +1,7 @@
 /** This module runs the Node.js programs of this folder, which answer each line with a line of JSON. */
 
 import { join } from "@std/path";
-import type { Harness, RunningProcess } from "../../../tests/e2e/harness.ts";
+import type { Harness, RunningProcess } from "../../harness/harness.ts";
 
 const TIMEOUT_MS = 600_000;
 

@@ -1,7 +1,7 @@
 /** This module declares the parts of the benchmark, their loads, and the rows that these produce. */
 
 import { CONTROL } from "../checkouts.ts";
-import type { Harness } from "../../../tests/e2e/harness.ts";
+import type { Harness } from "../../harness/harness.ts";
 import type { KafkaClients } from "./kafka_clients.ts";
 import type { Figures, Nodes } from "./peer.ts";
 

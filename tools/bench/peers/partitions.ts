@@ -3,7 +3,7 @@
  * partition and to many, alternately.
  */
 
-import { sleep } from "../../../tests/e2e/harness.ts";
+import { sleep } from "../../harness/harness.ts";
 import { withServerMicros } from "../processor_time.ts";
 import { titleWithProducers } from "./everyday.ts";
 import type { Load, Row } from "./part.ts";

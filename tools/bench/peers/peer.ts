@@ -3,7 +3,7 @@
  * loopback interface.
  */
 
-import { eventually, type Harness } from "../../../tests/e2e/harness.ts";
+import { eventually, type Harness } from "../../harness/harness.ts";
 
 /** Another system is killed at most this often, because a kill and a restart take up to half a minute. */
 export const MAX_PEER_KILLS = 3;

@@ -5,8 +5,8 @@
 
 import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
-import { freePort, type Harness } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/support/programs.ts";
+import { freePort, type Harness } from "../../harness/harness.ts";
+import { outputOf } from "../../harness/programs.ts";
 import { GoClient, hasGo } from "./go_client.ts";
 import { type Peer, waitForPorts } from "./peer.ts";
 

@@ -1,8 +1,8 @@
 /** This module writes the measurements to docs/ as raw results, tables of medians and a chart. */
 
 import { join } from "@std/path";
-import { outputOf } from "../../../tests/support/programs.ts";
-import { markdownTable, writeReadmeTable } from "../../../tests/support/readme_table.ts";
+import { outputOf } from "../../harness/programs.ts";
+import { markdownTable, writeReadmeTable } from "../../harness/readme_table.ts";
 import { barChart } from "./chart.ts";
 import { baselineTable, comparisonTable, type Result } from "./comparison.ts";
 import { OTHER_BUILDS, type Part, PREVIOUS, type Row, type TableName } from "./part.ts";

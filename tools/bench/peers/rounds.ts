@@ -1,6 +1,6 @@
 /** This module measures one load on several systems, in alternating rounds. */
 
-import { outputOf } from "../../../tests/support/programs.ts";
+import { outputOf } from "../../harness/programs.ts";
 import type { Result } from "./comparison.ts";
 import type { Context, Load } from "./part.ts";
 import { formatFigure } from "./rows.ts";

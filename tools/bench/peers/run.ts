@@ -21,7 +21,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { existsSync } from "@std/fs";
 import { resolve } from "@std/path";
-import { binary, withHarness } from "../../../tests/e2e/harness.ts";
+import { binary, withHarness } from "../../harness/harness.ts";
 import { CONTROL } from "../checkouts.ts";
 import { refuse } from "../figures.ts";
 import type { Result } from "./comparison.ts";

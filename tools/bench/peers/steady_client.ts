@@ -5,8 +5,8 @@
  */
 
 import { join } from "@std/path";
-import { type Harness, ROOT, type RunningProcess, TIMEOUT_MS } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/support/programs.ts";
+import { type Harness, ROOT, type RunningProcess, TIMEOUT_MS } from "../../harness/harness.ts";
+import { outputOf } from "../../harness/programs.ts";
 import { withServerMicros } from "../processor_time.ts";
 import type { Figures, Nodes } from "./peer.ts";
 

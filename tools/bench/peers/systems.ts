@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from "@std/fs";
-import { Harness, nowMs } from "../../../tests/e2e/harness.ts";
+import { Harness, nowMs } from "../../harness/harness.ts";
 import { OTHER_BUILDS, type Part } from "./part.ts";
 import type { Nodes, Peer } from "./peer.ts";
 

@@ -6,8 +6,8 @@
 import { join } from "@std/path";
 import { Client } from "../../../lib/client/mod.ts";
 import { produceMany } from "../../../lib/cli/bench/queue.ts";
-import { eventually, freePort, type Harness } from "../../../tests/e2e/harness.ts";
-import { Servers } from "../../../tests/e2e/servers.ts";
+import { eventually, freePort, type Harness } from "../../harness/harness.ts";
+import { Servers } from "../../harness/servers.ts";
 import { runBench } from "../figures.ts";
 import { withServerMicros } from "../processor_time.ts";
 import { measureFailovers, type RestartableBrokers } from "./kafka_clients.ts";

@@ -3,7 +3,7 @@
 import { join } from "@std/path";
 import { measure } from "../../../lib/cli/bench/measurement.ts";
 import { type KeyValueStore, StoreClient } from "../../../lib/client/mod.ts";
-import { freeAddress } from "../../../tests/e2e/harness.ts";
+import { freeAddress } from "../../harness/harness.ts";
 import { type Figures, type Peer, versionOf } from "./peer.ts";
 
 /** The load has as many keys as that on etcd, and values of the same size. */

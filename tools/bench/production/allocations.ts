@@ -5,7 +5,7 @@
  */
 
 import { join } from "@std/path";
-import type { RunningProcess } from "../../../tests/e2e/harness.ts";
+import type { RunningProcess } from "../../harness/harness.ts";
 
 /** These words precede the server's command. Without `stdbuf`, the trace would arrive late. */
 export const WITH_ALLOCATIONS = [

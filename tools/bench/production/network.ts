@@ -4,9 +4,9 @@
  */
 
 import { join } from "@std/path";
-import { Namespace } from "../../../tests/integration/container_network.ts";
-import type { Harness, RunningProcess } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/support/programs.ts";
+import { Namespace } from "../../harness/container_network.ts";
+import type { Harness, RunningProcess } from "../../harness/harness.ts";
+import { outputOf } from "../../harness/programs.ts";
 import { hostOf, SITES } from "../sites/sites.ts";
 
 /** The name of a site's host, device and rack. */

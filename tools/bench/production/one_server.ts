@@ -1,10 +1,10 @@
 /** This module measures how long a job of each client waits on one server, with TLS and without. */
 
 import { join } from "@std/path";
-import { startServer } from "../../../tests/integration/bridges/project.ts";
-import { pythonWithTools } from "../../../tests/integration/python/tools.ts";
-import { withHarness } from "../../../tests/e2e/harness.ts";
-import { findProgram, findPython } from "../../../tests/support/programs.ts";
+import { startServer } from "../../harness/one_server.ts";
+import { pythonWithTools } from "../../harness/python_tools.ts";
+import { withHarness } from "../../harness/harness.ts";
+import { findProgram, findPython } from "../../harness/programs.ts";
 import { type Build, bundleLibrary } from "../checkouts.ts";
 import { measureInterleaved, median } from "../figures.ts";
 import { askerOf } from "../peers/node_program.ts";

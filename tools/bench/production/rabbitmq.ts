@@ -1,8 +1,8 @@
 /** This module runs a node of RabbitMQ at each site, with TLS for clients and between the nodes. */
 
 import { dirname, join } from "@std/path";
-import { eventually } from "../../../tests/e2e/harness.ts";
-import { findProgram } from "../../../tests/support/programs.ts";
+import { eventually } from "../../harness/harness.ts";
+import { findProgram } from "../../harness/programs.ts";
 import { findControl, installedVersion, nodeFiles } from "../peers/rabbitmq.ts";
 import { hostOf, SITES } from "../sites/sites.ts";
 import { nameOf } from "./network.ts";

@@ -12,8 +12,8 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { type Harness, nowMs, withHarness } from "../../../tests/e2e/harness.ts";
-import { findProgram } from "../../../tests/support/programs.ts";
+import { type Harness, nowMs, withHarness } from "../../harness/harness.ts";
+import { findProgram } from "../../harness/programs.ts";
 import { type Build, bundleLibrary, comparedBuilds, CONTROL } from "../checkouts.ts";
 import { measureInterleaved, refuse, report } from "../figures.ts";
 import { hostOf, SITES } from "../sites/sites.ts";

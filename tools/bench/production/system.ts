@@ -1,8 +1,8 @@
 /** This module defines a system that runs jobs at three sites, and creates the secrets of all systems. */
 
 import { join } from "@std/path";
-import type { Harness } from "../../../tests/e2e/harness.ts";
-import type { Namespace } from "../../../tests/integration/container_network.ts";
+import type { Harness } from "../../harness/harness.ts";
+import type { Namespace } from "../../harness/container_network.ts";
 
 export const USER = "shop";
 export const START_TIMEOUT_MS = 180_000;

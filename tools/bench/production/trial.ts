@@ -3,7 +3,7 @@
  * processor time from the next one, and a suspended one would wake up to elections and expired leases.
  */
 
-import { withHarness } from "../../../tests/e2e/harness.ts";
+import { withHarness } from "../../harness/harness.ts";
 import { askerOf } from "../peers/node_program.ts";
 import { startThreadMeter } from "../processor_time.ts";
 import { Network } from "./network.ts";

@@ -1,8 +1,8 @@
 /** This module runs a build of trilog with one server at each site. */
 
-import { isSelfExtracting } from "../../../tests/e2e/forms.ts";
-import { eventually, sleep } from "../../../tests/e2e/harness.ts";
-import { outputOf } from "../../../tests/support/programs.ts";
+import { isSelfExtracting } from "../../harness/forms.ts";
+import { eventually, sleep } from "../../harness/harness.ts";
+import { outputOf } from "../../harness/programs.ts";
 import type { Build } from "../checkouts.ts";
 import { addressOf, hostOf, SITES } from "../sites/sites.ts";
 import { allocatedBy, WITH_ALLOCATIONS } from "./allocations.ts";

@@ -1,7 +1,7 @@
 /** This module measures the jobs that a Python program adds one after another. */
 
 import { join } from "@std/path";
-import type { Harness } from "../../../tests/e2e/harness.ts";
+import type { Harness } from "../../harness/harness.ts";
 import type { Round } from "../jobs/build_loads.ts";
 
 const TIMEOUT_MS = 300_000;

@@ -3,14 +3,10 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { Client } from "../../../lib/client/mod.ts";
-import { startServer } from "../../../tests/integration/bridges/project.ts";
-import {
-  environmentWith,
-  PACKAGE,
-  pythonWithTools,
-} from "../../../tests/integration/python/tools.ts";
-import { eventually, freePort, type Harness } from "../../../tests/e2e/harness.ts";
-import { findProgram, outputOf } from "../../../tests/support/programs.ts";
+import { startServer } from "../../harness/one_server.ts";
+import { environmentWith, PACKAGE, pythonWithTools } from "../../harness/python_tools.ts";
+import { eventually, freePort, type Harness } from "../../harness/harness.ts";
+import { findProgram, outputOf } from "../../harness/programs.ts";
 import { formatInteger, measureInterleaved, median, report } from "../figures.ts";
 import { versionOf, waitForPorts } from "../peers/peer.ts";
 import { sequentialAdds } from "./adds.ts";

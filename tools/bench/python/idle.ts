@@ -1,7 +1,7 @@
 /** This module measures what a Python worker and its server use while 100 queues are idle. */
 
 import { assertEquals } from "@std/assert";
-import { type Harness, sleep } from "../../../tests/e2e/harness.ts";
+import { type Harness, sleep } from "../../harness/harness.ts";
 import { report } from "../figures.ts";
 import { usageOf, withChildren } from "./usage.ts";
 import { startSetting } from "./worker.ts";

@@ -1,7 +1,7 @@
 /** This module compares two handler processes with one, on jobs that need only the processor. */
 
 import { assertEquals } from "@std/assert";
-import { type Harness, nowMs } from "../../../tests/e2e/harness.ts";
+import { type Harness, nowMs } from "../../harness/harness.ts";
 import { measureInterleaved, median, report } from "../figures.ts";
 import { type Setting, startSetting } from "./worker.ts";
 

@@ -8,7 +8,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { withHarness } from "../../../tests/e2e/harness.ts";
+import { withHarness } from "../../harness/harness.ts";
 import { compareAdds, compareWithCelery } from "./celery.ts";
 import { measureIdleQueues } from "./idle.ts";
 import { compareProcesses } from "./processes.ts";

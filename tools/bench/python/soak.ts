@@ -10,7 +10,7 @@
 import { assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import type { Client } from "../../../lib/client/mod.ts";
-import { nowMs, type RunningProcess, sleep, withHarness } from "../../../tests/e2e/harness.ts";
+import { nowMs, type RunningProcess, sleep, withHarness } from "../../harness/harness.ts";
 import { report } from "../figures.ts";
 import { childrenOf, type Usage, usageOf, withChildren } from "./usage.ts";
 import { startSetting } from "./worker.ts";

@@ -2,8 +2,8 @@
 
 import { join } from "@std/path";
 import { Client } from "../../../lib/client/mod.ts";
-import { PACKAGE, pythonWithTools } from "../../../tests/integration/python/tools.ts";
-import type { Harness, RunningProcess } from "../../../tests/e2e/harness.ts";
+import { PACKAGE, pythonWithTools } from "../../harness/python_tools.ts";
+import type { Harness, RunningProcess } from "../../harness/harness.ts";
 
 export interface Setting {
   readonly server: RunningProcess;

@@ -1,6 +1,6 @@
 /** This module measures what idle clients cost their servers. All builds run at the same time. */
 
-import { type Harness, sleep } from "../../../tests/e2e/harness.ts";
+import { type Harness, sleep } from "../../harness/harness.ts";
 import type { Build } from "../checkouts.ts";
 import { formatInteger, report } from "../figures.ts";
 import { memoryMiB, percentOfCore } from "../processor_time.ts";

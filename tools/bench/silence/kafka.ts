@@ -1,8 +1,8 @@
 /** This module prepares the probes of Kafka's clients, with the settings that the manual gives. */
 
 import { join } from "@std/path";
-import { QUICK_START } from "../../../tests/integration/kafka/java.ts";
-import { ROOT } from "../../../tests/e2e/harness.ts";
+import { QUICK_START } from "../../harness/java_options.ts";
+import { ROOT } from "../../harness/harness.ts";
 import { refuse } from "../figures.ts";
 import { classPath, hasJava, installLibrdkafka } from "../peers/kafka_clients.ts";
 import { PROBES } from "./systems.ts";

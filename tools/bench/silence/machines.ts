@@ -4,8 +4,8 @@
  */
 
 import { join } from "@std/path";
-import { Namespace } from "../../../tests/integration/container_network.ts";
-import type { Harness, RunningProcess } from "../../../tests/e2e/harness.ts";
+import { Namespace } from "../../harness/container_network.ts";
+import type { Harness, RunningProcess } from "../../harness/harness.ts";
 
 export const FAULTS = { drop: "dropped packets", suspend: "a suspended process" } as const;
 export type Fault = keyof typeof FAULTS;

@@ -14,8 +14,8 @@
  */
 
 import { parseArgs } from "node:util";
-import { type Harness, sleep, withHarness } from "../../../tests/e2e/harness.ts";
-import { findProgram } from "../../../tests/support/programs.ts";
+import { type Harness, sleep, withHarness } from "../../harness/harness.ts";
+import { findProgram } from "../../harness/programs.ts";
 import { comparedBuilds } from "../checkouts.ts";
 import { refuse, report } from "../figures.ts";
 import { compareIdleCosts } from "./idle.ts";

@@ -1,9 +1,9 @@
 /** This module starts trilog, NATS and etcd with their probes. All clients use TLS and log in. */
 
 import { join } from "@std/path";
-import { pythonWithTools } from "../../../tests/integration/python/tools.ts";
-import { eventually, ROOT, type RunningProcess } from "../../../tests/e2e/harness.ts";
-import { findProgram, outputOf } from "../../../tests/support/programs.ts";
+import { pythonWithTools } from "../../harness/python_tools.ts";
+import { eventually, ROOT, type RunningProcess } from "../../harness/harness.ts";
+import { findProgram, outputOf } from "../../harness/programs.ts";
 import type { Build } from "../checkouts.ts";
 import { hasGo } from "../peers/go_client.ts";
 import { versionOf } from "../peers/peer.ts";

@@ -4,7 +4,7 @@
  * prints each `Note` as JSON. An operation may begin in one program and end in another.
  */
 
-import { type RunningProcess, sleep } from "../../../tests/e2e/harness.ts";
+import { type RunningProcess, sleep } from "../../harness/harness.ts";
 import { type Fault, type Machines, SERVERS } from "./machines.ts";
 
 const WARM_UP_SECONDS = 5;

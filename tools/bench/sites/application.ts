@@ -7,7 +7,7 @@
  *     steady RATE BACKLOG    adds delayed jobs, prints `ready`, and adds jobs until its input ends
  */
 
-import { nowMs, sleep } from "../../../tests/e2e/waiting.ts";
+import { nowMs, sleep } from "../../harness/waiting.ts";
 import { Client } from "../../../lib/client/mod.ts";
 
 /** With this many queues, every site leads some of their partitions and coordinators. */

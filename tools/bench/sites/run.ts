@@ -10,8 +10,8 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
-import { nowMs, type RunningProcess, sleep, withHarness } from "../../../tests/e2e/harness.ts";
-import { findProgram } from "../../../tests/support/programs.ts";
+import { nowMs, type RunningProcess, sleep, withHarness } from "../../harness/harness.ts";
+import { findProgram } from "../../harness/programs.ts";
 import { formatInteger, median, quantileOf, refuse, report } from "../figures.ts";
 import { endedChildrenMicros, spentMicros } from "../processor_time.ts";
 import type { SpeedResult, SteadyResult } from "./application.ts";

@@ -5,14 +5,14 @@
  */
 
 import { join } from "@std/path";
-import { Namespace } from "../../../tests/integration/container_network.ts";
+import { Namespace } from "../../harness/container_network.ts";
 import {
   eventually,
   type Harness,
   jsonLines,
   type ProcessResult,
   type RunningProcess,
-} from "../../../tests/e2e/harness.ts";
+} from "../../harness/harness.ts";
 
 export const SITES = [0, 1, 2] as const;
 const PAIRS = [[0, 1], [0, 2], [1, 2]] as const;

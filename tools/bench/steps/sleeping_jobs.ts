@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
 import type { Queue } from "../../../lib/client/mod.ts";
-import { eventually, type Harness, nowMs, sleep } from "../../../tests/e2e/harness.ts";
+import { eventually, type Harness, nowMs, sleep } from "../../harness/harness.ts";
 import { formatInteger } from "../figures.ts";
 import { memoryMiB, percentOfCore } from "../processor_time.ts";
 import { startWithQueues, STEP_VALUE } from "./trilog_loads.ts";

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { Client, type Queue } from "../../../lib/client/mod.ts";
-import { type Harness, nowMs } from "../../../tests/e2e/harness.ts";
+import { type Harness, nowMs } from "../../harness/harness.ts";
 import { type OpenQueue, startServers } from "../job_queues.ts";
 
 /** A running system that can repeat one load. */

@@ -13,7 +13,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { pythonWithTools } from "../../../integration/python/tools.ts";
+import { pythonWithTools } from "../../../../tools/harness/python_tools.ts";
 import { positiveNumber, refuse } from "../../../runner/arguments.ts";
 import { CORES } from "../../../runner/schedule.ts";
 import { MISTAKES } from "./mistakes.ts";

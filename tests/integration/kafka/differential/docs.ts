@@ -1,7 +1,7 @@
 /** This module writes the list of accepted differences into docs/reference/kafka.md. */
 
 import { join } from "@std/path";
-import { markdownTable, writeReadmeTable } from "../../../support/readme_table.ts";
+import { markdownTable, writeReadmeTable } from "../../../../tools/harness/readme_table.ts";
 import { acceptedDifferences } from "./program.ts";
 
 const PAGE = join(import.meta.dirname!, "../../../../docs/reference/kafka.md");

@@ -1,8 +1,8 @@
 /** This module builds and runs the Go program in this folder, which compares the two systems. */
 
 import { join } from "@std/path";
-import type { Harness } from "../../../e2e/harness.ts";
-import { findProgram, outputOf } from "../../../support/programs.ts";
+import type { Harness } from "../../../../tools/harness/harness.ts";
+import { findProgram, outputOf } from "../../../../tools/harness/programs.ts";
 import { startKafka, startSecuredTrilog, startTrilog } from "./servers.ts";
 
 const PROGRAM = join(import.meta.dirname!, "../../../../dist/kafka-differential");

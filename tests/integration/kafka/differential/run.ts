@@ -4,7 +4,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { withHarness } from "../../../e2e/harness.ts";
+import { withHarness } from "../../../../tools/harness/harness.ts";
 import { writeDifferences } from "./docs.ts";
 import { compare, hasPrograms, type RunningSystems } from "./program.ts";
 import { startKafka } from "./servers.ts";

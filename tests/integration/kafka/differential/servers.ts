@@ -3,9 +3,9 @@
 import { join } from "@std/path";
 import { classPath } from "../../../../tools/bench/peers/kafka_clients.ts";
 import { waitForPorts } from "../../../../tools/bench/peers/peer.ts";
-import { freePort, type Harness } from "../../../e2e/harness.ts";
-import { findProgram, outputOf } from "../../../support/programs.ts";
-import { QUICK_START } from "../java.ts";
+import { freePort, type Harness } from "../../../../tools/harness/harness.ts";
+import { findProgram, outputOf } from "../../../../tools/harness/programs.ts";
+import { QUICK_START } from "../../../../tools/harness/java_options.ts";
 
 /** The JVM options for a fast start next to other tests. */
 const JVM_OPTIONS = ["-Xmx512m", ...QUICK_START];

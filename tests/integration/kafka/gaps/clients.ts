@@ -11,9 +11,9 @@
  */
 
 import { join } from "@std/path";
-import { findProgram, findPython, outputOf } from "../../../support/programs.ts";
-import { skipIf } from "../../../runner/skipping.ts";
-import { CACHE, installOnce } from "../../installation.ts";
+import { findProgram, findPython, outputOf } from "../../../../tools/harness/programs.ts";
+import { skipIf } from "../../../../tools/harness/skipping.ts";
+import { CACHE, installOnce } from "../../../../tools/harness/installation.ts";
 import { findJavaPrograms } from "../java.ts";
 
 const SOURCES = import.meta.dirname!;

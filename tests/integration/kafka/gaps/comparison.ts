@@ -4,9 +4,9 @@
  * for the consumer because of an abort or of compaction.
  */
 
-import type { Harness } from "../../../e2e/harness.ts";
-import { findProgram } from "../../../support/programs.ts";
-import { markdownTable } from "../../../support/readme_table.ts";
+import type { Harness } from "../../../../tools/harness/harness.ts";
+import { findProgram } from "../../../../tools/harness/programs.ts";
+import { markdownTable } from "../../../../tools/harness/readme_table.ts";
 import { type Client, CLIENTS, titleOf } from "./clients.ts";
 import { startSystems } from "./systems.ts";
 import { type Consumer, ISOLATIONS, Trial } from "./trial.ts";

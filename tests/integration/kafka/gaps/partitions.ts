@@ -1,6 +1,6 @@
 /** This module writes the partitions that every client reads, and records what they contain. */
 
-import { eventually } from "../../../e2e/harness.ts";
+import { eventually } from "../../../../tools/harness/harness.ts";
 import {
   type Admin,
   type Kafka,

@@ -1,8 +1,8 @@
 /** This script runs comparison.ts, and writes its table into README.md if every client passes. */
 
 import { join } from "@std/path";
-import { withHarness } from "../../../e2e/harness.ts";
-import { writeReadmeTable } from "../../../support/readme_table.ts";
+import { withHarness } from "../../../../tools/harness/harness.ts";
+import { writeReadmeTable } from "../../../../tools/harness/readme_table.ts";
 import { canRunKafka, compareClients } from "./comparison.ts";
 
 if (!canRunKafka()) Deno.exit(2);

@@ -4,7 +4,7 @@
  */
 
 import type { Admin } from "../../../support/packages.ts";
-import { eventually, type Harness } from "../../../e2e/harness.ts";
+import { eventually, type Harness } from "../../../../tools/harness/harness.ts";
 import { startKafka, startTrilog } from "../differential/servers.ts";
 import { kafkaOf } from "../kafkajs_client.ts";
 import { COMPACTED, TOPICS, Writer, type WrittenMessage } from "./partitions.ts";

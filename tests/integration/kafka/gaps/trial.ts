@@ -1,6 +1,11 @@
 /** This module runs one client against all systems, and judges what it receives and commits. */
 
-import { eventually, type Harness, type RunningProcess, sleep } from "../../../e2e/harness.ts";
+import {
+  eventually,
+  type Harness,
+  type RunningProcess,
+  sleep,
+} from "../../../../tools/harness/harness.ts";
 import { type Client, titleOf } from "./clients.ts";
 import { TOPICS } from "./partitions.ts";
 import { type Isolation, STALL_MS, type System } from "./systems.ts";

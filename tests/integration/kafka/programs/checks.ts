@@ -5,8 +5,8 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type RunningProcess } from "../../../e2e/harness.ts";
-import { numberedLines } from "../../../e2e/queue_cluster.ts";
+import { eventually, type RunningProcess } from "../../../../tools/harness/harness.ts";
+import { numberedLines } from "../../../../tools/harness/queue_cluster.ts";
 import { findJavaPrograms } from "../java.ts";
 import { test, TIMEOUT_MS } from "./scene.ts";
 

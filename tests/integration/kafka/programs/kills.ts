@@ -5,8 +5,8 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually, type RunningProcess, sleep } from "../../../e2e/harness.ts";
-import { numberedLines, type QueueCluster } from "../../../e2e/queue_cluster.ts";
+import { eventually, type RunningProcess, sleep } from "../../../../tools/harness/harness.ts";
+import { numberedLines, type QueueCluster } from "../../../../tools/harness/queue_cluster.ts";
 import { Connect } from "../connect.ts";
 import { findJavaPrograms } from "../java.ts";
 import { test, TIMEOUT_MS } from "./scene.ts";

@@ -7,9 +7,15 @@ import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { classPath } from "../../../../tools/bench/peers/kafka_clients.ts";
 import { waitForPorts } from "../../../../tools/bench/peers/peer.ts";
-import { eventually, freePort, type Harness, ROOT, skippedIf } from "../../../e2e/harness.ts";
-import { asText, numberedLines } from "../../../e2e/queue_cluster.ts";
-import { findProgram, outputOf } from "../../../support/programs.ts";
+import {
+  eventually,
+  freePort,
+  type Harness,
+  ROOT,
+  skippedIf,
+} from "../../../../tools/harness/harness.ts";
+import { asText, numberedLines } from "../../../../tools/harness/queue_cluster.ts";
+import { findProgram, outputOf } from "../../../../tools/harness/programs.ts";
 import { RawKafkaClient } from "../../../gateways/kafka/client.ts";
 import { startKafka } from "../differential/servers.ts";
 import { findJavaPrograms, START_MS } from "../java.ts";

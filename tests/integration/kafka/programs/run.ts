@@ -8,9 +8,13 @@
  */
 
 import { join } from "@std/path";
-import { binary } from "../../../e2e/harness.ts";
-import { execute } from "../../../support/programs.ts";
-import { markdownTable, readReadmeTable, writeReadmeTable } from "../../../support/readme_table.ts";
+import { binary } from "../../../../tools/harness/harness.ts";
+import { execute } from "../../../../tools/harness/programs.ts";
+import {
+  markdownTable,
+  readReadmeTable,
+  writeReadmeTable,
+} from "../../../../tools/harness/readme_table.ts";
 import { FULL_SWEEPS_VARIABLE } from "../../../runner/sweeps.ts";
 import { excusedIn } from "../suites/reasons.ts";
 import { runSuite, type SuiteName, suites } from "../suites/run.ts";

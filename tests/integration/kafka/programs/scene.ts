@@ -3,8 +3,8 @@
  * program is unavailable.
  */
 
-import { type Harness, type RunningProcess, skippedIf } from "../../../e2e/harness.ts";
-import { asText, QueueCluster } from "../../../e2e/queue_cluster.ts";
+import { type Harness, type RunningProcess, skippedIf } from "../../../../tools/harness/harness.ts";
+import { asText, QueueCluster } from "../../../../tools/harness/queue_cluster.ts";
 
 export const TIMEOUT_MS = 120_000;
 

@@ -5,9 +5,9 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, type Harness } from "../../../e2e/harness.ts";
-import { QueueCluster } from "../../../e2e/queue_cluster.ts";
-import { execute, outputOf } from "../../../support/programs.ts";
+import { eventually, type Harness } from "../../../../tools/harness/harness.ts";
+import { QueueCluster } from "../../../../tools/harness/queue_cluster.ts";
+import { execute, outputOf } from "../../../../tools/harness/programs.ts";
 import { excusedIn } from "./reasons.ts";
 import { type Run, type Suite, SUITES_DIRECTORY, type Verdict } from "./suite.ts";
 

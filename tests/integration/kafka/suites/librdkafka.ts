@@ -5,8 +5,8 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { QueueCluster } from "../../../e2e/queue_cluster.ts";
-import { execute, outputOf } from "../../../support/programs.ts";
+import { QueueCluster } from "../../../../tools/harness/queue_cluster.ts";
+import { execute, outputOf } from "../../../../tools/harness/programs.ts";
 import { findJavaPrograms } from "../java.ts";
 import { partsIn, selectorsOf, verdictOf, verdictOfPart } from "./librdkafka_parts.ts";
 import { excusedIn } from "./reasons.ts";

@@ -7,8 +7,8 @@
  */
 
 import { join } from "@std/path";
-import { binary, withHarness } from "../../../e2e/harness.ts";
-import { findProgram } from "../../../support/programs.ts";
+import { binary, withHarness } from "../../../../tools/harness/harness.ts";
+import { findProgram } from "../../../../tools/harness/programs.ts";
 import { franzGo, kafkaGo } from "./go.ts";
 import { librdkafka } from "./librdkafka.ts";
 import { reasonFor } from "./reasons.ts";

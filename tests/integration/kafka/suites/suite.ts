@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import type { Harness } from "../../../e2e/harness.ts";
+import type { Harness } from "../../../../tools/harness/harness.ts";
 
 export const SUITES_DIRECTORY = join(import.meta.dirname!, "../../../../dist/kafka-suites");
 

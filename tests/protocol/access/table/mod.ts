@@ -5,7 +5,7 @@
  */
 
 import { join } from "@std/path";
-import { writeReadmeTable } from "../../../support/readme_table.ts";
+import { writeReadmeTable } from "../../../../tools/harness/readme_table.ts";
 import { httpRows } from "./http.ts";
 import { kafkaRows } from "./kafka.ts";
 import { nativeRows } from "./native.ts";

@@ -6,7 +6,7 @@
 import { dirname, join, toFileUrl } from "@std/path";
 import type { Mutant } from "../../../mutants/mutant.ts";
 import { MUTANTS } from "../../../mutants/mutants.ts";
-import { runDeno } from "../../../support/programs.ts";
+import { runDeno } from "../../../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../../../support/surroundings.ts";
 
 const ROOT = join(import.meta.dirname!, "../../../..");

@@ -11,7 +11,7 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { pythonWithTools } from "../../../../integration/python/tools.ts";
+import { pythonWithTools } from "../../../../../tools/harness/python_tools.ts";
 import { positiveNumber, refuse } from "../../../../runner/arguments.ts";
 import { generateHistory } from "./histories.ts";
 import { PythonLibrary } from "./in_python.ts";

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
 import { type Harness, ROOT, type RunningProcess } from "./harness.ts";
-import { sharedFolder } from "../runner/shared_folders.ts";
+import { sharedFolder } from "./shared_folders.ts";
 
 /** The time limit for npm, which may have to download packages and builds trilog's from source. */
 export const INSTALL_MS = 500_000;

@@ -5,7 +5,7 @@
  */
 
 import { join } from "@std/path";
-import { currentWorkspace } from "../runner/workspace.ts";
+import { currentWorkspace } from "./workspace.ts";
 import { isSelfExtracting } from "./forms.ts";
 
 /** `.ci/run` sets this variable for its last step. All other runs start the binary itself. */

@@ -1,11 +1,17 @@
 /**
  * This script (`deno task docs`) writes the reference pages, the alert rules and the Grafana
- * dashboard.
+ * dashboard. It is among the tests because the pages state the permissions that the tests prove.
  */
 
 import { dirname, join } from "@std/path";
-import { writePage } from "../../tests/protocol/access/table/mod.ts";
-import { canGenerate, generate, GENERATED_FILES, obsoletePages, ROOT } from "./files.ts";
+import { documentedRows, writePage } from "../../tests/protocol/access/table/mod.ts";
+import {
+  canGenerate,
+  generate,
+  GENERATED_FILES,
+  obsoletePages,
+  ROOT,
+} from "../../tools/reference/files.ts";
 
 for (const path of Object.keys(GENERATED_FILES)) {
   if (!canGenerate(path)) {
@@ -13,7 +19,7 @@ for (const path of Object.keys(GENERATED_FILES)) {
     continue;
   }
   try {
-    const files = await generate(path);
+    const files = await generate(path, { httpPermissions: documentedRows("http") });
     for (const page of obsoletePages(path, files)) Deno.removeSync(join(ROOT, page));
     for (const [file, text] of files) {
       Deno.mkdirSync(dirname(join(ROOT, file)), { recursive: true });

@@ -4,7 +4,7 @@
  * needs no search: Deno puts its children into a job object, which ends them with their parent.
  */
 
-import { type ListedProcess, listProcesses } from "../support/process_table.ts";
+import { type ListedProcess, listProcesses } from "./process_table.ts";
 
 /** The variable that holds the path of a process's workspace. */
 export const WORKSPACE_VARIABLE = "TRILOG_TEST_WORKSPACE";

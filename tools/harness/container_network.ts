@@ -6,13 +6,8 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import {
-  type Harness,
-  type ProcessResult,
-  type RunningProcess,
-  skippedIf,
-} from "../e2e/harness.ts";
-import { findProgram } from "../support/programs.ts";
+import { type Harness, type ProcessResult, type RunningProcess, skippedIf } from "./harness.ts";
+import { findProgram } from "./programs.ts";
 
 const BRIDGE = "ip link add br0 type bridge && ip link add v0 type veth peer name v1";
 const NAT = "add table ip t; add chain ip t c { type nat hook output priority -100; }";

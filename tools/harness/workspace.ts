@@ -6,8 +6,8 @@
 
 import { tmpdir } from "node:os";
 import { join } from "@std/path";
-import { hasProc } from "../support/process_table.ts";
-import { killMarkedProcesses, WORKSPACE_VARIABLE } from "./processes.ts";
+import { hasProc } from "./process_table.ts";
+import { killMarkedProcesses, WORKSPACE_VARIABLE } from "./workspace_processes.ts";
 
 /** The variable that holds the workspace of a whole run, which contains those of its batches. */
 export const RUN_VARIABLE = "TRILOG_TEST_RUN";

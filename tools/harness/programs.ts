@@ -6,7 +6,7 @@
 
 import { join } from "@std/path";
 import { delimiter } from "node:path";
-import { skipIf } from "../runner/skipping.ts";
+import { skipIf } from "./skipping.ts";
 
 const cache = new Map<string, string | null>();
 

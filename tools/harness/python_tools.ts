@@ -1,10 +1,10 @@
 /** This module installs the tools that check the Python package, and builds its wheel. */
 
 import { join } from "@std/path";
-import { ROOT } from "../../e2e/harness.ts";
-import { execute, findProgram, outputOf } from "../../support/programs.ts";
-import { sharedFolder } from "../../runner/shared_folders.ts";
-import { CACHE, installOnce } from "../installation.ts";
+import { ROOT } from "./harness.ts";
+import { execute, findProgram, outputOf } from "./programs.ts";
+import { sharedFolder } from "./shared_folders.ts";
+import { CACHE, installOnce } from "./installation.ts";
 
 export const PACKAGE = join(ROOT, "python");
 const REQUIREMENTS = join(PACKAGE, "requirements-dev.txt");

@@ -5,9 +5,9 @@
 
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { repositoryPath } from "../../runner/durations.ts";
+import { repositoryPath } from "./repository.ts";
 
-export const ROOT = join(import.meta.dirname!, "../../..");
+export const ROOT = join(import.meta.dirname!, "../..");
 
 const HIDDEN_STEPS = ["run", "prelude", "postlude"] as const;
 const ANNOTATIONS = [

@@ -5,7 +5,7 @@
 
 import { join } from "@std/path";
 
-const README = join(import.meta.dirname!, "../README.md");
+const README = join(import.meta.dirname!, "../../tests/README.md");
 
 /** Splits a README into the text before, between and after the markers with this name. */
 function partsOf(mark: string, path: string): readonly [string, string, string] {

@@ -9,17 +9,17 @@ import { existsSync, walkSync } from "@std/fs";
 import { join } from "@std/path";
 import { directCommand } from "../../tools/build/folder.ts";
 import { builtCommand } from "../../tools/build/paths.ts";
-import { outputOf } from "../support/programs.ts";
-import { WORKSPACE_VARIABLE } from "../runner/processes.ts";
-import { currentWorkspace } from "../runner/workspace.ts";
+import { outputOf } from "./programs.ts";
+import { WORKSPACE_VARIABLE } from "./workspace_processes.ts";
+import { currentWorkspace } from "./workspace.ts";
 import { type Child, startChild } from "./child.ts";
 import { launcherOf } from "./launcher.ts";
 import { pauseAtRandom } from "./random_pauses.ts";
 import { eventually, nowMs, TIMEOUT_MS } from "./waiting.ts";
-import { skipOnWindows, skipUnlessLinux } from "../runner/skipping.ts";
+import { skipOnWindows, skipUnlessLinux } from "./skipping.ts";
 
 export { eventually, nowMs, sleep, TIMEOUT_MS } from "./waiting.ts";
-export { exists as isRunning } from "../support/process_table.ts";
+export { exists as isRunning } from "./process_table.ts";
 export { freeAddress, freePort, portBlock } from "./ports.ts";
 
 export const ROOT = join(import.meta.dirname!, "..", "..");
