@@ -266,4 +266,13 @@ export const permissionMutants: readonly Mutant[] = [
     breaks: "An HTTP request gets status 503 if it arrives just after a new server has started.",
     killers: ["tests/server/first_requests_test.ts"],
   },
+  {
+    name: "inspect-reads-the-state-of-a-restart",
+    file: "lib/coordinator/workflows/service/step_service.ts",
+    find: "mayConsume ? whole : withoutMessage(whole)",
+    put: "whole",
+    breaks: "A user with only `inspect` reads the message of a restarted job in its timeline.",
+    killers: ["tests/protocol/access/leaks_slow_test.ts"],
+    filter: "inspect",
+  },
 ];

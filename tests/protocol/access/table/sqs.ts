@@ -39,7 +39,7 @@ export function redriveTo(queue: string, maxReceiveCount = 9) {
 }
 
 /** Creates two queues, each with its dead-letter queue. */
-async function createQueues(user: UserSession): Promise<void> {
+export async function createQueues(user: UserSession): Promise<void> {
   for (const [source, deadLetters] of [["inbox-source", "inbox"], ["outbox", "failed"]]) {
     await asRoot(user, "CreateQueue", { QueueName: deadLetters });
     await asRoot(user, "CreateQueue", { QueueName: source, Attributes: redriveTo(deadLetters) });
