@@ -1,10 +1,11 @@
 /**
- * These tests check that the walkthroughs in lib/README.md, of a frame, a message and a job, are
- * short and name existing functions.
+ * These tests check that the walkthroughs of a frame, a job and a message are short, name existing
+ * functions, and link to their files.
  */
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
+import { dirname, relative } from "node:path/posix";
 
 const LIB = join(import.meta.dirname!, "../../lib");
 const MAX_FUNCTIONS = 25;
@@ -33,38 +34,47 @@ Deno.test("the walkthrough check distinguishes a declaration from a call", () =>
   assert(!declares("  turn(core);\n    turn(() => {", "turn"));
 });
 
-const STAGES = {
-  "The path of a frame": ["Port", "Frame", "Multiplexer", "Host", "Raft object", "Segment file"],
-  "The life of a produced message": [
+const WALKTHROUGHS = [
+  ["README.md", "The path of a frame", [
+    "Port",
+    "Frame",
+    "Multiplexer",
+    "Host",
+    "Raft object",
+    "Segment file",
+  ]],
+  ["README.md", "The path of a job", [
+    "Add",
+    "Store",
+    "Scan",
+    "Dispatch",
+    "Lease",
+    "Run",
+    "Report",
+    "Result",
+  ]],
+  ["broker/DESIGN.md", "The path of a produced message", [
     "Client",
     "Proposal",
     "Disk",
     "Follower",
     "Commit",
     "Response",
-  ],
-  "The life of a job": [
-    "Enqueue",
-    "Scan",
-    "Dispatch",
-    "Lease",
-    "Run",
-    "Retry",
-    "Dead letter",
-    "Result",
-  ],
-};
+  ]],
+] as const;
 
-for (const [title, stages] of Object.entries(STAGES)) {
-  Deno.test(`"${title}" names at most ${MAX_FUNCTIONS} functions, each declared in its file`, () => {
-    const guide = Deno.readTextFileSync(join(LIB, "README.md"));
+for (const [page, title, stages] of WALKTHROUGHS) {
+  Deno.test(`"${title}" names at most ${MAX_FUNCTIONS} functions, each declared in its linked file`, () => {
+    const guide = Deno.readTextFileSync(join(LIB, page));
     const [walk] = guide.split(`\n## ${title}\n`)[1].split("\n## ");
     assertEquals<unknown>(walk.match(/(?<=^\d\. \*\*)[\w ]+/gm), stages);
-    const steps = stepsOf(walk.replaceAll("`…/", "`coordinator/jobs/"));
+    const steps = stepsOf(walk);
     assert(steps.length >= stages.length && steps.length <= MAX_FUNCTIONS, `${steps.length} steps`);
     assertEquals(
       steps.filter(({ name, file }) => !declares(Deno.readTextFileSync(join(LIB, file)), name)),
       [],
     );
+    const linkTo = (file: string) => `[\`${file}\`](${relative(dirname(page), file)})`;
+    assertEquals(steps.filter(({ file }) => !walk.includes(linkTo(file))), []);
   });
 }
