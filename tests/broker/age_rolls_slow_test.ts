@@ -25,7 +25,8 @@ async function start() {
   const request = { requestId: "t", name: "t", partitions: PARTITIONS, settings };
   await cluster.settle(client.managers.request(createTopicMethod, request, 30_000));
   const { partitions } = await cluster.settle(client.topic("t"));
-  const configured = () => broker.replicas().filter(({ store }) => store.rollAfterMs > 0);
+  const configured = () =>
+    broker.replicas().filter(({ store }) => store.segmentLimits.rollAfterMs > 0);
   await cluster.until("the retention to apply", () => configured().length === PARTITIONS);
   const replicas = configured();
   /** The times at which a new segment or checkpoint blocked the broker. */

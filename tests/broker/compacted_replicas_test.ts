@@ -29,7 +29,8 @@ Deno.test("a superseded value is removed from every disk after the maximum lag, 
   cluster.managers.level = 2;
   cluster.assign(NAMES, { compaction });
   await cluster.until("all replicas to end their segments by age", () => {
-    const spanOf = (name: string) => cluster.partition(name)?.replica.store.rollAfterMs;
+    const spanOf = (name: string) =>
+      cluster.partition(name)?.replica.store.segmentLimits.rollAfterMs;
     return NAMES.every((name) => spanOf(name) === 1_000);
   });
   for (const [baseSequence, value] of ["a secret", "no more"].entries()) {

@@ -38,7 +38,8 @@ async function trimsWith(finished: () => Promise<number | null>, lastIndex = 4):
     },
     store: {
       bytes: () => 400,
-      segmentSize: { retainedBytes: 0 },
+      segmentLimits: { rollAfterMs: 0, retainedBytes: 0 },
+      limitSegments: () => {},
       segmentStarts: () => [1, 2, 3, 4].map((first) => ({ first, bytes: 100 })),
     },
     propose: (data: Uint8Array) => {

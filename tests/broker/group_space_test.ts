@@ -14,11 +14,12 @@ import { UNLIMITED_SPACE } from "../../lib/partition/replica/replica_space.ts";
 
 Deno.test("the batches of a salvaged log cannot use the space for cleanup", () => {
   const purposes: string[] = [];
-  const replica = { store: {}, checkpoints: {} };
+  let aroundAppend;
+  const replica = { store: { wrapAppends: (wrapper) => aroundAppend = wrapper }, checkpoints: {} };
   const disk = { writeFor: (purpose: string) => purposes.push(purpose) };
   prioritizeCleanup({ replica, space: UNLIMITED_SPACE }, { local: { disk } });
   for (const data of [EMPTY_BYTES, sentBy(7, 0)]) {
-    replica.store.aroundAppend([{ kind: EntryKind.noop, data }], () => {});
+    aroundAppend([{ kind: EntryKind.noop, data }], () => {});
   }
   assertEquals(purposes, ["cleanup", "data"]);
 });

@@ -40,7 +40,7 @@ function partitionOf(present: { nowMs: number; term: number }) {
     ageRolls: { check: () => {} },
     checkpoints: { list: () => [{ last, timeMs: LAST_STAMP_MS }] },
     store: {
-      segmentSize: {},
+      limitSegments: () => {},
       firstIndex: () => 1,
       segmentStarts: () => [{ first: 1, bytes: 2 ** 20 }, { first: 2, bytes: 100 }],
     },

@@ -61,8 +61,10 @@ export async function continueInNewEpoch(
   // The offsets of lost messages are never reused.
   const advance = { kind: "advance", offset: recovery?.endOffset ?? 0 } as const;
   const copy = (from: LogSource, to: LogStore, commands: readonly PartitionCommand[]) => {
-    to.rollAfterMs = rollAfterMs(settings);
-    to.segmentSize.retainedBytes = settings.retentionBytes;
+    to.limitSegments({
+      rollAfterMs: rollAfterMs(settings),
+      retainedBytes: settings.retentionBytes,
+    });
     return copyLog(from, to, {
       membership,
       term: Math.max(leaderTerm, from.recovered.hardState.term) + SKIPPED_TERMS,

@@ -49,7 +49,8 @@ export class FinishedMessages {
    */
   maintain(partition: ServedPartition): void {
     const { replica, machine } = partition;
-    replica.store.segmentSize.retainedBytes ||= RETAINED_BYTES;
+    const { rollAfterMs, retainedBytes } = replica.store.segmentLimits;
+    replica.store.limitSegments({ rollAfterMs, retainedBytes: retainedBytes || RETAINED_BYTES });
     // Messages that were compacted by key represent the current state of a table, so they never
     // count as finished.
     const isTable = partition.compaction() !== null && !machine.compactedBatches.isEmpty;

@@ -227,14 +227,13 @@ export function configureSegments(partition: ServedPartition, settings: TopicSet
   const compaction = partition.compaction();
   const byAgeMs = rollAfterMs(settings);
   if (compaction === null) {
-    store.rollAfterMs = checkpoints.maxIntervalMs = byAgeMs;
-    store.segmentSize.retainedBytes = settings.retentionBytes;
+    store.limitSegments({ rollAfterMs: byAgeMs, retainedBytes: settings.retentionBytes });
+    checkpoints.maxIntervalMs = byAgeMs;
     return;
   }
   const { segmentMs, segmentBytes, longestLagMs } = compaction;
   const deadlineMs = Math.min(byAgeMs || Infinity, longestLagMs);
   const spanMs = Math.min(deadlineMs, segmentMs, tombstoneLagMs(compaction));
-  store.rollAfterMs = Math.max(MIN_ROLL_MS, spanMs);
   // The checkpoint interval ignores `segment.ms`. If that is short, checkpoints would accumulate
   // until the next round of compaction.
   checkpoints.maxIntervalMs = Math.max(MIN_ROLL_MS, Math.min(deadlineMs, DAY_MS));
@@ -243,10 +242,10 @@ export function configureSegments(partition: ServedPartition, settings: TopicSet
     settings.retentionBytes || Infinity,
     machine.compactedBatches.sizeBytes,
   );
-  store.segmentSize.retainedBytes = Math.max(
-    1,
-    Math.min(retainedBytes, MIN_SEGMENTS * segmentBytes),
-  );
+  store.limitSegments({
+    rollAfterMs: Math.max(MIN_ROLL_MS, spanMs),
+    retainedBytes: Math.max(1, Math.min(retainedBytes, MIN_SEGMENTS * segmentBytes)),
+  });
 }
 
 /**

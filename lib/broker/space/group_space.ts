@@ -143,7 +143,7 @@ export class GroupSpace implements ReplicaSpace {
 export function prioritizeCleanup(partition: ServedPartition, { local }: BrokerSpace): void {
   const { store, checkpoints } = partition.replica;
   checkpoints.isShortOfSpace = () => hasCleanup(partition) && partition.space.isShort();
-  store.aroundAppend = (entries, append) => {
+  store.wrapAppends((entries, append) => {
     if (!entries.every(isCleanup)) {
       if (!partition.space.mayLagAt(entries.at(-1)!.index)) {
         return local.disk.writeFor("data", append);
@@ -156,7 +156,7 @@ export function prioritizeCleanup(partition: ServedPartition, { local }: BrokerS
       if (isRollEntry && needsEarlyRoll(partition)) tryWrite(() => store.roll());
       append();
     });
-  };
+  });
 }
 
 /**
@@ -167,7 +167,7 @@ export function prioritizeCleanup(partition: ServedPartition, { local }: BrokerS
 export function shortenLogWhenFull({ store, checkpoints }: Replica, { local }: BrokerSpace): void {
   let [rollBytes, rolledIndex] = [SHORT_LOG_BYTES, 0];
   checkpoints.keepsOnlyNewest = () => local.isShort;
-  store.aroundAppend = (entries, append, isElection) => {
+  store.wrapAppends((entries, append, isElection) => {
     // An election must succeed even if the log has no reserve and job outcomes have used their share.
     if (isElection) return local.disk.writeFor("cleanup", append);
     const isDue = local.isShort && entries.length > 0 &&
@@ -179,7 +179,7 @@ export function shortenLogWhenFull({ store, checkpoints }: Replica, { local }: B
       local.disk.writeFor("cleanup", () => tryWrite(() => store.roll()));
     }
     append();
-  };
+  });
 }
 
 /**

@@ -191,7 +191,7 @@ export class ServerProcess {
     );
     this.maxLevel = options.maxLevel ?? HIGHEST_LEVEL;
     this.directory = openDataDirectory(disk, directoryOptionsOf(options, role));
-    this.directory.onFailed = (error) => options.onFatal(error);
+    this.directory.onFailed((error) => options.onFatal(error));
     this.scheduleStoreRetry();
     const keys = clusterKeys(options.token);
     const policy = this.policy(random.below(START_NONCES), keys);

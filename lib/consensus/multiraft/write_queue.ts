@@ -15,7 +15,7 @@ import { assert, hasStrictChecks } from "../../base/assert.ts";
 import type { TrilogError } from "../../base/errors.ts";
 import type { Entry, HardState, Index, Message, Ready, SnapshotMeta, Term } from "../raft/types.ts";
 import { unlessFull } from "../storage/disks/disk.ts";
-import type { LogStore } from "../storage/store.ts";
+import type { EntryLog, LogBase } from "../storage/store.ts";
 
 /** The writes that one sync makes durable, and the messages that wait for it. */
 export interface SyncBatch {
@@ -65,7 +65,7 @@ export class WriteQueue {
    * a snapshot.
    */
   constructor(
-    private readonly store: LogStore,
+    private readonly store: EntryLog & LogBase,
     recovered: HardState,
     private readonly onAdopted: (meta: SnapshotMeta) => void,
   ) {

@@ -46,6 +46,7 @@ import { SegmentSize } from "./segment_size.ts";
 import { SnapshotFiles } from "./snapshots/snapshot_files.ts";
 import { SyncMarkFile } from "./recovery/sync_mark.ts";
 import type {
+  AppendWrapper,
   Damage,
   GroupIdentity,
   LogDirectory,
@@ -53,6 +54,7 @@ import type {
   OpenOptions,
   RecoveredState,
   RollPacing,
+  SegmentLimits,
   SnapshotReader,
   SnapshotWriter,
 } from "./store.ts";
@@ -88,6 +90,8 @@ const writer = new RecordWriter();
  */
 const MAX_ROLL_DELAY_MS = 60_000;
 const UNPACED: RollPacing = { onRollDue: (roll) => roll() };
+const UNWRAPPED: AppendWrapper = (_, append) => append();
+const UNLIMITED: SegmentLimits = { rollAfterMs: 0, retainedBytes: 0 };
 
 /** The segment that is being written. */
 interface Active {
@@ -103,10 +107,10 @@ class SegmentLog implements LogStore {
   readonly identity: GroupIdentity;
   readonly recovered: RecoveredState;
   readonly history: HistoryFiles;
-  readonly segmentSize: SegmentSize;
-  rollAfterMs = 0;
-  rollPacing = UNPACED;
-  aroundAppend: LogStore["aroundAppend"] = (_, append) => append();
+  private readonly segmentSize: SegmentSize;
+  private limits = UNLIMITED;
+  private rollPacing = UNPACED;
+  private aroundAppend = UNWRAPPED;
   /**
    * The first timestamp in the active segment, or null if there is none. The entries before a
    * group's first command have the timestamp 0, which does not count.
@@ -157,6 +161,24 @@ class SegmentLog implements LogStore {
     };
     this.reserve.tryRestore();
     this.mark();
+  }
+
+  get segmentLimits(): SegmentLimits {
+    return this.limits;
+  }
+
+  limitSegments(limits: SegmentLimits): void {
+    this.limits = limits;
+  }
+
+  paceRolls(pacing: RollPacing): void {
+    assert(this.rollPacing === UNPACED, "the rolls of a log have one pacing");
+    this.rollPacing = pacing;
+  }
+
+  wrapAppends(wrapper: AppendWrapper): void {
+    assert(this.aroundAppend === UNWRAPPED, "the appends of a log have one wrapper");
+    this.aroundAppend = wrapper;
   }
 
   firstIndex(): Index {
@@ -267,21 +289,22 @@ class SegmentLog implements LogStore {
 
   private rollIfFull(): void {
     const { segment: { headerEnd }, segmentFile: { bytes } } = this.active;
-    if (bytes < this.segmentSize.bytes || bytes <= headerEnd) return;
+    if (bytes < this.segmentSize.bytesFor(this.limits.retainedBytes) || bytes <= headerEnd) return;
     this.reserve.use(() => this.startSegment(null), false);
   }
 
   private rollIfOld({ timeMs }: Entry): void {
     if (!this.isTooOldFor(timeMs)) return;
-    const dueMs = this.firstTimestamp()! + this.rollAfterMs;
+    const dueMs = this.firstTimestamp()! + this.limits.rollAfterMs;
     const delayMs = timeMs - Math.max(dueMs, this.index.lastTimeMs);
-    const mayWait = delayMs < Math.min(this.rollAfterMs, MAX_ROLL_DELAY_MS);
+    const mayWait = delayMs < Math.min(this.limits.rollAfterMs, MAX_ROLL_DELAY_MS);
     // Rolling by age is not important enough to refuse entries on a full disk.
     this.rollPacing.onRollDue(() => tryWrite(() => this.roll()), mayWait);
   }
 
   isTooOldFor(timeMs: number): boolean {
-    return this.rollAfterMs > 0 && timeMs - (this.firstTimestamp() ?? timeMs) >= this.rollAfterMs;
+    const { rollAfterMs } = this.limits;
+    return rollAfterMs > 0 && timeMs - (this.firstTimestamp() ?? timeMs) >= rollAfterMs;
   }
 
   roll(): void {
@@ -294,10 +317,11 @@ class SegmentLog implements LogStore {
    * for the active segment, or the length of `entries` if there is none.
    */
   private endOfPart(entries: readonly Entry[], from: number): number {
-    if (this.rollAfterMs === 0 || entries.length === 0) return entries.length;
+    const { rollAfterMs } = this.limits;
+    if (rollAfterMs === 0 || entries.length === 0) return entries.length;
     const firstMs = this.firstTimestamp() ?? firstTimestampOf(entries.slice(from)) ?? 0;
     let end = from + 1;
-    while (end < entries.length && entries[end].timeMs - firstMs < this.rollAfterMs) end += 1;
+    while (end < entries.length && entries[end].timeMs - firstMs < rollAfterMs) end += 1;
     return end;
   }
 

@@ -103,7 +103,7 @@ export class SegmentFiles {
   constructor(private readonly logDir: LogDirectory) {}
 
   /**
-   * See `LogStore.read`. `segments` have consecutive numbers, and `active` is the last one if it is
+   * See `EntryLog.read`. `segments` have consecutive numbers, and `active` is the last one if it is
    * open.
    */
   read(

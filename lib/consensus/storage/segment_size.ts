@@ -15,8 +15,6 @@ export const MIN_SEGMENTS = 8;
 const MIN_BYTES = 1024 * 1024;
 
 export class SegmentSize {
-  /** See `LogStore.segmentSize`. */
-  retainedBytes = 0;
   private availableBytes = Infinity;
 
   /** `logBytes` is the log's current size on disk. */
@@ -37,9 +35,9 @@ export class SegmentSize {
     this.availableBytes = freeBytes === null ? Infinity : freeBytes + logBytes;
   }
 
-  /** The size at which a segment is full. */
-  get bytes(): number {
-    const retained = this.retainedBytes === 0 ? Infinity : this.retainedBytes;
+  /** Returns the size at which a segment is full. See `SegmentLimits` for `retainedBytes`. */
+  bytesFor(retainedBytes: number): number {
+    const retained = retainedBytes === 0 ? Infinity : retainedBytes;
     const part = Math.floor(Math.min(retained, this.availableBytes) / MIN_SEGMENTS);
     return Math.min(this.configuredBytes, limits.segmentBytes, Math.max(part, MIN_BYTES));
   }

@@ -1,6 +1,7 @@
 /**
- * This module defines the storage interface that a replica uses. Each Raft group has one ordered
- * log of entries and hard states, plus its snapshots. `segment_log.ts` implements it with files.
+ * Each Raft group stores one ordered log of entries and hard states, plus its snapshots. A replica
+ * owns the whole `LogStore`, which consists of one interface for each of its roles, so that a
+ * collaborator can ask for only those that it uses. `segment_log.ts` implements it with files.
  *
  * The base of a log is the snapshot after which the log starts.
  */
@@ -72,6 +73,31 @@ export interface LogDirectory<Identity = GroupIdentity> {
  */
 export type RecoveredState = Omit<InitialState, "applied">;
 
+/** The limits that close a segment before it reaches its configured size. A new log has none. */
+export interface SegmentLimits {
+  /**
+   * A segment is closed when the timestamps of its entries would span this many milliseconds, so
+   * that entries can be deleted by age. With 0, segments roll by size only.
+   */
+  readonly rollAfterMs: number;
+  /**
+   * The log's retention size, or 0 for no limit. A segment is limited to an eighth of that size or
+   * to 1 MiB, whichever is larger, so that the log exceeds its retention size only slightly.
+   */
+  readonly retainedBytes: number;
+}
+
+/**
+ * Runs an append, so that the log's owner can choose which reserved space it may use. `isElection`
+ * says that the append stores a term, a vote or a leader's no-op, and no other entry.
+ */
+export type AppendWrapper = (
+  entries: readonly Entry[],
+  append: () => void,
+  isElection: boolean,
+) => void;
+
+/** Decides when a segment that is too old is rolled. */
 export interface RollPacing {
   /**
    * Called before an entry is appended for which the active segment is too old. Unless this method
@@ -86,30 +112,29 @@ export interface RollPacing {
  * `corrupt` error that names the file and offset. The replica must then neither vote nor count
  * toward a quorum, and is rebuilt from its peers under a new identity.
  */
-export interface LogStore {
+export interface LogStore extends EntryLog, LogSegments, RepairableLog, LogBase, SnapshotStore {
   readonly identity: GroupIdentity;
   /** The state that was recovered at opening, all of which is durable. */
   readonly recovered: RecoveredState;
+  /** Installs the only wrapper of this log. Without one, each append runs directly. */
+  wrapAppends(wrapper: AppendWrapper): void;
   /**
-   * A segment is also closed when the timestamps of its entries would span this many milliseconds,
-   * so that entries can be deleted by age. The initial value of 0 rolls by size only. A change
-   * takes effect at the next `append`.
+   * Records the log's synced position in a separate file, so that corruption at the end of the log
+   * can be distinguished from bytes that were never synced. It also flushes the log's write buffer.
+   * It is cheap and does not sync. Call it when the log becomes idle, and once per second while it
+   * is busy. Returns false if disk space or file descriptors have run out, and must then be called
+   * again later.
    */
-  rollAfterMs: number;
-  /** Decides when a segment that is too old is rolled. By default, it is rolled at once. */
-  rollPacing: RollPacing;
+  mark(): boolean;
   /**
-   * Runs each {@link append}, so that the owner can choose which reserved space it may use.
-   * `isElection` says that it stores a term, a vote or a leader's no-op, and no other entry.
+   * Syncs the log and its sync mark, and closes it. The store must not be used afterwards. If the
+   * sync must wait for space, this throws `disk_full`, and the store is closed nevertheless.
    */
-  aroundAppend: (entries: readonly Entry[], append: () => void, isElection: boolean) => void;
-  /**
-   * `retainedBytes` is the log's retention size, or 0 for no limit. A segment is limited to an
-   * eighth of that size or to 1 MiB, whichever is larger, so that the log exceeds its retention
-   * size only slightly.
-   */
-  readonly segmentSize: { retainedBytes: number };
+  close(): void;
+}
 
+/** The entries and hard states of a log, which is all that Raft's replication needs. */
+export interface EntryLog {
   /** Returns the lowest index that `read` can return, or the last index + 1 if the log is empty. */
   firstIndex(): Index;
   lastIndex(): Index;
@@ -126,13 +151,6 @@ export interface LogStore {
    * which case nothing was appended and the call can be retried, or `disk_failed`.
    */
   append(hardState: HardState | null, entries: readonly Entry[]): void;
-  /**
-   * Returns whether an entry with this timestamp belongs into a new segment because of
-   * {@link rollAfterMs}. It may throw like `read`.
-   */
-  isTooOldFor(timeMs: number): boolean;
-  /** Closes the active segment and starts an empty one. Throws like `append`. */
-  roll(): void;
   /**
    * Resolves when everything appended before this call is durable. Each log has one sync in flight,
    * and calls made in the meantime share the next one (group commit). After a rejection
@@ -153,22 +171,22 @@ export interface LogStore {
    * them. If `isStrict` is true, the first entry must fit too.
    */
   read(from: Index, maxBytes: number, isStrict?: boolean): Entry[];
+}
 
+/** The division of a log into segments, which are the unit of deletion. */
+export interface LogSegments {
+  readonly segmentLimits: SegmentLimits;
+  /** Replaces both limits, with effect from the next `append`. They are not stored. */
+  limitSegments(limits: SegmentLimits): void;
+  /** Installs the only pacing of this log. Without one, a segment that is too old rolls at once. */
+  paceRolls(pacing: RollPacing): void;
   /**
-   * Returns the first unreadable range in the segment that contains `index`, or null if the segment
-   * is intact. It reads the whole segment, and closes it first if it is the active one. Throws
-   * `corrupt` if even the header is unreadable, or `disk_full`.
+   * Returns whether an entry with this timestamp belongs into a new segment because of
+   * `rollAfterMs`. It may throw like `read`.
    */
-  findDamage(index: Index): Damage | null;
-  /**
-   * Repairs a segment with entries from another replica, starting at `damage.first`. Their terms
-   * must match {@link termAt}. Returns the range that is still missing. Once no entry is missing,
-   * the returned range is empty, and each further call copies one part of the segment. Returns null
-   * when the segment is repaired or was deleted. Throws `disk_full`, after which the call can be
-   * retried, or `disk_failed`.
-   */
-  repairWith(damage: Damage, entries: readonly Entry[]): Damage | null;
-
+  isTooOldFor(timeMs: number): boolean;
+  /** Closes the active segment and starts an empty one. Throws like `append`. */
+  roll(): void;
   /**
    * Returns every segment that holds entries, in ascending order. The last one is being written,
    * unless an empty segment follows it.
@@ -178,6 +196,28 @@ export interface LogStore {
   bytes(): number;
   /** Returns the size of the segment that is being written, which may hold no entry. */
   activeSegmentBytes(): number;
+}
+
+/** Finds the corrupt parts of a log, and fills them with the entries of another replica. */
+export interface RepairableLog {
+  /**
+   * Returns the first unreadable range in the segment that contains `index`, or null if the segment
+   * is intact. It reads the whole segment, and closes it first if it is the active one. Throws
+   * `corrupt` if even the header is unreadable, or `disk_full`.
+   */
+  findDamage(index: Index): Damage | null;
+  /**
+   * Repairs a segment with entries from another replica, starting at `damage.first`. Their terms
+   * must match `termAt`. Returns the range that is still missing. Once no entry is missing,
+   * the returned range is empty, and each further call copies one part of the segment. Returns null
+   * when the segment is repaired or was deleted. Throws `disk_full`, after which the call can be
+   * retried, or `disk_failed`.
+   */
+  repairWith(damage: Damage, entries: readonly Entry[]): Damage | null;
+}
+
+/** Moves the start of a log forward to a stored snapshot. */
+export interface LogBase {
   /**
    * Appends a record that makes `base` the start of the log. Returns false if it is not newer than
    * the current base. `base` must describe a stored snapshot, which is then sent to followers and
@@ -193,7 +233,10 @@ export interface LogStore {
    * at that index (step 6). The snapshot must already be stored.
    */
   adoptSnapshot(meta: SnapshotMeta, hardState: HardState): void;
+}
 
+/** The snapshots of one group. */
+export interface SnapshotStore {
   /** The files that several snapshots share. */
   readonly history: HistoryStore;
   /** Returns the stored snapshots in ascending order of index. */
@@ -211,20 +254,6 @@ export interface LogStore {
    * frees part of its space, until the function returns false.
    */
   retireSnapshot(index: Index): () => boolean;
-
-  /**
-   * Records the log's synced position in a separate file, so that corruption at the end of the log
-   * can be distinguished from bytes that were never synced. It also flushes the log's write buffer.
-   * It is cheap and does not sync. Call it when the log becomes idle, and once per second while it
-   * is busy. Returns false if disk space or file descriptors have run out, and must then be called
-   * again later.
-   */
-  mark(): boolean;
-  /**
-   * Syncs the log and its sync mark, and closes it. The store must not be used afterwards. If the
-   * sync must wait for space, this throws `disk_full`, and the store is closed nevertheless.
-   */
-  close(): void;
 }
 
 /**
@@ -256,8 +285,10 @@ export interface SnapshotWriter {
 }
 
 export interface HistoryStore extends HistorySource {
-  /** The number of snapshots that are being received. No stored snapshot names their files yet. */
-  importCount: number;
+  /** Whether a snapshot is being received. No stored snapshot names its files yet. */
+  readonly isImporting: boolean;
+  /** Starts the import of a snapshot. The returned function ends it, and must be called once. */
+  beginImport(): () => void;
   /** Returns the files in ascending order of index. */
   list(): HistoryFileId[];
   has(file: HistoryFileId): boolean;

@@ -9,7 +9,11 @@ Deno.test("when the budget is spent, only a roll that cannot wait happens at onc
   const clock = new VirtualClock();
   const pacer = new MaintenancePacer(clock);
   const rolls: string[] = [];
-  const store = { isTooOldFor: () => true, roll: () => rolls.push("in the background") };
+  const store = {
+    paceRolls: () => {},
+    isTooOldFor: () => true,
+    roll: () => rolls.push("in the background"),
+  };
   const ageRolls = new AgeRolls({ store, pacer, clock, logTimeMs: () => 0, onFailed: () => {} });
   pacer.run(() => {}, 500);
   ageRolls.onRollDue(() => rolls.push("urgent"), false);

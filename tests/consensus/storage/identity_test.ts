@@ -82,7 +82,7 @@ Deno.test("a disk that failed once is reported once, and never used again", () =
   const disk = new SimDisk(new SimProcess(scheduler, "a1"), new Prng(1));
   const directory = openDataDirectory(disk, opening);
   const notified: string[] = [];
-  directory.onFailed = ({ message }) => notified.push(message);
+  directory.onFailed(({ message }) => notified.push(message));
   disk.failSyncs(1);
   for (const counter of [1, 2]) {
     const refused = assertThrows(() => directory.rememberPeerStart("r2", counter), TrilogError);

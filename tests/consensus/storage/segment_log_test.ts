@@ -70,11 +70,13 @@ function withTimestamps(from: number, ...timestampsMs: number[]) {
   return timestampsMs.map((timeMs, at) => ({ ...command(from + at, 1), timeMs }));
 }
 
+const ROLL_EACH_SECOND = { rollAfterMs: 1_000, retainedBytes: 0 };
+
 Deno.test("segments roll by the timestamps of their entries, within an append and after reopening", () => {
   const disk = new JournalDisk();
   let log = openLog(disk);
   log.append(null, withTimestamps(1, 100, 5_000));
-  log.rollAfterMs = 1_000;
+  log.limitSegments(ROLL_EACH_SECOND);
   log.append(null, withTimestamps(3, 5_100));
   assertEquals(startsOf(log), [1, 3], "the first entry is read back: it is too old");
   log.append(null, withTimestamps(4, 5_200, 6_099, 6_100, 6_200, 9_000));
@@ -85,7 +87,7 @@ Deno.test("segments roll by the timestamps of their entries, within an append an
   assertEquals(allEntries(log).map(({ index }) => index), [1, 2, 3, 4, 5, 6, 7, 8]);
   log.append(null, withTimestamps(9, 20_000));
   assertEquals(startsOf(log), [1, 3, 6, 8], "without a limit a segment ends by its size only");
-  log.rollAfterMs = 1_000;
+  log.limitSegments(ROLL_EACH_SECOND);
   log.append({ term: 2, vote: null, commit: 0 }, []);
   assertEquals(startsOf(log), [1, 3, 6, 8], "a hard state has no stamp");
   log.append(null, withTimestamps(10, 20_001));
@@ -98,19 +100,29 @@ Deno.test("segments roll by the timestamps of their entries, within an append an
 Deno.test("entries without a timestamp do not make a segment old, even after reopening", () => {
   const disk = new JournalDisk();
   let log = openLog(disk);
-  log.rollAfterMs = 1_000;
+  log.limitSegments(ROLL_EACH_SECOND);
   log.append(null, withTimestamps(1, 0, 0, 5_000));
   log.close();
   log = openLog(disk);
-  log.rollAfterMs = 1_000;
+  log.limitSegments(ROLL_EACH_SECOND);
   log.append(null, withTimestamps(4, 5_999, 6_000));
   assertEquals(startsOf(log), [1, 5]);
 });
 
+Deno.test("a second pacing or wrapper cannot silently replace the first", () => {
+  const log = openLog(new JournalDisk());
+  const pace = () => log.paceRolls({ onRollDue: () => {} });
+  const wrap = () => log.wrapAppends(() => {});
+  pace();
+  wrap();
+  assertThrows(pace, Error, "one pacing");
+  assertThrows(wrap, Error, "one wrapper");
+});
+
 Deno.test("a roll by age may wait, unless the next entry would keep old entries much longer", () => {
   const log = openLog(new JournalDisk());
-  log.rollAfterMs = 1_000;
-  log.rollPacing = { onRollDue: (roll, mayWait) => void (mayWait || roll()) };
+  log.limitSegments(ROLL_EACH_SECOND);
+  log.paceRolls({ onRollDue: (roll, mayWait) => void (mayWait || roll()) });
   log.append(null, withTimestamps(1, 100, 2_099, 3_098, 4_098));
   assertEquals(startsOf(log), [1, 4]);
   log.roll();
@@ -193,16 +205,13 @@ Deno.test("segments are small on a small disk and under a small limit, and no sm
   const MIB = 1024 * 1024;
   const disk = new JournalDisk();
   const size = new SegmentSize(disk, 64 * MIB, 0);
-  assertEquals(size.bytes, 64 * MIB);
-  size.retainedBytes = 80 * MIB;
-  assertEquals(size.bytes, 10 * MIB);
-  size.retainedBytes = 1;
-  assertEquals(size.bytes, MIB);
-  size.retainedBytes = 0;
+  assertEquals(size.bytesFor(0), 64 * MIB);
+  assertEquals(size.bytesFor(80 * MIB), 10 * MIB);
+  assertEquals(size.bytesFor(1), MIB);
   disk.capacityBytes = 16 * MIB;
   size.measure(8 * MIB);
-  assertEquals(size.bytes, 3 * MIB, "what the log has counts as room");
-  assertEquals(new SegmentSize(disk, 1_000, 0).bytes, 1_000);
+  assertEquals(size.bytesFor(0), 3 * MIB, "what the log has counts as room");
+  assertEquals(new SegmentSize(disk, 1_000, 0).bytesFor(0), 1_000);
 });
 
 Deno.test("the log of another replica of the same group is refused, and left as it is", () => {

@@ -56,7 +56,7 @@ import { quorumVote } from "../../raft/quorum.ts";
 import type { Entry, Index, ReplicaId } from "../../raft/types.ts";
 import { isCorrupt } from "../../storage/recovery/corrupt_file.ts";
 import { isDiskFull } from "../../storage/disks/disk.ts";
-import type { Damage, LogStore } from "../../storage/store.ts";
+import type { Damage, EntryLog, LogSegments, RepairableLog } from "../../storage/store.ts";
 import type { Checkpoints } from "../snapshots/checkpoints.ts";
 import { entriesCodec, FrameKind, rangeCodec } from "../frames.ts";
 import { type TransferableLeader, transferLeaderships } from "../health/leadership_transfer.ts";
@@ -108,7 +108,7 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
   constructor(
     private readonly context: ReplicaContext<HostedReplica>,
     private readonly replica: HostedReplica,
-    private readonly store: LogStore,
+    private readonly store: EntryLog & LogSegments & RepairableLog,
     private readonly logger: Logger,
   ) {}
 

@@ -8,11 +8,11 @@ import type { Clock } from "../../../base/time/clock.ts";
 import type { LogMs } from "../../../base/time/time_kinds.ts";
 import { isCorrupt } from "../../storage/recovery/corrupt_file.ts";
 import { isDiskFull } from "../../storage/disks/disk.ts";
-import type { LogStore, RollPacing } from "../../storage/store.ts";
+import type { LogSegments, RollPacing } from "../../storage/store.ts";
 import type { MaintenancePacer } from "./maintenance_pacer.ts";
 
 export interface AgeRollOptions {
-  readonly store: LogStore;
+  readonly store: LogSegments;
   readonly pacer: MaintenancePacer;
   readonly clock: Clock;
   /** Returns an estimate of the timestamp that a new entry would get. */
@@ -28,7 +28,7 @@ export class AgeRolls implements RollPacing {
   private rolledAtMs = -Infinity;
 
   constructor(private readonly options: AgeRollOptions) {
-    options.store.rollPacing = this;
+    options.store.paceRolls(this);
   }
 
   onRollDue(roll: () => void, mayWait: boolean): void {
@@ -41,9 +41,8 @@ export class AgeRolls implements RollPacing {
   /** Schedules a roll if the active segment is too old for a new entry. Call it regularly. */
   check(): void {
     const { store, pacer, clock, logTimeMs } = this.options;
-    if (store.rollAfterMs === 0 || clock.monotonicMs() - this.rolledAtMs < store.rollAfterMs) {
-      return;
-    }
+    const { rollAfterMs } = store.segmentLimits;
+    if (rollAfterMs === 0 || clock.monotonicMs() - this.rolledAtMs < rollAfterMs) return;
     this.guard(() => {
       if (store.isTooOldFor(logTimeMs())) pacer.enqueue(this.rollInBackground);
     });

@@ -11,12 +11,12 @@ import type { Index, SnapshotMeta } from "../../raft/types.ts";
 import { isDiskFull } from "../../storage/disks/disk.ts";
 import { isCorrupt } from "../../storage/recovery/corrupt_file.ts";
 import { readReferences } from "../../../base/encoding/history_references.ts";
-import type { LogStore } from "../../storage/store.ts";
+import type { SnapshotStore } from "../../storage/store.ts";
 import type { HistoryMove, HistoryMoves, StateHistory } from "../state_machine.ts";
 import { SnapshotTask } from "./snapshot_task.ts";
 
 export interface HistoryKeeperOptions {
-  readonly store: LogStore;
+  readonly store: SnapshotStore;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly sliceBytes: number;
@@ -76,7 +76,7 @@ export class HistoryKeeper {
     if (!files.has(move.file) && files.hasRoomFor(move.file)) await this.write(move);
     if (this.closed) return;
     // An import that fails removes its files, and this may be one of them.
-    if (this.moves === null || !files.has(move.file) || files.importCount > 0) {
+    if (this.moves === null || !files.has(move.file) || files.isImporting) {
       return this.resume(RETRY_MS);
     }
     files.syncNames();
@@ -114,7 +114,7 @@ export class HistoryKeeper {
       }
       const isNeeded = file.index >= Math.min(inUseFrom(), this.history.lowestFileIndex) ||
         store.snapshots().some((meta) => file.index >= this.lowestIndexes.get(meta)!);
-      if (isNeeded || store.history.importCount > 0) return;
+      if (isNeeded || store.history.isImporting) return;
       store.history.remove(file);
       await yieldToEventLoop(clock);
       if (this.closed) return;

@@ -331,15 +331,10 @@ function newIdentity(options: DataDirectoryOptions): Identity {
  */
 export class DataDirectory {
   private isClosed = false;
-  /**
-   * Called once when the disk fails. It is needed because the caller of the failed change might
-   * only refuse a connection.
-   */
-  onFailed: (error: TrilogError) => void = () => {};
+  private readonly failureListeners: ((error: TrilogError) => void)[] = [];
   private failure: TrilogError | null = null;
   private unstored = false;
-  /** Whether this start has made the directory for the first group durable. */
-  hasGroupsDirectory = false;
+  private hasSyncedGroupsDirectory = false;
 
   /**
    * Stores `identity`. Use {@link openDataDirectory} or {@link setAside} instead of calling this
@@ -351,6 +346,19 @@ export class DataDirectory {
     private identity: Identity,
   ) {
     this.storeStart();
+  }
+
+  /**
+   * Calls `listener` once when the disk fails. It is needed because the caller of the failed change
+   * might only refuse a connection.
+   */
+  onFailed(listener: (error: TrilogError) => void): void {
+    this.failureListeners.push(listener);
+  }
+
+  /** Whether this start has made the directory for the first group durable. */
+  get hasGroupsDirectory(): boolean {
+    return this.hasSyncedGroupsDirectory;
   }
 
   get replicaId(): ReplicaId {
@@ -512,7 +520,7 @@ export class DataDirectory {
     try {
       if (this.groups?.length === 0) this.disk.makeDirectory(GROUPS_DIRECTORY);
       this.store(this.identity);
-      this.hasGroupsDirectory = this.groups?.length === 0;
+      this.hasSyncedGroupsDirectory = this.groups?.length === 0;
       // A directory without groups has nothing to serve or to delete on a full disk.
       reserveStartCount(
         this.disk,
@@ -550,7 +558,7 @@ export class DataDirectory {
     } catch (thrown) {
       if (thrown instanceof TrilogError && thrown.code === "disk_failed") {
         this.failure = thrown;
-        this.onFailed(thrown);
+        for (const listener of this.failureListeners) listener(thrown);
       }
       throw thrown;
     }

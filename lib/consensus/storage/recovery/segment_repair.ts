@@ -88,7 +88,7 @@ export class SegmentRepair {
   }
 
   /**
-   * See `LogStore.repairWith`. `next` is the following segment, and `writeIndex` receives the new index
+   * See `RepairableLog.repairWith`. `next` is the following segment, and `writeIndex` receives the new index
    * file.
    */
   repairWith(

@@ -25,7 +25,7 @@ import { openSnapshotFile, openStateFile, SnapshotFileWriter } from "./snapshot_
 const ROOM_FACTOR = 16;
 
 export class HistoryFiles implements HistoryStore {
-  importCount = 0;
+  private imports = 0;
   private writers = 0;
   /** The contents of rebuilt files that could not be written, by path. */
   private readonly unwritten = new Map<string, Uint8Array>();
@@ -35,6 +35,15 @@ export class HistoryFiles implements HistoryStore {
     private readonly mode: "read" | "write",
     private readonly logger: Logger = silentLogger,
   ) {}
+
+  get isImporting(): boolean {
+    return this.imports > 0;
+  }
+
+  beginImport(): () => void {
+    this.imports += 1;
+    return () => void (this.imports -= 1);
+  }
 
   list(): HistoryFileId[] {
     const { disk, directory } = this.logDir;

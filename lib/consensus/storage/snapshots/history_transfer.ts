@@ -59,10 +59,11 @@ export class HistoryImport implements SnapshotWriter {
   /** The files that no other snapshot can refer to. */
   private created: HistoryFile[] = [];
   private isOpen = true;
+  private readonly endImport: () => void;
 
   constructor(private readonly state: SnapshotWriter, private readonly history: HistoryStore) {
     this.meta = state.meta;
-    history.importCount += 1;
+    this.endImport = history.beginImport();
   }
 
   write(part: Uint8Array): void {
@@ -128,7 +129,7 @@ export class HistoryImport implements SnapshotWriter {
   abort(): void {
     if (!this.isOpen) return;
     this.isOpen = false;
-    this.history.importCount -= 1;
+    this.endImport();
     this.state.abort();
     this.current?.abort();
     try {
