@@ -118,7 +118,7 @@ Deno.test("an overloaded partition gets few attempts, and delays no other queue"
     await other.add(1, { id: "a", timeoutMs: 100 });
     await wait(3_800);
     // The shortest backoffs allow each of the five slots twelve attempts in four seconds.
-    assert(attempts <= 5 * 12, `${attempts} attempts`);
+    assert(attempts > 5 && attempts <= 5 * 12, `${attempts} attempts`);
     assertEquals(new Set(await Promise.all(calls)), new Set(["unavailable"]));
     // In the last second, the slots pass to the other 15 requests, whose backoffs begin anew.
     assert(attempts < 100, `${attempts} attempts`);

@@ -106,7 +106,7 @@ Deno.test("a partition without a registered broker is unavailable until one regi
   world.brokers = [];
   const offset = () => world.clock.settle(world.client.offset("t", 0, "latest"));
   await rejectsWith("unavailable", offset, "none of its brokers");
-  assert(world.asked < 100, `${world.asked} requests`);
+  assert(world.asked > 1 && world.asked < 100, `${world.asked} requests`);
   const waiting = world.client.offset("t", 0, "latest");
   await world.clock.run(1_000);
   world.brokers = brokers;

@@ -138,7 +138,9 @@ Deno.test("fast responses and long polls cause no leader queries", async () => {
 Deno.test("leader queries become less frequent while a leader stays slow", async () => {
   const world = new World();
   await world.ask(60_000, 0, 61_000);
-  assert(world.asked.length < 60, `${world.asked.length} questions in a minute`);
+  const { length } = world.asked;
+  // The longest delay between two queries is 2 s.
+  assert(length >= 30 && length < 60, `${length} queries in a minute`);
 });
 
 Deno.test("if every response is slow, the expected latency adapts and no leader queries are sent", async () => {

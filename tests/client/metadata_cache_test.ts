@@ -111,7 +111,7 @@ Deno.test("only the topics in use are asked for, and what has not changed is not
   const world = await knowingT();
   assertEquals(world.asked.map(({ topics }) => topics), [["t"]]);
   await world.use(10);
-  assert(world.asked.length <= 6, `${world.asked.length} requests in ten seconds`);
+  assertEquals(world.asked.map(({ topics }) => topics), Array(5).fill(["t"]));
   assertEquals(world.sent, 1);
 });
 
@@ -143,7 +143,8 @@ Deno.test("while requests fail and the metadata does not change, the managers ar
     world.cache.requestRefresh();
     await world.clock.run(10);
   }
-  assert(world.asked.length < 30, `${world.asked.length} requests in ten seconds`);
+  const { length } = world.asked;
+  assert(length > 2 && length < 30, `${length} requests in ten seconds`);
   assert(world.asked.slice(0, 2).every(({ consistency }) => consistency === "stale"));
   assert(world.asked.slice(2).every(({ consistency }) => consistency === "linearizable"));
   assertEquals(world.sent, 1);

@@ -330,7 +330,7 @@ Deno.test("while there is no route, a producer looks one up a few times per seco
     return Promise.reject(new TrilogError("unavailable", "Cannot use t/0: no broker"));
   };
   await partition.settle(producer.send("t", { value: "a" }));
-  assert(asked < 200, `asked ${asked} times`);
+  assert(asked > 20 && asked < 200, `asked ${asked} times`);
   await partition.settle(producer.stop());
 });
 

@@ -86,7 +86,11 @@ Deno.test("a worker asks each server of an earlier release once a minute at most
   const { cluster, calls, runJob } = await start(2, 3, 7);
   await cluster.run(50_000);
   assertEquals(await runJob(), "x");
-  assert(calls.filter(({ method }) => method === silentServersMethod.name).length <= 3);
+  const asked = calls.filter(({ method }) => method === silentServersMethod.name);
+  assertEquals(
+    asked.map(({ address }) => address).sort(),
+    cluster.deployment.brokers.map(({ address }) => address).sort(),
+  );
 });
 
 Deno.test("the first call after a gateway has forgotten the idle connections takes under 2 s", async () => {

@@ -96,12 +96,12 @@ Deno.test("messages that wait for their topic count towards the buffer limit, an
     value.fill(97 + sent);
     void producer.send("t", { value });
   }
-  assert(sent <= 10, `${sent} messages`);
+  // A waiting message counts as its 1,000 bytes and 200 of overhead, so the ninth fills the buffer.
+  assertEquals(sent, 9);
   value.fill(65);
   await partition.settle(producer.ready());
   await partition.settle(producer.stop());
-  const letters = Array.from({ length: sent }, (_, at) => String.fromCharCode(97 + at));
-  assertEquals(partition.log.map((text) => text[0]), letters);
+  assertEquals(partition.log, [..."abcdefghi"].map((letter) => letter.repeat(1_000)));
 });
 
 Deno.test("a message waits for its topic as long as a delivery may take, and no longer", async () => {

@@ -77,7 +77,15 @@ Deno.test("the many addresses of one machine count as one", () => {
   const networks = same.map((hosts) => [...new Set(hosts.map(networkOf))]);
   assertEquals(networks.map(({ length }) => length), [1, 1, 1, 1]);
   assertEquals(new Set(networks.flat()).size, 4);
-  assertEquals(networkOf(""), networkOf(""));
+});
+
+Deno.test("connections whose address is unknown share one allowance, which no address uses", () => {
+  const guesses = new Guesses();
+  // A socket of Node.js has no address once its connection has been reset.
+  assertEquals(guesses.count("", "ann", 100), 20);
+  for (const from of ["127.0.0.1:1", "10.0.0.1:1", "[::]:1"]) {
+    assertEquals(guesses.ask(from, "ann", true), true, from);
+  }
 });
 
 Deno.test("a refusal takes as long for a user that does not exist as for one whose password is checked", async () => {

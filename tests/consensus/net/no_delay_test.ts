@@ -3,6 +3,12 @@
 import { assertEquals } from "@std/assert";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 
+const LISTENERS = ["TCP", "mixed TLS", "TLS", "renewed TLS", "guarded TLS"];
+const CONNECTIONS = [
+  ...LISTENERS.flatMap((listener) => [`Deno to ${listener}`, `Node.js to ${listener}`]),
+  "Deno to HTTPS",
+];
+
 for (const mode of ["native", "portable"]) {
   Deno.test(`with the ${mode} TLS listener, both ends of every connection have TCP_NODELAY`, {
     ignore: Deno.build.os !== "linux",
@@ -11,6 +17,9 @@ for (const mode of ["native", "portable"]) {
     const args = ["run", "-A", "--no-check", probe, `${temporaryDirectory()}/tls`, mode];
     const { stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" })
       .output();
-    assertEquals(new TextDecoder().decode(stdout).trim(), "1".repeat(22));
+    assertEquals(
+      JSON.parse(new TextDecoder().decode(stdout)),
+      Object.fromEntries(CONNECTIONS.map((name) => [name, [true, true]])),
+    );
   });
 }

@@ -69,5 +69,9 @@ Deno.test("attack: the iteration count in a challenge reveals that a user has an
     Array.from({ length: 256 }, (_, byte) => fakeChallenge(secret(byte), { legacyFraction }))
       .filter(({ iterations }) => iterations === 4_096).length;
   assertEquals([rounds(0), rounds(0.25), rounds(1)], [0, 64, 256]);
-  assertEquals(fakeChallenge(secret(7), {}), fakeChallenge(secret(7), {}));
+});
+
+Deno.test("the salt in the challenge of an unknown user depends only on the secret of that name", () => {
+  const secret = Uint8Array.from({ length: 32 }, (_, at) => at);
+  assertEquals(fakeChallenge(secret, {}), { salt: secret.slice(0, 16), iterations: 16_384 });
 });
