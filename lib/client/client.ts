@@ -16,7 +16,6 @@ import { type ClusterMetadata, originMethod, type TopicMetadata } from "../proto
 import { CLIENT_OPTIONS, type ClientOptions } from "./client_options.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./connection/access.ts";
 import { AppendWindows } from "./connection/append_window.ts";
-import { BrokerProbes } from "./connection/broker_probes.ts";
 import {
   type ClusterLink,
   type LinkedClient,
@@ -201,8 +200,8 @@ export class Client {
     const partitionErrors = new PartitionErrors((raftGroupId) => routing.has(raftGroupId));
     const metadata = new MetadataCache(clock, random, this.managers, routing, this.reword);
     // Only servers probe, because a cluster has few of them, and may have thousands of clients.
-    const probes = connections === null ? new BrokerProbes(clock, this.rpc) : null;
-    const leaders = new LeaderWatch(clock, this.rpc, routing, probes);
+    const evidence = connections === null ? "probes" : "witnesses";
+    const leaders = new LeaderWatch(clock, this.rpc, routing, evidence);
     const offsetRequests = new OffsetRequests(clock, this);
     this.link = {
       connections,

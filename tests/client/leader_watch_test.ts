@@ -8,7 +8,7 @@ import { sleep } from "../../lib/base/time/clock.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import type { Packable } from "../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
-import { BrokerProbes } from "../../lib/client/connection/broker_probes.ts";
+import { FailureDetector } from "../../lib/consensus/net/failure_detector.ts";
 import { LeaderWatch } from "../../lib/client/connection/leader_watch.ts";
 import { leadersMethod } from "../../lib/protocol/mod.ts";
 import { type Route, Routing } from "../../lib/client/connection/routing.ts";
@@ -29,7 +29,8 @@ class World {
   readonly unconnected = new Set<string>();
   readonly watch: LeaderWatch;
 
-  constructor(isSilent = undefined) {
+  /** With `localReports` the client is a broker's, which probes. */
+  constructor(localReports = undefined) {
     this.routing.update({
       clusterId: "c",
       version: 1,
@@ -47,8 +48,11 @@ class World {
       });
     };
     const isConnected = (broker: string) => !this.unconnected.has(broker);
-    const probes = isSilent ? new BrokerProbes(this.clock, { call }) : null;
-    this.watch = new LeaderWatch(this.clock, { call, isConnected, isSilent }, this.routing, probes);
+    const detector = new FailureDetector();
+    if (localReports) detector.useLocalReports(localReports);
+    const evidence = localReports ? "probes" : "witnesses";
+    const caller = { call, isConnected, detector };
+    this.watch = new LeaderWatch(this.clock, caller, this.routing, evidence);
   }
 
   route(partition = 0): Route {

@@ -4,6 +4,7 @@ import { unreportedMutants } from "./unreported.ts";
 import { backupMutants } from "./backups.ts";
 import { debounceMutants } from "./debounce.ts";
 import { deadLetterMutants } from "./dead_letters.ts";
+import { failureDetectorMutants } from "./failure_detector.ts";
 import { jobFailureMutants } from "./job_failures.ts";
 import { jobModelMutants } from "./job_model.ts";
 import { jobOperationMutants } from "./job_operations.ts";
@@ -107,6 +108,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...workflowVersionMutants,
   ...jobHistoryMutants,
   ...loadControlMutants,
+  ...failureDetectorMutants,
   ...keyPromiseMutants,
   ...eventMutants,
   ...searchMutants,

@@ -1,10 +1,10 @@
 /**
- * This module detects that a partition's leader has changed while a request to the old leader is
- * still pending. It is needed because a hung server (SIGSTOP, power loss, dropped packets) does not
- * close its connections. When a request takes several times longer than average, the client asks
- * the other replicas for the current leader. If that has changed, the pending request fails and is
- * retried at the new leader, which detects duplicates. A long poll is treated in the same way as
- * soon as `Witnesses` report its broker as silent, or as that stops answering `BrokerProbes`.
+ * A partition's leader may change while a request to the old leader is still pending, because a hung
+ * server (SIGSTOP, power loss, dropped packets) does not close its connections. While the
+ * `FailureDetector` suspects the server of a request, the client therefore asks the other replicas
+ * for the current leader. If that has changed, the pending request fails and is retried at the new
+ * leader, which detects duplicates. The detector learns of each request and its response here, and
+ * during long polls it gets further evidence from `Witnesses` or `BrokerProbes`.
  *
  * A machine that has rebooted may be the leader again, but it resets its old connections only when
  * data arrives on them. An overdue long poll therefore also causes one request on its own connection.
@@ -14,35 +14,25 @@ import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import type { BackoffRange } from "../../base/async/backoff.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { type ExpectedResponse, FailureDetector } from "../../consensus/net/failure_detector.ts";
 import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import { callMethod } from "../../protocol/calls.ts";
 import { leadersMethod } from "../../protocol/mod.ts";
-import type { BrokerProbes } from "./broker_probes.ts";
+import { BrokerProbes } from "./broker_probes.ts";
 import type { Route, Routing } from "./routing.ts";
 import { type WitnessedPolls, Witnesses } from "./witnesses.ts";
 
-/**
- * A request becomes suspect (its leader may be hung) when it exceeds its expected time by this
- * much.
- */
-const SUSPECT_MS = 150;
-/** The expected time of a request, as a multiple of the average latency. */
-const LATENCY_FACTOR = 4;
-/** The upper limit for one latency sample in the average. */
-const MAX_LATENCY_SAMPLE_MS = 250;
-const LATEST_SAMPLE_WEIGHT = 0.1;
+/** A caller that has no connections of its own has no detector either. */
+type WatchedCaller = Caller & Partial<Pick<RpcClient, "isConnected" | "detector">>;
 
-export interface WatchedCaller extends Caller, Partial<Pick<RpcClient, "isConnected">> {
-  /** A broker's client needs no witnesses, because its own process knows the silent servers. */
-  isSilent?(address: string): boolean;
-}
+/** The source of evidence about a server at which a long poll waits. */
+export type PollEvidence = "witnesses" | "probes";
 
-/** A pending request. */
+/** A pending request. It is called suspect while the detector suspects its server. */
 interface PendingRequest {
   readonly route: Route;
-  readonly suspectAtMs: number;
+  readonly expected: ExpectedResponse;
   readonly isLong: boolean;
-  readonly isProbed: boolean;
   /** Whether it is a long poll without probes, whose connection has not been tested yet. */
   needsConnectionTest: boolean;
   readonly fail: (error: TrilogError) => void;
@@ -52,7 +42,7 @@ interface PendingRequest {
 const CHECK_INTERVAL_MS = 50;
 /** The interval between checks while all requests are probed, and none is about to be suspect. */
 const PROBED_CHECK_INTERVAL_MS = 200;
-/** A poll that waits for longer than this is probed, and may then also end this much late. */
+/** A poll that waits for longer than this needs witnesses or probes. */
 const LONG_POLL_MS = 1_000;
 /** The timeout of one query for the current leader. */
 const QUERY_TIMEOUT_MS = 500;
@@ -83,7 +73,6 @@ export class LeaderWatch {
   private isClosed = false;
   /** Before this time no request is suspect, provided that all probes are answered. */
   private calmUntilMs = -Infinity;
-  private averageLatencyMs = 0;
   private round = 0;
   /** The time since which at least one request has been suspect, or null if none is. */
   private suspectSinceMs: number | null = null;
@@ -91,17 +80,21 @@ export class LeaderWatch {
   private queryDelayMs = 0;
   /** The time from which each broker may be queried again. It is infinite during a query. */
   private readonly nextQueryMs = new Map<string, number>();
+  private readonly detector: FailureDetector;
+  private readonly probes: BrokerProbes | null;
   private readonly witnesses: Witnesses | null;
 
   constructor(
     private readonly clock: Clock,
     private readonly caller: WatchedCaller,
     private readonly routing: Routing,
-    private readonly probes: BrokerProbes | null = null,
+    evidence: PollEvidence,
   ) {
-    this.witnesses = probes !== null ? null : new Witnesses(clock, caller, {
+    const detector = this.detector = caller.detector ?? new FailureDetector();
+    this.probes = evidence === "probes" ? new BrokerProbes(clock, caller, detector) : null;
+    this.witnesses = evidence === "probes" ? null : new Witnesses(clock, caller, detector, {
       servers: () => this.polledServers(),
-      onSilence: () => {
+      onReport: () => {
         this.endSuspicion();
         this.cancelCheck();
         this.scheduleCheck(0);
@@ -121,18 +114,18 @@ export class LeaderWatch {
       const isLong = longPollMs > LONG_POLL_MS;
       const endProbes = isLong ? this.probes?.add(route.address) : undefined;
       const isProbed = endProbes !== undefined;
-      const suspectAtMs = startMs + longPollMs + (isProbed ? LONG_POLL_MS : this.patienceMs);
+      const expected = this.detector.expect(route.address, longPollMs, isProbed, startMs);
       const needsConnectionTest = isLong && !isProbed;
       // An abandoned call must cause no more queries, and its late response is no sample.
       const fail = (error: TrilogError) => {
         reject(error);
         forget();
       };
-      const pending = { route, suspectAtMs, isLong, isProbed, needsConnectionTest, fail };
+      const pending = { route, expected, isLong, needsConnectionTest, fail };
       this.pending.add(pending);
       this.calmUntilMs = Math.min(this.calmUntilMs, this.calmUntilMsOf(pending));
       if (isLong) this.witnesses?.recordPoll();
-      const dueMs = this.isSilent(route) ? startMs : suspectAtMs;
+      const dueMs = this.detector.isReported(route.address) ? startMs : expected.overdueAtMs;
       if (this.timerDueMs > dueMs) this.cancelCheck();
       const longestMs = this.probes === null ? Infinity : this.nextCheckDelayMs(startMs, true);
       this.scheduleCheck(Math.min(dueMs - startMs, longestMs));
@@ -146,12 +139,8 @@ export class LeaderWatch {
         if (isLong && !this.isClosed) this.witnesses?.recordPoll();
       };
       call.then((response) => {
-        const tookMs = this.clock.monotonicMs() - startMs;
-        const countedMs = Math.min(tookMs - longPollMs, MAX_LATENCY_SAMPLE_MS);
-        if (countedMs >= 0 && !isProbed && this.pending.has(pending)) {
-          this.averageLatencyMs += (countedMs - this.averageLatencyMs) * LATEST_SAMPLE_WEIGHT;
-        }
-        this.witnesses?.recordResponse(route.address, startMs);
+        const isAbandoned = !this.pending.has(pending);
+        this.detector.recordResponse(expected, isAbandoned, this.clock.monotonicMs());
         resolve(response);
       }, reject).finally(forget);
     });
@@ -177,23 +166,8 @@ export class LeaderWatch {
     return { polled, others };
   }
 
-  /** The time after which a request that does not wait for anything is suspect. */
-  private get patienceMs(): number {
-    return SUSPECT_MS + LATENCY_FACTOR * this.averageLatencyMs;
-  }
-
-  private suspectAtMsOf({ route, suspectAtMs, isProbed }: PendingRequest): number {
-    if (this.isSilent(route)) return -Infinity;
-    if (!isProbed) return suspectAtMs;
-    return Math.min(suspectAtMs, this.probes!.silentSinceMs(route.address) + this.patienceMs);
-  }
-
-  private calmUntilMsOf({ route, isProbed, suspectAtMs }: PendingRequest): number {
-    return isProbed && !this.isSilent(route) ? suspectAtMs : -Infinity;
-  }
-
-  private isSilent({ address }: Route): boolean {
-    return (this.witnesses ?? this.caller).isSilent?.(address) ?? false;
+  private calmUntilMsOf({ expected: { address, isProbed, overdueAtMs } }: PendingRequest): number {
+    return isProbed && !this.detector.isReported(address) ? overdueAtMs : -Infinity;
   }
 
   private cancelCheck(): void {
@@ -223,8 +197,8 @@ export class LeaderWatch {
     }
     if (this.probes !== null) return CHECK_INTERVAL_MS;
     let dueMs = Infinity;
-    for (const pending of this.pending) {
-      const suspectAtMs = this.suspectAtMsOf(pending);
+    for (const { expected } of this.pending) {
+      const suspectAtMs = this.detector.suspectAtMs(expected);
       const nextQueryMs = this.lastQueryMs + this.queryDelayMs;
       dueMs = Math.min(dueMs, suspectAtMs > nowMs ? suspectAtMs : nextQueryMs);
     }
@@ -237,17 +211,22 @@ export class LeaderWatch {
    */
   private isCalm(nowMs: number): boolean {
     const horizonMs = nowMs + PROBED_CHECK_INTERVAL_MS;
-    if (this.calmUntilMs > horizonMs && this.probes?.areAnswered) return true;
+    const areProbesAnswered = this.probes !== null && !this.detector.hasUnansweredProbes;
+    if (this.calmUntilMs > horizonMs && areProbesAnswered) return true;
     const all = [...this.pending];
     this.calmUntilMs = all.reduce(
       (least, one) => Math.min(least, this.calmUntilMsOf(one)),
       Infinity,
     );
-    return all.every((pending) => pending.isProbed && this.suspectAtMsOf(pending) > horizonMs);
+    return all.every(({ expected }) =>
+      expected.isProbed && this.detector.suspectAtMs(expected) > horizonMs
+    );
   }
 
   private hasSuspect(nowMs: number): boolean {
-    for (const pending of this.pending) if (nowMs >= this.suspectAtMsOf(pending)) return true;
+    for (const { expected } of this.pending) {
+      if (nowMs >= this.detector.suspectAtMs(expected)) return true;
+    }
     return false;
   }
 
@@ -266,7 +245,7 @@ export class LeaderWatch {
     if (!this.isDue(nowMs)) return;
     const queries = new Map<string, PendingRequest[]>();
     for (const pending of this.pending) {
-      if (nowMs < this.suspectAtMsOf(pending)) continue;
+      if (nowMs < this.detector.suspectAtMs(pending.expected)) continue;
       const others = this.routing.otherReplicaAddresses(pending.route);
       if (others.length === 0) continue;
       const broker = others[this.round % others.length];
@@ -282,7 +261,7 @@ export class LeaderWatch {
   private testOverdueConnections(nowMs: number): void {
     const brokers = new Set<string>();
     for (const pending of this.pending) {
-      if (!pending.needsConnectionTest || nowMs < pending.suspectAtMs) continue;
+      if (!pending.needsConnectionTest || nowMs < pending.expected.overdueAtMs) continue;
       pending.needsConnectionTest = false;
       brokers.add(pending.route.address);
     }

@@ -1,10 +1,12 @@
 /**
- * This module learns which servers have gone silent, while the client has a long poll. It asks two
- * servers, which are its witnesses, because one of two survives any single failure.
+ * While the client has a long poll, it asks two servers which others they have stopped hearing, and
+ * records their reports in the `FailureDetector`. These servers are its witnesses. There are two,
+ * because one of two survives any single failure.
  */
 
 import { toTrilogError } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
+import { type FailureDetector, UNRESPONSIVE_MS } from "../../consensus/net/failure_detector.ts";
 import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import { callMethod, type Calls } from "../../protocol/calls.ts";
 import { leadersMethod, silentServersMethod } from "../../protocol/mod.ts";
@@ -22,14 +24,15 @@ const REVIEW_MS = 300;
 const PAUSE_MS = { failed: 2_000, refused: 60_000 };
 /** The test at a report is too short to close the connection of a server that is only slow. */
 const CONNECTION_TESTS = {
-  report: { count: 1, timeoutMs: 500 },
-  return: { count: 8, timeoutMs: 1_000 },
+  report: { count: 1, timeoutMs: UNRESPONSIVE_MS / 2 },
+  return: { count: 8, timeoutMs: UNRESPONSIVE_MS },
 };
 
 export interface WitnessedPolls {
   /** The servers at which long polls wait, and the other replicas of their partitions. */
   servers(): { readonly polled: ReadonlySet<string>; readonly others: ReadonlySet<string> };
-  onSilence(): void;
+  /** Called when a witness has added a server to its report. */
+  onReport(): void;
 }
 
 interface Witness {
@@ -39,8 +42,6 @@ interface Witness {
 
 export class Witnesses {
   private readonly active = new Map<string, Witness>();
-  /** The time of the latest report about each server that the client has not heard since. */
-  private readonly reportedAtMs = new Map<string, number>();
   private readonly pausedUntilMs = new Map<string, number>();
   private timer: Timer | null = null;
   private hasRecentPoll = false;
@@ -48,19 +49,9 @@ export class Witnesses {
   constructor(
     private readonly clock: Clock,
     private readonly caller: Caller & Partial<Pick<RpcClient, "isConnected">>,
+    private readonly detector: FailureDetector,
     private readonly polls: WitnessedPolls,
   ) {}
-
-  isSilent(address: string): boolean {
-    return this.reportedAtMs.has(address);
-  }
-
-  /** A response refutes an earlier report, which a broken link between two servers can cause. */
-  recordResponse(address: string, askedAtMs: number): void {
-    if (askedAtMs >= (this.reportedAtMs.get(address) ?? Infinity)) {
-      this.reportedAtMs.delete(address);
-    }
-  }
 
   /** Call it when a long poll begins or ends. */
   recordPoll(): void {
@@ -87,12 +78,14 @@ export class Witnesses {
       // A busy worker is often between two polls.
       return this.hasRecentPoll && this.active.size > 0 ? this.reviewSoon() : this.close();
     }
-    for (const address of this.active.keys()) if (this.isSilent(address)) this.drop(address);
+    const { detector } = this;
+    for (const address of this.active.keys()) if (detector.isReported(address)) this.drop(address);
     const nowMs = this.clock.monotonicMs();
     for (const address of [...polled, ...others]) {
       if (this.active.size >= WITNESSES) return;
       const isPaused = nowMs < (this.pausedUntilMs.get(address) ?? nowMs);
-      if (!isPaused && !this.active.has(address) && !this.isSilent(address)) void this.ask(address);
+      if (isPaused || this.active.has(address) || detector.isReported(address)) continue;
+      void this.ask(address);
     }
   }
 
@@ -102,12 +95,9 @@ export class Witnesses {
     this.forgetUnreported();
   }
 
-  /** Returns the servers that were silent, and that no witness reports any longer. */
+  /** Returns the servers that were reported, and that no witness reports any longer. */
   private forgetUnreported(): string[] {
-    const named = [...this.active.values()].flatMap(({ report }) => report);
-    const ended = [...this.reportedAtMs.keys()].filter((address) => !named.includes(address));
-    for (const address of ended) this.reportedAtMs.delete(address);
-    return ended;
+    return this.detector.retainReports([...this.active.values()].flatMap(({ report }) => report));
   }
 
   private async ask(address: string): Promise<void> {
@@ -147,10 +137,10 @@ export class Witnesses {
     witness.report = report;
     for (const address of this.forgetUnreported()) void this.testConnection(address, "return");
     for (const address of added) {
-      if (!this.isSilent(address)) void this.testConnection(address, "report");
-      this.reportedAtMs.set(address, this.clock.monotonicMs());
+      if (!this.detector.isReported(address)) void this.testConnection(address, "report");
+      this.detector.recordReport(address, this.clock.monotonicMs());
     }
-    if (added.length > 0) this.polls.onSilence();
+    if (added.length > 0) this.polls.onReport();
     this.reviewSoon();
   }
 
