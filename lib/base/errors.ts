@@ -7,6 +7,9 @@
 
 import { releasedSubcode } from "./compat/released_subcodes.ts";
 import { type ErrorSubcode, knownSubcode } from "./error_subcodes.ts";
+import { Sentence, sentenceFromWire, sentenceToWire, type Text } from "./text/sentence.ts";
+import type { Wording } from "./text/phrases.ts";
+import { releasedSentence } from "./compat/released_phrases.ts";
 
 /**
  * The error codes. If the outcome is `certain`, the request had no effect and never will. If it is
@@ -175,6 +178,9 @@ export interface ErrorDetails {
   readonly subcode?: ErrorSubcode | undefined;
 }
 
+/** The messages that have phrases. A field would appear in the public type and in printed errors. */
+const sentences = new WeakMap<Error, Sentence>();
+
 /** The class of all errors that are not bugs. */
 export class TrilogError extends Error {
   /** The name that `toString` prints. */
@@ -196,8 +202,12 @@ export class TrilogError extends Error {
   declare readonly subcode?: ErrorSubcode;
 
   /** `message` has the form `Cannot <action> <thing>: <reason>`. */
-  constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause });
+  constructor(code: ErrorCode, message: string, details?: ErrorDetails);
+  /** @internal */
+  constructor(code: ErrorCode, message: Text, details?: ErrorDetails);
+  constructor(code: ErrorCode, message: Text, details: ErrorDetails = {}) {
+    super(String(message), details.cause === undefined ? undefined : { cause: details.cause });
+    if (message instanceof Sentence && message.hasPhrases) sentences.set(this, message);
     this.code = code;
     this.retryable = details.retryable ?? errorCodes[code].retryable;
     this.leader = details.leader;
@@ -232,12 +242,25 @@ export function toTrilogError(thrown: unknown): TrilogError {
   return new TrilogError("internal", `Cannot carry on: ${text}`, { cause: thrown });
 }
 
-/** Changes an error in place, so that it keeps its class and its other fields. */
-export function changeMessage<Failure extends Error>(error: Failure, message: string): Failure {
-  if (message === error.message) return error;
-  if (error.stack !== undefined) error.stack = error.stack.replace(error.message, () => message);
-  error.message = message;
-  return error;
+/** Returns the message of an error with its phrases. */
+export function sentenceOf(error: Error): Sentence {
+  return sentences.get(error) ?? Sentence.of(error.message);
+}
+
+/**
+ * Returns an error with another message. It is a copy, because several calls may fail with one
+ * error. A subclass composes its own message, and is returned unchanged.
+ */
+export function withMessage(error: TrilogError, message: Text): TrilogError {
+  if (String(message) === error.message || error.constructor !== TrilogError) return error;
+  const { code, leader, retryable, answered, cause, subcode } = error;
+  return new TrilogError(code, message, { leader, retryable, answered, cause, subcode });
+}
+
+/** Returns an error in a front end's words, and anything else as it is. */
+export function inWords<Thrown>(thrown: Thrown, wording: Wording): Thrown | TrilogError {
+  if (!(thrown instanceof TrilogError)) return thrown;
+  return withMessage(thrown, sentenceOf(thrown).in(wording));
 }
 
 /**
@@ -269,13 +292,29 @@ export function errorToWire(error: TrilogError): WireError {
   return [error.code, error.message, isTemporary(error), error.leader ?? null];
 }
 
-/** Converts the wire form to an error. An unknown code from a newer peer becomes `internal`. */
-export function errorFromWire(wire: WireError, subcode: unknown = null): TrilogError {
-  const [code, message, retryable, leader] = wire;
+/**
+ * Returns what a response carries beside the wire form, in the place of its result. That is the
+ * subcode, or else the message with its phrases. Released clients accept a subcode only as a bare
+ * string, and ignore a list.
+ */
+export function errorDetailToWire(error: TrilogError): string | (string | string[])[] | null {
+  const message = sentences.get(error);
+  if (error.subcode !== undefined || message === undefined) return error.subcode ?? null;
+  // A released client derives a subcode from the text only if this place is empty.
+  return releasedSubcode(error.code, error.message) ?? sentenceToWire(message);
+}
+
+/**
+ * Converts the wire form and its detail to an error. An unknown code from a newer peer becomes
+ * `internal`.
+ */
+export function errorFromWire(wire: WireError, detail: unknown = null): TrilogError {
+  const [code, text, retryable, leader] = wire;
+  const message = releasedSentence(sentenceFromWire(detail) ?? text);
   return new TrilogError(isErrorCode(code) ? code : "internal", message, {
     retryable,
     leader: leader ?? undefined,
     answered: true,
-    subcode: subcode === null ? releasedSubcode(code, message) : knownSubcode(subcode),
+    subcode: detail === null ? releasedSubcode(code, text) : knownSubcode(detail),
   });
 }

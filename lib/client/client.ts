@@ -50,7 +50,6 @@ import { JobSender } from "./jobs/job_sender.ts";
 import type { JobGroupSummary } from "./jobs/job_types.ts";
 import type { Schedules } from "./jobs/schedule_options.ts";
 import { TopicSchedules } from "./jobs/schedules.ts";
-import { withLibraryAdvice } from "./library_advice.ts";
 import { LogWriter } from "./logs/log_writer.ts";
 import * as names from "./option_names.ts";
 import { addressesOption, durationOption } from "./options.ts";
@@ -84,6 +83,7 @@ import { type JobHandler, JobProcessor, type ProcessOptions } from "./workers/jo
 import type { WorkOptions } from "./workers/work_options.ts";
 import { Worker } from "./workers/worker.ts";
 import type { Attempt } from "../base/requests/received_request.ts";
+import { inWordsOf } from "./application_wording.ts";
 
 export { REQUEST_TIMEOUT_MS };
 
@@ -114,11 +114,11 @@ export class Client {
    */
   readonly newRequestId: () => string;
   /**
-   * Adapts the advice in an error to an application. Commands and servers do without it.
+   * Whether an application has created the client. It is false for commands and servers.
    *
    * @internal
    */
-  readonly reword: ((error: TrilogError) => TrilogError) | undefined;
+  readonly isApplication: boolean;
   /** @internal */
   readonly tracing: Tracing | undefined;
   /** @internal */
@@ -168,10 +168,10 @@ export class Client {
       : durationOption("timeoutMs", timeoutMs, 1);
     this.tracing = openTelemetry === undefined ? undefined : new Tracing(openTelemetry);
     // Only trilog's own commands and servers can pass these internal options.
-    this.reword = (options.credential ?? options.caller) ? undefined : withLibraryAdvice;
+    this.isApplication = !(options.credential ?? options.caller);
     this.warnAboutUnknown("the client", options, CLIENT_OPTIONS);
     this.duplicate = (clusterId) => new Client({ ...options, followsRestores: false }, clusterId);
-    if (options.followsRestores ?? this.reword !== undefined) this.follow(options, clusterId);
+    if (options.followsRestores ?? this.isApplication) this.follow(options, clusterId);
     else this.attach(options, clusterId, null);
     this.kv = new StoreRequests(new ClusterStoreBackend(this), this);
   }
@@ -198,7 +198,7 @@ export class Client {
     this.managers = new Managers(this.rpc, clock, random, bootstrap, succession);
     const routing = new Routing(random);
     const partitionErrors = new PartitionErrors((raftGroupId) => routing.has(raftGroupId));
-    const metadata = new MetadataCache(clock, random, this.managers, routing, this.reword);
+    const metadata = new MetadataCache(clock, random, this.managers, routing, this);
     // Only servers probe, because a cluster has few of them, and may have thousands of clients.
     const evidence = connections === null ? "probes" : "witnesses";
     const leaders = new LeaderWatch(clock, this.rpc, routing, evidence);
@@ -259,9 +259,18 @@ export class Client {
     return this.link.routing.clusterId ?? this.expectedClusterId;
   }
 
+  /**
+   * The records of releases list this member. Nothing in trilog uses it.
+   *
+   * @internal
+   */
+  get reword(): ((error: TrilogError) => TrilogError) | undefined {
+    return this.isApplication ? (error) => inWordsOf(this, error) : undefined;
+  }
+
   /** Commands and servers pass their own options on together with those of the library. */
   private warnAboutUnknown(owner: string, options: unknown, known: object): void {
-    if (this.reword === undefined) return;
+    if (!this.isApplication) return;
     warnAboutUnknownFields(`the options of ${owner}`, options, known);
   }
 

@@ -1,13 +1,8 @@
 /** These tests check that the library's errors name its own options, and not the flags of commands. */
 
 import { assert, assertEquals } from "@std/assert";
-import { join } from "@std/path";
-import { TrilogError } from "../../lib/base/errors.ts";
-import { withLibraryAdvice } from "../../lib/client/library_advice.ts";
-import { importsOf } from "../tidy/imports.ts";
+import { flagsOutsidePhrases } from "../support/flags_in_texts.ts";
 import { failure, scenario } from "../coordinator/jobs/results/scenario.ts";
-
-const ROOT = join(import.meta.dirname!, "../..");
 
 /**
  * No application reads these flags as its own. They are the servers' or an administrator's, only
@@ -29,19 +24,8 @@ const OTHER_TEXTS = [
   "lib/protocol/jobs/work.ts: --drop",
 ];
 
-Deno.test("every flag in the library's texts has a rewording", () => {
-  const paths = new Set(["lib/client/mod.ts"]);
-  const flags: string[] = [];
-  for (const path of paths) {
-    const text = Deno.readTextFileSync(join(ROOT, path));
-    for (const imported of importsOf({ path, text })) paths.add(imported);
-    if (path.endsWith("library_advice.ts")) continue;
-    for (const line of text.split("\n").filter((line) => !/^\s*(\/?\*|\/\/)/.test(line))) {
-      const ending = line.replaceAll("\\`", "`").replace(/["`][,;]?$/, "").replace(/^\s*"/, " ");
-      const { message } = withLibraryAdvice(new TrilogError("usage", ending));
-      flags.push(...[...message.matchAll(/--[a-z][a-z-]+/g)].map(([flag]) => `${path}: ${flag}`));
-    }
-  }
+Deno.test("every flag in the library's texts is in a phrase", () => {
+  const flags = flagsOutsidePhrases("lib/client/mod.ts");
   assertEquals(flags.filter((flag) => !OTHER_TEXTS.includes(flag)), []);
 });
 

@@ -26,7 +26,8 @@ export const joinMutants: readonly Mutant[] = [
   {
     name: "founded-while-a-peer-is-silent",
     file: "lib/consensus/node/bootstrap.ts",
-    find: 'if (missing.length > 0) return this.report(`waiting for ${missing.join(", ")}`);',
+    find:
+      'if (missing.length > 0) return this.report(sentence`waiting for ${joined(missing, ", ")}`);',
     put: "",
     breaks: "A cluster is bootstrapped before every node has responded, although one may already " +
       "exist.",

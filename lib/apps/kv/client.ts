@@ -74,7 +74,7 @@ export class KvClient extends AppClient<typeof kvApp, KvBackend> {
         if (lastRevision === null || attempts.error?.retryable === false) {
           return this.failedWithoutEffect(request, attempts);
         }
-        if (!isInOutage) onOutage(attempts.reason);
+        if (!isInOutage) onOutage(String(attempts.reason));
         isInOutage = true;
         continue;
       }

@@ -2,15 +2,16 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
-import { TrilogError } from "../../base/errors.ts";
+import { inWords, TrilogError } from "../../base/errors.ts";
 import { prometheusText } from "../../base/metrics.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { PROGRAM_WORDING } from "./wording.ts";
 import { processMetricFamilies } from "../../consensus/multiraft/health/process_metrics.ts";
 import { Attempts, MIN_CALL_MS } from "../../consensus/node/attempts.ts";
 import { LocalBackend } from "../../consensus/node/backends.ts";
 import { changeMember } from "../../consensus/node/member_commands.ts";
 import type { MemberState } from "../../consensus/node/protocol.ts";
 import type { Response } from "./adapter.ts";
-import { withProgramAdvice } from "./advice.ts";
 import { encodeCommand } from "./commands.ts";
 import { withFullDisks } from "./full_disks.ts";
 import { withFailedHandshake } from "./handshakes.ts";
@@ -50,7 +51,7 @@ export function callsOf<M extends Machine>(member: Member<M>): RaftNode<M> {
 }
 
 function explained(thrown: unknown, { node }: Member<Machine>): unknown {
-  return withProgramAdvice(withFailedHandshake(thrown, node));
+  return inWords(withFailedHandshake(thrown, node), PROGRAM_WORDING);
 }
 
 async function propose(
@@ -168,8 +169,8 @@ async function change(
   if (attempts.certainlyHadNoEffect && attempts.error !== null) {
     throw explained(attempts.error, member);
   }
-  const message =
-    `Cannot ${action} member ${name}: the outcome is unknown, so repeat the call. ${attempts.reason}`;
+  const reason = sentence`the outcome is unknown, so repeat the call. ${attempts.reason}`;
+  const message = sentence`Cannot ${action} member ${name}: ${reason}`;
   throw explained(new TrilogError("outcome_unknown", message, { cause: attempts.error }), member);
 }
 

@@ -3,8 +3,9 @@
  * would otherwise look like one that does not answer.
  */
 
-import { TrilogError } from "../../base/errors.ts";
+import { sentenceOf, TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import { type DiskReport, NO_DISK_REPORT } from "../../consensus/net/reports/disk_report.ts";
 import type { Node } from "../../consensus/node/node.ts";
 
@@ -25,8 +26,8 @@ export function withFullDisks(thrown: unknown, { replica, process }: Node): unkn
   const subject = names.length === 1 ? `disk of ${names[0]} is` : `disks of ${listed(names)} are`;
   const start = thrown.code === "disk_full"
     ? "Cannot propose the command: the"
-    : `${thrown.message}. The`;
-  return new TrilogError(thrown.code, `${start} ${subject} full. Free some space`, {
+    : sentence`${sentenceOf(thrown)}. The`;
+  return new TrilogError(thrown.code, sentence`${start} ${subject} full. Free some space`, {
     cause: thrown,
   });
 }

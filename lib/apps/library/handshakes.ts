@@ -3,7 +3,8 @@
  * TLS. Such a member would otherwise look like one that is not running.
  */
 
-import { TrilogError } from "../../base/errors.ts";
+import { sentenceOf, TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import type { Node } from "../../consensus/node/node.ts";
 
 export function withFailedHandshake(thrown: unknown, { replica, process }: Node): unknown {
@@ -12,5 +13,6 @@ export function withFailedHandshake(thrown: unknown, { replica, process }: Node)
     .map((id) => process.peers.dialFailureOf(id))
     .find((error) => error?.code === "bad_handshake");
   if (!failure) return thrown;
-  return new TrilogError(thrown.code, `${thrown.message}. ${failure.message}`, { cause: thrown });
+  const message = sentence`${sentenceOf(thrown)}. ${sentenceOf(failure)}`;
+  return new TrilogError(thrown.code, message, { cause: thrown });
 }

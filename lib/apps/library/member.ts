@@ -3,15 +3,16 @@
 import { deferred } from "../../base/async/deferred.ts";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { every } from "../../base/async/periodic.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError, withMessage } from "../../base/errors.ts";
 import { type Clock, sleep, type Timer } from "../../base/time/clock.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { PROGRAM_WORDING } from "./wording.ts";
 import { Host } from "../../consensus/multiraft/host.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { Node, type NodeOptions } from "../../consensus/node/node.ts";
 import { serveRaftView } from "../../consensus/node/raft_view.ts";
 import { readReplayMark, writeReplayMark } from "../../consensus/storage/directory/replay_mark.ts";
 import { MachineAdapter } from "./adapter.ts";
-import { withFatalAdvice } from "./advice.ts";
 import { APP_GROUP, describeEntry } from "./commands.ts";
 import { Confirmation } from "./confirmation.ts";
 import { diskReportOf } from "./full_disks.ts";
@@ -198,7 +199,7 @@ export class Member<M extends Machine> {
   }
 
   private fail(thrown: unknown): void {
-    const failure = this.failure ??= withFatalAdvice(toTrilogError(thrown));
+    const failure = this.failure ??= explainedFailure(toTrilogError(thrown));
     this.refusal = new TrilogError(
       "shutting_down",
       `Cannot use the node: it has failed. ${failure.message}`,
@@ -249,4 +250,12 @@ export class Member<M extends Machine> {
       await sleep(clock, POLL_MS);
     }
   }
+}
+
+/** Returns the error that ends a node, as its program reads it. */
+function explainedFailure(error: TrilogError): TrilogError {
+  const message = sentenceOf(error).in(PROGRAM_WORDING);
+  const causes = "But first check the usual causes: an apply that is not deterministic, " +
+    "and a release that has changed its rules without raising the machine's version";
+  return withMessage(error, error.code === "diverged" ? sentence`${message}. ${causes}` : message);
 }

@@ -5,13 +5,14 @@ import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { systemClock as clock } from "../../base/time/system_clock.ts";
 import { bindSockets } from "../../consensus/net/tcp_bound.ts";
 import { openSystemDisk } from "../../consensus/storage/disks/system_disk.ts";
-import { inProgramTerms, withProgramAdvice } from "./advice.ts";
 import { callsOf } from "./calls.ts";
 import type { Machine } from "./machine.ts";
 import { Member } from "./member.ts";
 import { checkNodeOptions, pemText } from "./options.ts";
 import type { NodeOptions, RaftNode } from "./types.ts";
 import { sleep } from "../../base/time/clock.ts";
+import { inWords } from "../../base/errors.ts";
+import { PROGRAM_WORDING } from "./wording.ts";
 
 /** A snapshot is due after this much log, which bounds the replay after a crash. */
 const SEGMENT_BYTES = 16 * 1024 * 1024;
@@ -28,9 +29,11 @@ export async function startOnSystem<M extends Machine>(
   const pems = tls &&
     { ca: pemText("ca", tls.ca), cert: pemText("cert", tls.cert), key: pemText("key", tls.key) };
   // An error of the user's function must not interrupt the code that logs.
-  const write = (line: string) => queueMicrotask(() => log!(inProgramTerms(line.trimEnd())));
+  const write = (line: string) => queueMicrotask(() => log!(line.trimEnd()));
   const logger = log
-    ? createLogger({ level: "info", format: "text", clock, write }).with({ node: name })
+    ? createLogger({ level: "info", format: "text", clock, write, wording: PROGRAM_WORDING }).with({
+      node: name,
+    })
     : silentLogger;
   const warn = (reason: string) =>
     logger.warn("the file system cannot sync directories", { reason });
@@ -65,7 +68,7 @@ export async function startOnSystem<M extends Machine>(
       await sleep(clock, 1);
     },
   }).catch((thrown) => {
-    throw withProgramAdvice(thrown);
+    throw inWords(thrown, PROGRAM_WORDING);
   });
   return callsOf(member);
 }

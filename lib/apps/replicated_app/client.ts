@@ -259,8 +259,10 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
   }
 
   /** Returns the failure for a request that certainly had no effect and never will. */
-  protected failedWithoutEffect(request: AnyRequest, { error, reason }: Attempts): Failed {
+  protected failedWithoutEffect(request: AnyRequest, attempts: Attempts): Failed {
     const { op } = request;
+    const { error } = attempts;
+    const reason = String(attempts.reason);
     const code = error === null || error.retryable ? "unavailable" : error.code;
     // Errors about membership changes and missing permissions are already complete sentences.
     if (op === "member" || code === "not_authorized") return failed({ op, code, message: reason });

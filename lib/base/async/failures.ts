@@ -3,8 +3,9 @@
  * a request. The last socket error alone would name only one address and give no reason.
  */
 
-import type { TrilogError } from "../errors.ts";
+import { sentenceOf, type TrilogError } from "../errors.ts";
 import { listed } from "../text/listed.ts";
+import type { Sentence } from "../text/sentence.ts";
 
 interface Failure {
   /** The name and address of the server, for display. */
@@ -64,7 +65,7 @@ export class ServerFailures {
    * The most recent error that a server returned, without its `Cannot <action> <thing>: ` prefix,
    * or null if no server responded.
    */
-  get lastResponse(): string | null {
+  get lastResponse(): Sentence | null {
     const error = this.lastRefusal;
     return error === undefined ? null : errorReason(error);
   }
@@ -81,13 +82,18 @@ export class ServerFailures {
   /**
    * The reason for the most recent failure to get a response, or null if every server responded.
    */
-  get reason(): string | null {
+  get reason(): Sentence | null {
     const last = [...this.byAddress.values()].findLast(({ error }) => !error.answered);
     return last === undefined ? null : errorReason(last.error);
   }
 }
 
+/** Returns `Cannot <action> <thing>`, with which an error message begins. */
+export function errorAction(error: TrilogError): Sentence {
+  return sentenceOf(error).slice(0, error.message.indexOf(": "));
+}
+
 /** Returns the part of an error message that follows `Cannot <action> <thing>: `. */
-export function errorReason(error: TrilogError): string {
-  return error.message.slice(error.message.indexOf(": ") + 2);
+export function errorReason(error: TrilogError): Sentence {
+  return sentenceOf(error).slice(error.message.indexOf(": ") + 2);
 }

@@ -7,6 +7,7 @@
 import { type Clock, sleep } from "../time/clock.ts";
 import { toTrilogError, TrilogError } from "../errors.ts";
 import { errorReason } from "./failures.ts";
+import { phrase, sentence } from "../text/sentence.ts";
 
 /**
  * A timer that is a little late must not hide the error of the previous attempt. After a longer
@@ -111,10 +112,13 @@ export function resolvesWithin(
 
 /** Returns the error for a request that timed out after its last attempt failed with `error`. */
 export function retriesExhaustedError(error: TrilogError, mayHaveHappened: boolean): TrilogError {
-  const [code, prefix] = mayHaveHappened
-    ? ["outcome_unknown", "Cannot determine the outcome of request"] as const
-    : ["unavailable", "Cannot complete request in time"] as const;
-  return new TrilogError(code, `${prefix}: ${errorReason(error)}`, { cause: error });
+  const [code, action] = mayHaveHappened
+    ? [
+      "outcome_unknown",
+      sentence`determine the outcome of ${phrase("this_request", "request")}`,
+    ] as const
+    : ["unavailable", phrase("complete_in_time", "complete request in time")] as const;
+  return new TrilogError(code, sentence`Cannot ${action}: ${errorReason(error)}`, { cause: error });
 }
 
 /**

@@ -4,7 +4,7 @@
  * they are logged at a level that operators see, but only the first time.
  */
 
-import { type ErrorCode, toTrilogError } from "../errors.ts";
+import { type ErrorCode, sentenceOf, toTrilogError } from "../errors.ts";
 import type { LogFields, Logger, LogLevel } from "./logger.ts";
 
 /** The number of remembered failures after which they may be logged again. */
@@ -30,9 +30,9 @@ export function logFailure(
   severity: "debug" | "warn" = "debug",
 ): (thrown: unknown) => void {
   return (thrown) => {
-    const { code, message: reason } = toTrilogError(thrown);
-    const level = LASTING[code] ?? severity;
-    const line = { ...fields, reason };
+    const error = toTrilogError(thrown);
+    const level = LASTING[error.code] ?? severity;
+    const line = { ...fields, reason: sentenceOf(error) };
     const isShown = level !== "debug" && isFirst(logger, JSON.stringify([message, line]));
     logger[isShown ? level : "debug"](message, line);
   };

@@ -2,15 +2,17 @@
 
 import { printable } from "../text/visible.ts";
 import type { Clock } from "../time/clock.ts";
+import { Sentence, type Text } from "../text/sentence.ts";
+import type { Wording } from "../text/phrases.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
-export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>>;
+export type LogFields = Readonly<Record<string, Text | number | boolean | null | undefined>>;
 
 export interface Logger {
-  debug(message: string, fields?: LogFields): void;
-  info(message: string, fields?: LogFields): void;
-  warn(message: string, fields?: LogFields): void;
-  error(message: string, fields?: LogFields): void;
+  debug(message: Text, fields?: LogFields): void;
+  info(message: Text, fields?: LogFields): void;
+  warn(message: Text, fields?: LogFields): void;
+  error(message: Text, fields?: LogFields): void;
   /** Returns a logger that adds `fields` to every line. */
   with(fields: LogFields): Logger;
   /** Whether lines of this severity are written. Check it before computing expensive fields. */
@@ -21,6 +23,8 @@ export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: "text" | "json";
   readonly clock: Pick<Clock, "wallMs">;
+  /** The reader's own words for the phrases in messages and fields. */
+  readonly wording?: Wording;
   /** Receives one complete line without its newline, and the fields that it contains. */
   readonly write: (line: string, fields: LogFields) => void;
 }
@@ -29,10 +33,14 @@ const rank: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, e
 
 export function createLogger(options: LoggerOptions, fields: LogFields = {}): Logger {
   const enabled = (level: LogLevel) => rank[level] >= rank[options.level];
-  const writer = (level: LogLevel) => (message: string, extraFields?: LogFields) => {
+  const worded = <Value>(value: Value | Sentence) =>
+    value instanceof Sentence ? String(value.in(options.wording ?? {})) : value;
+  const writer = (level: LogLevel) => (text: Text, extraFields?: LogFields) => {
     if (!enabled(level)) return;
     const time = new Date(options.clock.wallMs()).toISOString();
+    const message = worded(text);
     const all = { ...fields, ...extraFields };
+    for (const name in all) all[name] = worded(all[name]);
     options.write(
       options.format === "json"
         ? JSON.stringify({ time, level, message, ...all })

@@ -7,6 +7,7 @@
 
 import type { Clock } from "../time/clock.ts";
 import type { LogFields, Logger } from "./logger.ts";
+import type { Text } from "../text/sentence.ts";
 
 /** The minimum time between two lines of one kind, in milliseconds. */
 export const LINE_PERIOD_MS = 1_000;
@@ -27,7 +28,7 @@ export class RateLimitedLog {
    * Events with the same message but a different `subject`, such as different peers, are counted
    * separately.
    */
-  write(message: string, fields: () => LogFields, subject = "", count = 1): void {
+  write(message: Text, fields: () => LogFields, subject = "", count = 1): void {
     if (this.logger.enabled("debug")) return this.logger.debug(message, withCount(fields(), count));
     if (!this.logger.enabled("info")) return;
     const key = `${message}\n${subject}`;
@@ -43,7 +44,7 @@ export class RateLimitedLog {
   /**
    * Writes one line for the events since the last line. If there were none, it removes the kind.
    */
-  private flush(key: string, message: string, { count, newest }: PendingEvents): void {
+  private flush(key: string, message: Text, { count, newest }: PendingEvents): void {
     if (count === 0) return void this.kinds.delete(key);
     this.logger.info(message, withCount(newest(), count));
     const next: PendingEvents = { count: 0, newest };

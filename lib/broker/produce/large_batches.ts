@@ -9,6 +9,8 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
 import { LARGE_BATCHES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 import {
   type BatchHeader,
   correctMaxTimestamp,
@@ -219,6 +221,6 @@ function whyMessageTooLarge(batch: Uint8Array, max: SizeLimits): string | null {
 function overLimitError({ label, topic }: Partition, reason: string): TrilogError {
   return new TrilogError(
     "message_too_large",
-    `Cannot send message to ${label}: ${reason}; ${howToRaiseLimit(topic)}`,
+    sentence`Cannot send message to ${partitionNoun(label)}: ${reason}; ${howToRaiseLimit(topic)}`,
   );
 }

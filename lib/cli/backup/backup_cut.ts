@@ -199,7 +199,7 @@ export class ConsistentBackup {
       } catch (thrown) {
         const error = toTrilogError(thrown);
         if (!error.retryable) throw thrown;
-        reason = errorReason(error);
+        reason = String(errorReason(error));
       }
     }
     const advice = "Run the backup again when `trilog cluster status` reports a healthy cluster. " +

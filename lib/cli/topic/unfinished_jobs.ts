@@ -26,7 +26,7 @@ export async function countUnfinishedJobs(
   const count = readCount(client, topics).catch((thrown) =>
     isUnsupportedVersion(thrown)
       ? { unfinished: 0, dead: 0 }
-      : { failure: errorReason(toTrilogError(thrown)) }
+      : { failure: String(errorReason(toTrilogError(thrown))) }
   );
   const isInTime = await resolvesWithin(client.clock, COUNT_TIMEOUT_MS, count);
   return isInTime ? await count : { failure: "the brokers did not answer in time" };

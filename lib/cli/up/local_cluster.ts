@@ -157,6 +157,6 @@ async function whyNotReady(client: Client, plan: Plan): Promise<string | null> {
   } catch (thrown) {
     const error = toTrilogError(thrown);
     if (!error.retryable) throw error;
-    return errorReason(error);
+    return String(errorReason(error));
   }
 }

@@ -12,6 +12,7 @@ import type { Deadline } from "./deadline.ts";
 import type { Managers } from "./managers.ts";
 import type { Route } from "./routing.ts";
 import type { Attempt, ReceivedRequest } from "../../base/requests/received_request.ts";
+import type { Audience } from "../application_wording.ts";
 
 /**
  * The Raft group id and epoch that every request to a partition carries. The client fills them in.
@@ -102,9 +103,7 @@ export interface RequestOptions {
 }
 
 /** The part of the client that readers and consumers use. */
-export interface PartitionRequests {
-  /** Adapts the advice in an error to an application. Commands and servers do without it. */
-  readonly reword?: ((error: TrilogError) => TrilogError) | undefined;
+export interface PartitionRequests extends Audience {
   readonly clock: Clock;
   readonly random: Random;
   /**

@@ -3,9 +3,9 @@
  * options.
  */
 
-import type { TrilogError } from "../../base/errors.ts";
 import type { Random } from "../../base/prng.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { rejectForApplication } from "../application_wording.ts";
 import { newCounters } from "../../consensus/net/reports/counters.ts";
 import { clientPolicy } from "../../consensus/net/handshake/handshake.ts";
 import {
@@ -24,7 +24,13 @@ interface ConnectionOwner {
   readonly random: Random;
   readonly clusterId: string | null;
   readonly newRequestId: () => string;
-  readonly reword: ((error: TrilogError) => TrilogError) | undefined;
+  readonly isApplication: boolean;
+}
+
+class ApplicationConnections extends MappedRpcClient {
+  override call(...request: Parameters<RpcClient["call"]>): ReturnType<RpcClient["call"]> {
+    return super.call(...request).catch(rejectForApplication);
+  }
 }
 
 export function createConnections(client: ConnectionOwner, options: ClientOptions): RpcClient {
@@ -32,14 +38,14 @@ export function createConnections(client: ConnectionOwner, options: ClientOption
   // The cluster id is checked because another cluster may use the same partition ids for
   // different topics.
   const clusterId = () => client.clusterId;
-  return new MappedRpcClient({
+  const Connections = client.isApplication ? ApplicationConnections : MappedRpcClient;
+  return new Connections({
     bootstrap: options.bootstrap,
     publicAddressOf,
     policy: clientPolicy(name, credentialOf(options), client.newRequestId, clusterId),
     clock: client.clock,
     random: client.random,
     counters: newCounters(),
-    reword: client.reword,
     sockets: options.tlsCa === undefined
       ? options.sockets
       : new TlsSockets({ certificateAuthorities: [options.tlsCa], certificate: null }),

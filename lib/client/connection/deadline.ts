@@ -3,6 +3,7 @@
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../base/errors.ts";
 import { retriesExhaustedError } from "../../base/async/retry.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
 import type { Managers } from "./managers.ts";
 
 const SETUP_RETRY_MS = 100;
@@ -82,7 +83,7 @@ export class Deadline {
   }
 
   /** Waits for work that continues after the call has given up. A write then has an unknown outcome. */
-  race<T>(work: () => Promise<T>, reason: () => string, isWrite = false): Promise<T> {
+  race<T>(work: () => Promise<T>, reason: () => Text, isWrite = false): Promise<T> {
     return new Promise((resolve, reject) => {
       const end = (mayBeStored = isWrite) => reject(this.error(obstacleOf(reason()), mayBeStored));
       if (this.isOver) return end(false);
@@ -92,8 +93,8 @@ export class Deadline {
 }
 
 /** Returns the cause of a timeout for which no failed attempt is to blame. */
-export function obstacleOf(reason: string): TrilogError {
-  return new TrilogError("unavailable", `Cannot complete request: ${reason}`);
+export function obstacleOf(reason: Text): TrilogError {
+  return new TrilogError("unavailable", sentence`Cannot complete request: ${reason}`);
 }
 
 /**

@@ -17,6 +17,7 @@ import { callEncoded, type Calls } from "../../protocol/calls.ts";
 import type { Method } from "../../protocol/method.ts";
 import { RequestAttempts } from "./request_attempts.ts";
 import type { ReceivedRequest } from "../../base/requests/received_request.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
 
 /** The timeout of one attempt, in milliseconds, after which another manager is tried. */
 const ATTEMPT_TIMEOUT_MS = 3_000;
@@ -63,7 +64,7 @@ export class Managers {
    * Why no manager has served a request lately, or null. It is for a caller that stops waiting for a
    * request before the request itself fails.
    */
-  get silence(): string | null {
+  get silence(): Text | null {
     return this.lastFailures && (this.lastFailures.lastResponse ?? silenceOf(this.lastFailures));
   }
 
@@ -266,15 +267,16 @@ function unreachableError(failures: ServerFailures, last: TrilogError): TrilogEr
   const state = lastResponse === null
     ? silenceOf(failures)
     : failures.namesMissingVoters
-    ? `no manager quorum: ${lastResponse}`
+    ? sentence`no manager quorum: ${lastResponse}`
     : unresponsive === null
     ? lastResponse
     : failures.haveMostResponded
-    ? `${lastResponse}; ${unresponsive} ${verb} not answer`
+    ? sentence`${lastResponse}; ${unresponsive} ${verb} not answer`
     : `no manager quorum: ${unresponsive} ${verb} not answer`;
-  return new TrilogError(last.code, `Cannot reach the managers: ${state}`, { cause: last });
+  const message = sentence`Cannot reach the managers: ${state}`;
+  return new TrilogError(last.code, message, { cause: last });
 }
 
-function silenceOf({ unresponsive, reason }: ServerFailures): string {
-  return `no manager answers at ${unresponsive} (${reason})`;
+function silenceOf({ unresponsive, reason }: ServerFailures): Text {
+  return sentence`no manager answers at ${unresponsive} (${reason})`;
 }

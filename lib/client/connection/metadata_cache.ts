@@ -11,6 +11,8 @@ import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../base/limits.ts";
 import type { Random } from "../../base/prng.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { type Audience, inWordsOf } from "../application_wording.ts";
 import type { Managers } from "./managers.ts";
 import {
   type ClusterMetadata,
@@ -71,7 +73,7 @@ export class MetadataCache {
     random: Random,
     private readonly managers: Pick<Managers, "request" | "update">,
     private readonly routing: Routing,
-    private readonly reword: (error: TrilogError) => TrilogError = (error) => error,
+    private readonly audience: Audience = {},
   ) {
     this.backoff = new Backoff(random, REFRESH_BACKOFF);
   }
@@ -141,9 +143,9 @@ export class MetadataCache {
     }
     const topic = this.cached(name);
     if (topic !== undefined) return topic;
-    const message = `Cannot use topic ${name}: ${missingTopicReason(name)}`;
+    const message = sentence`Cannot use topic ${name}: ${missingTopicReason(name)}`;
     const subcode = name === COORDINATOR_TOPIC ? "no_coordinator_topic" : undefined;
-    throw this.reword(new TrilogError("no_such_topic", message, { subcode }));
+    throw inWordsOf(this.audience, new TrilogError("no_such_topic", message, { subcode }));
   }
 
   /**

@@ -6,6 +6,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { ServerFailures } from "../../base/async/failures.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/jobs/work.ts";
 
 interface PartitionError {
@@ -62,7 +63,7 @@ export class PartitionErrors {
       partitionErrors.find(({ label }) => !label.startsWith(`${COORDINATOR_TOPIC}/`)) ??
         partitionErrors[0];
     if (partitionError === undefined) return null;
-    const reason = describeError(partitionError);
+    const reason = String(describeError(partitionError));
     return reason.includes(partitionError.label) ? reason : `${partitionError.label}: ${reason}`;
   }
 
@@ -73,11 +74,13 @@ export class PartitionErrors {
   }
 }
 
-function describeError({ label, failures }: PartitionError): string {
+function describeError({ label, failures }: PartitionError): Text {
   const { lastResponse, unresponsive, unresponsiveCount, reason } = failures;
   const verb = unresponsiveCount === 1 ? "does" : "do";
-  if (lastResponse === null) return `no broker of ${label} answers: ${unresponsive} (${reason})`;
+  if (lastResponse === null) {
+    return sentence`no broker of ${label} answers: ${unresponsive} (${reason})`;
+  }
   return unresponsive === null || failures.namesMissingVoters
     ? lastResponse
-    : `${lastResponse}; ${unresponsive} ${verb} not answer`;
+    : sentence`${lastResponse}; ${unresponsive} ${verb} not answer`;
 }

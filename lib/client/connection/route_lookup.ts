@@ -4,6 +4,7 @@
 
 import { withTimeout } from "../../base/async/retry.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import type { PartitionPin } from "./access.ts";
 import { type LinkedClient, REQUEST_TIMEOUT_MS } from "./cluster_link.ts";
 import { noSuchPartition, type Route } from "./routing.ts";
@@ -64,7 +65,7 @@ export function routeWithin(
   return withTimeout(client.clock, timeoutMs, pinnedRoute(client, topic, partition, pin), () => {
     const reason = client.managers.silence ??
       `the managers did not report the leader of ${topic}/${partition} in time`;
-    return new TrilogError("unavailable", `Cannot use partition: ${reason}`);
+    return new TrilogError("unavailable", sentence`Cannot use partition: ${reason}`);
   });
 }
 

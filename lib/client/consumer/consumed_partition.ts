@@ -12,6 +12,8 @@ import { Backoff, type BackoffRange } from "../../base/async/backoff.ts";
 import { sleep, type Timer } from "../../base/time/clock.ts";
 import { deferred } from "../../base/async/deferred.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { phrase, sentence } from "../../base/text/sentence.ts";
+import { inWordsOf } from "../application_wording.ts";
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import type { PartitionRequest, PartitionRequests } from "../connection/access.ts";
 import type { ConsumerSettings } from "./consumer_options.ts";
@@ -481,14 +483,11 @@ export class ConsumedPartition {
         ? `the partition ends at offset ${end}, so new messages before this offset would be ` +
           "skipped"
         : "the message no longer exists";
-      const error = new TrilogError(
-        "offset_out_of_range",
-        `Cannot consume ${this.topic}/${this.partition} at offset ${reader.offset} for ` +
-          `group ${group}: ${reason}; reset the group, seek, or choose another onBehind ` +
-          "(--on-behind)",
-        { cause },
-      );
-      throw this.access.reword?.(error) ?? error;
+      const action = `consume ${this.topic}/${this.partition} at offset ${reader.offset}`;
+      const flag = phrase("flag_of_option", " (--on-behind)");
+      const advice = sentence`reset the group, seek, or choose another onBehind${flag}`;
+      const message = sentence`Cannot ${action} for group ${group}: ${reason}; ${advice}`;
+      throw inWordsOf(this.access, new TrilogError("offset_out_of_range", message, { cause }));
     }
     await this.startAtBound(onBehind, isBeyond);
     reader.seek(this.deliveredOffset);

@@ -10,6 +10,7 @@ import type { Timer } from "../../base/time/clock.ts";
 import { awaitedLater } from "../../base/async/deferred.ts";
 import { type ErrorCode, isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/async/periodic.ts";
+import { inWordsOf } from "../application_wording.ts";
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { ConsumedPartition } from "./consumed_partition.ts";
@@ -591,7 +592,7 @@ export class Consumer implements AsyncIterable<Message> {
       const hasStalled = partition.uncommitted && !this.isCaughtUp &&
         !this.membership.isConfirmed();
       const error = hasStalled ? this.expulsions.recordLoss(partition) : null;
-      if (error !== null) this.queueError(this.access.reword?.(error) ?? error);
+      if (error !== null) this.queueError(inWordsOf(this.access, error));
     }
     this.wakeUp();
   }

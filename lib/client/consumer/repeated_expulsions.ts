@@ -4,6 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { phrase, sentence } from "../../base/text/sentence.ts";
 import type { ConsumedPartition } from "./consumed_partition.ts";
 
 /** Fewer losses at one offset may be accidents, such as pauses of the machine. */
@@ -27,11 +28,11 @@ export class RepeatedExpulsions {
     if (count < REPORTED_LOSSES) return null;
     const reason = `the member was expelled ${count} times before it could commit the same ` +
       `messages, because its process was blocked for longer than the session timeout of ` +
-      `${this.sessionTimeoutMs} ms. Process fewer messages at a time, or raise sessionTimeoutMs ` +
-      "(--session-timeout)";
+      `${this.sessionTimeoutMs} ms. Process fewer messages at a time, or raise sessionTimeoutMs`;
+    const flag = phrase("flag_of_option", " (--session-timeout)");
     return new TrilogError(
       "fenced",
-      `Cannot consume ${topic}/${partition} for group ${this.group}: ${reason}`,
+      sentence`Cannot consume ${topic}/${partition} for group ${this.group}: ${reason}${flag}`,
     );
   }
 }

@@ -2,8 +2,9 @@
 
 import { pooledUtf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { type Audience, inWordsOf } from "../application_wording.ts";
 import { PRIORITIES, retentionConflict, validDelayMs } from "../../protocol/mod.ts";
-import type { PartitionRequests } from "../connection/access.ts";
 import type { EnqueueOptions } from "./enqueue_options.ts";
 import type { JobBacklog } from "./job_backlog.ts";
 import { DEFAULT_UNIQUE_FOR_MS, type JobIdAccess, recentTopicOf } from "./job_ids.ts";
@@ -24,7 +25,7 @@ export const OPTION_NAMES: readonly (keyof EnqueueOptions)[] = [
   "uniqueForMs",
 ];
 
-export interface EnqueueAccess extends JobIdAccess, Pick<PartitionRequests, "reword"> {
+export interface EnqueueAccess extends JobIdAccess, Audience {
   newRequestId(): string;
   /** Refreshes the metadata of the topics in use. */
   latestMetadata?(): Promise<void>;
@@ -92,6 +93,6 @@ export async function topicForDelay(access: EnqueueAccess, topic: string, delayM
   const latest = await access.topic(topic);
   const conflict = retentionConflict(latest, delayMs);
   if (conflict === null) return latest;
-  const error = new TrilogError("invalid_argument", `Cannot enqueue job: ${conflict}`);
-  throw access.reword?.(error) ?? error;
+  const error = new TrilogError("invalid_argument", sentence`Cannot enqueue job: ${conflict}`);
+  throw inWordsOf(access, error);
 }

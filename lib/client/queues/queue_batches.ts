@@ -43,7 +43,7 @@ export interface RowSending {
 export function checkingRequests(client: EnqueueAccess, check: () => void): EnqueueAccess {
   return {
     clock: client.clock,
-    reword: client.reword,
+    isApplication: client.isApplication,
     newRequestId: () => client.newRequestId(),
     topic: (name) => client.topic(name),
     recentTopic: (name) => recentTopicOf(client, name),

@@ -3,8 +3,8 @@
  * topics, partitions, groups and requests. The Python package has the same rules in `_terms.py`.
  */
 
-import { TrilogError } from "../../base/errors.ts";
-import { inQueueTerms, type QueueKind, withMessage } from "../../protocol/jobs/queue_terms.ts";
+import { TrilogError, withMessage } from "../../base/errors.ts";
+import { inQueueTerms, type QueueKind } from "../../protocol/jobs/queue_terms.ts";
 
 const PARTITION_SUBJECT = /^Cannot [^:"]* [\w.-]+\/\d+(?=: )/;
 

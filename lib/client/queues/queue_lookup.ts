@@ -4,14 +4,9 @@
  */
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
-import { TrilogError } from "../../base/errors.ts";
+import { TrilogError, withMessage } from "../../base/errors.ts";
 import { describeWorkMethod } from "../../protocol/mod.ts";
-import {
-  inQueueTerms,
-  type QueueKind,
-  queueKindOf,
-  withMessage,
-} from "../../protocol/jobs/queue_terms.ts";
+import { inQueueTerms, type QueueKind, queueKindOf } from "../../protocol/jobs/queue_terms.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 

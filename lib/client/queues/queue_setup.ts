@@ -2,7 +2,12 @@
 
 import { errorReason } from "../../base/async/failures.ts";
 import { sleep } from "../../base/time/clock.ts";
-import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../base/errors.ts";
+import {
+  isCausedByClosedClient,
+  toTrilogError,
+  TrilogError,
+  withMessage,
+} from "../../base/errors.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import { describeWorkMethod, type WorkSettings } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
@@ -17,7 +22,7 @@ import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_op
 import { omissionLines, omittedSettings, withResets } from "../jobs/omitted_settings.ts";
 import type { QueueSettings } from "./queue_types.ts";
 import { queueError } from "./queue_errors.ts";
-import { inQueueTerms, type QueueKind, withMessage } from "../../protocol/jobs/queue_terms.ts";
+import { inQueueTerms, type QueueKind } from "../../protocol/jobs/queue_terms.ts";
 import type { JobRetryOptions } from "../jobs/job_types.ts";
 import { type CreateTopicOptions, TopicAdmin } from "../topic_admin.ts";
 import { warnOnce } from "../warnings.ts";

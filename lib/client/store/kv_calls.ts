@@ -11,6 +11,7 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { Retry } from "../../base/async/retry.ts";
 import { formatSize } from "../../base/text/units.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
 import {
   type StoreCommand,
   storeCommands,
@@ -156,12 +157,12 @@ function failure(action: string, cause: TrilogError): TrilogError {
   const { retryable, outcomeUnknown, answered } = cause;
   if (!retryable && !outcomeUnknown) return cause;
   const code = cause.code === "disk_full" ? cause.code : "unavailable";
-  const message = `Cannot ${action}: ${errorReason(cause)}`;
+  const message = sentence`Cannot ${action}: ${errorReason(cause)}`;
   return new TrilogError(code, message, { retryable, answered, cause });
 }
 
-function unknownOutcome({ action }: StoreOperation, reason: string, cause?: unknown): TrilogError {
-  const message = `Cannot determine the outcome of ${action()}: ${reason}`;
+function unknownOutcome({ action }: StoreOperation, reason: Text, cause?: unknown): TrilogError {
+  const message = sentence`Cannot determine the outcome of ${action()}: ${reason}`;
   return new TrilogError("outcome_unknown", message, { cause });
 }
 

@@ -3,10 +3,11 @@
  * partition. The requests of one event-loop turn share a call.
  */
 
-import { errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { errorFromWire, sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { withTimeout } from "../../base/async/retry.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
 import { readWireError } from "../../consensus/net/handshake/handshake.ts";
 import { type Outcome, TurnBatches } from "../../consensus/node/turn_batches.ts";
 import {
@@ -125,7 +126,7 @@ export class ClusterStoreBackend implements StoreBackend {
       // The command has not been sent yet, whatever became of a request to the managers.
       const error = toTrilogError(thrown);
       if (!error.outcomeUnknown && !isStoreMissing(error)) throw error;
-      throw isStoreMissing(error) ? noRoute() : new TrilogError("unavailable", error.message);
+      throw isStoreMissing(error) ? noRoute() : new TrilogError("unavailable", sentenceOf(error));
     }
   }
 }
@@ -135,7 +136,7 @@ export function isStoreMissing(thrown: unknown): boolean {
   return isCoordinatorTopicMissing(thrown) || toTrilogError(thrown).code === "no_such_partition";
 }
 
-function noRoute(silence: string | null = null): TrilogError {
+function noRoute(silence: Text | null = null): TrilogError {
   const reason = silence ?? "the managers did not report its leader in time";
-  return new TrilogError("unavailable", `Cannot use the key-value store: ${reason}`);
+  return new TrilogError("unavailable", sentence`Cannot use the key-value store: ${reason}`);
 }

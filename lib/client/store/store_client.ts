@@ -8,14 +8,14 @@ import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { newCounters } from "../../consensus/net/reports/counters.ts";
 import { clientPolicy } from "../../consensus/net/handshake/handshake.ts";
 import { type Credential, tokenCredential } from "../../consensus/net/handshake/keys.ts";
-import { RpcClient } from "../../consensus/net/rpc_client.ts";
+import { type Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { TlsSockets } from "../../consensus/net/tls/tls.ts";
 import { RemoteBackend } from "../../consensus/node/backends.ts";
 import { WATCH_METHOD } from "../../protocol/store_format.ts";
 import { StoreRequests } from "./kv.ts";
 import type { KeyValueStore, KvRequestOptions } from "./kv_types.ts";
-import { withLibraryAdvice } from "../library_advice.ts";
+import { rejectForApplication } from "../application_wording.ts";
 import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
 import { Locks } from "./locks.ts";
 import { addressesOption } from "../options.ts";
@@ -96,7 +96,8 @@ export class StoreClient {
   private constructor(options: StoreClientOptions) {
     const nodes = addressesOption("nodes", options.nodes);
     // Commands have a credential, and pass their own options on together with those of the library.
-    if (options.credential === undefined) {
+    const isApplication = options.credential === undefined;
+    if (isApplication) {
       warnAboutUnknownFields("the options of StoreClient", options, OPTIONS);
     }
     const { name = "client", token = "", tlsCa } = options;
@@ -108,12 +109,14 @@ export class StoreClient {
       clock: this.clock,
       random: this.random,
       counters: newCounters(),
-      reword: options.credential === undefined ? withLibraryAdvice : undefined,
       sockets: tlsCa === undefined
         ? options.sockets
         : new TlsSockets({ certificateAuthorities: [tlsCa], certificate: null }),
     });
-    this.kv = new StoreRequests(new NodeBackend(this.connections, nodes, this.clock), this);
+    const caller: Caller = isApplication
+      ? { call: (...request) => this.connections.call(...request).catch(rejectForApplication) }
+      : this.connections;
+    this.kv = new StoreRequests(new NodeBackend(caller, nodes, this.clock), this);
   }
 
   /**

@@ -8,7 +8,7 @@
 import type { StoredKey } from "../net/handshake/keys.ts";
 import { AppendQueue } from "../../base/load/append_queue.ts";
 import { type Clock, sleep, type Timer, withWallTime } from "../../base/time/clock.ts";
-import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { EventLoopDelay } from "../../base/load/event_loop_delay.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
@@ -47,6 +47,7 @@ import { type LeadershipTransfer, transferLeaderships } from "./health/leadershi
 import { ClusterTime } from "./time/cluster_time.ts";
 import { Host, type HostOptions } from "./host.ts";
 import { StallMonitor } from "../../base/requests/stall_monitor.ts";
+import { joined, phrase, sentence, type Text } from "../../base/text/sentence.ts";
 
 type EnvironmentKeys = "clock" | "random" | "logger" | "heartbeatMs" | "electionTimeoutMs";
 type HookKeys = "addressesOf" | "onMembership" | "onCorrupt" | "targetLevel";
@@ -456,15 +457,19 @@ export class ServerProcess {
   private withAdvice(error: unknown): unknown {
     const advice = error instanceof TrilogError ? ADVICE[error.code] : undefined;
     if (advice === undefined) return error;
-    const { code, message: detail } = error as TrilogError;
-    const message = `Cannot run as ${this.options.name}: ${code}: ${detail}. ${advice}`;
+    const { code } = error as TrilogError;
+    const detail = sentenceOf(error as TrilogError);
+    const message = sentence`Cannot run as ${this.options.name}: ${code}: ${detail}. ${advice}`;
     return new TrilogError(code, message, { cause: error });
   }
 }
 
-const ADVICE: { readonly [Code in ErrorCode]?: string } = {
-  superseded: "Leave it stopped. To bring it back, move its data directory away and start it " +
-    "again. If it was removed, it may also have to be added again",
+const ADVICE: { readonly [Code in ErrorCode]?: Text } = {
+  superseded: joined([
+    "Leave it stopped. To bring it back, move its data directory away and start it again.",
+    "If it was removed,",
+    phrase("add_member_again", "it may also have to be added again"),
+  ], " "),
   rolled_back:
     "Move its data directory away and start it again; it will rejoin with a new identity",
   // The log is intact. Unless a majority has a different state, these files may be the correct

@@ -20,6 +20,7 @@ import type { HandshakePolicy, RemoteIdentity } from "./handshake/handshake.ts";
 import type { Sockets } from "./socket.ts";
 import { isRefusal, tcpSockets } from "./tcp.ts";
 import { isNotTls } from "../../base/tls_rejection.ts";
+import { phrase, sentence } from "../../base/text/sentence.ts";
 
 export interface LinkOptions {
   readonly policy: HandshakePolicy;
@@ -28,8 +29,6 @@ export interface LinkOptions {
   readonly counters: NetCounters;
   /** The socket implementation. The default is the operating system's TCP. */
   readonly sockets?: Sockets | undefined;
-  /** Is applied to the error of each failed call, to adapt its advice to the reader. */
-  readonly reword?: ((error: TrilogError) => TrilogError) | undefined;
   /** A client's only address, at which a load balancer may pass a dial to a silent server. */
   readonly soleAddress?: string | undefined;
 }
@@ -218,13 +217,15 @@ function abortDial({ timer, connecting, connection }: Dial, reason: TrilogError)
 }
 
 function otherProtocolError(address: string): TrilogError {
-  const reason = "it speaks another protocol (TLS needs --tls-ca)";
-  return new TrilogError("bad_handshake", `Cannot connect to ${address}: ${reason}`);
+  const reason = sentence`it speaks another protocol ${
+    phrase("tls_needed", "(TLS needs --tls-ca)")
+  }`;
+  return new TrilogError("bad_handshake", sentence`Cannot connect to ${address}: ${reason}`);
 }
 
 function plaintextError(address: string): TrilogError {
-  const reason = "it does not use TLS (remove --tls-ca)";
-  return new TrilogError("bad_handshake", `Cannot connect to ${address}: ${reason}`);
+  const reason = sentence`it does not use TLS ${phrase("tls_unwanted", "(remove --tls-ca)")}`;
+  return new TrilogError("bad_handshake", sentence`Cannot connect to ${address}: ${reason}`);
 }
 
 function unavailable(address: string, reason: string, cause?: unknown): TrilogError {

@@ -43,6 +43,7 @@ import type { Listener, Socket, Sockets } from "./socket.ts";
 import { isReset, tcpSockets } from "./tcp.ts";
 import { isNotTls } from "../../base/tls_rejection.ts";
 import { BulkPacer } from "../../base/load/bulk_turns.ts";
+import { phrase, sentence } from "../../base/text/sentence.ts";
 
 /** A server identity on the port. Peers name the identity that they want when they dial. */
 export interface PortIdentity {
@@ -343,7 +344,8 @@ export class Mux {
     );
     if (protocol === undefined) {
       if (isTls(firstBytes)) {
-        this.rateLimitedLog.write("refused TLS: there is no --tls-cert", () => ({}));
+        const reason = phrase("tls_unconfigured", "there is no --tls-cert");
+        this.rateLimitedLog.write(sentence`refused TLS: ${reason}`, () => ({}));
       }
       return false;
     }
@@ -430,7 +432,9 @@ export class Mux {
     logger.debug("connection refused", { code: reason.code, reason: reason.message });
     if (isNotTls(reason)) {
       this.rateLimitedLog.write(
-        "refused a client without TLS, which --tls-cert requires",
+        sentence`refused a client without TLS, which ${
+          phrase("tls_setting", "--tls-cert")
+        } requires`,
         () => ({}),
       );
     }

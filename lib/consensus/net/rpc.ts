@@ -6,7 +6,14 @@
 
 import { AssertionError } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
-import { type ErrorCode, errorToWire, toTrilogError, TrilogError } from "../../base/errors.ts";
+import {
+  type ErrorCode,
+  errorDetailToWire,
+  errorToWire,
+  sentenceOf,
+  toTrilogError,
+  TrilogError,
+} from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
@@ -282,14 +289,16 @@ export class RpcSession {
     // non-retryable `unavailable`. That error is made retryable here, so that the caller can try
     // another server.
     const isTemporary = error.code === "unavailable" && (isStopping || neighbour?.isStopping);
-    const { code, message, leader, subcode } = error;
-    this.respond(id, isTemporary ? new TrilogError(code, message, { leader, subcode }) : error);
+    if (!isTemporary) return this.respond(id, error);
+    const { code, leader, subcode } = error;
+    this.respond(id, new TrilogError(code, sentenceOf(error), { leader, subcode }));
   }
 
   private respond(id: number, error: TrilogError | null, result: Packable = null): void {
     const wire = error === null ? null : errorToWire(error);
+    const content = error === null ? result : result ?? errorDetailToWire(error);
     try {
-      if (this.connection.send([Channel.response, id, wire, error?.subcode ?? result])) return;
+      if (this.connection.send([Channel.response, id, wire, content])) return;
     } catch (thrown) {
       if (error !== null) throw thrown;
       return this.respond(id, toTrilogError(thrown));

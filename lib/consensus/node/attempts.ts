@@ -4,8 +4,9 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import type { TrilogError } from "../../base/errors.ts";
+import { sentenceOf, type TrilogError } from "../../base/errors.ts";
 import { Retry } from "../../base/async/retry.ts";
+import type { Text } from "../../base/text/sentence.ts";
 
 /**
  * No attempt is made with less time than this, because its outcome would most likely be unknown.
@@ -72,8 +73,8 @@ export class Attempts {
   }
 
   /** The reason why the last attempt failed. */
-  get reason(): string {
-    return this.error?.message ?? "the deadline passed";
+  get reason(): Text {
+    return this.error === null ? "the deadline passed" : sentenceOf(this.error);
   }
 
   /** Records that the attempts so far were only reads and cannot have taken effect. */

@@ -15,6 +15,7 @@ import type { MemberService } from "./member_service.ts";
 import * as protocol from "./protocol.ts";
 import { type Outcome, TurnBatches } from "./turn_batches.ts";
 import { type Attempt, UNIDENTIFIED } from "../../base/requests/received_request.ts";
+import { sentence } from "../../base/text/sentence.ts";
 
 /**
  * Access to a replicated state machine. All calls reject with a `TrilogError`, whose
@@ -233,12 +234,13 @@ export class RemoteBackend implements Backend {
     if (error.answered) return error;
     const verb = unresponsiveCount === 1 ? "does" : "do";
     const state = lastResponse === null
-      ? `no node answers at ${unresponsive} (${reason})`
+      ? sentence`no node answers at ${unresponsive} (${reason})`
       : unresponsive === null
       ? lastResponse
-      : `${lastResponse}; ${unresponsive} ${verb} not answer`;
+      : sentence`${lastResponse}; ${unresponsive} ${verb} not answer`;
     const { code, retryable } = error;
-    return new TrilogError(code, `Cannot reach the nodes: ${state}`, { retryable, cause: error });
+    const message = sentence`Cannot reach the nodes: ${state}`;
+    return new TrilogError(code, message, { retryable, cause: error });
   }
 
   /** Chooses the node to try after `address` has failed. */

@@ -28,10 +28,11 @@ import {
   word,
 } from "../../base/encoding/codec.ts";
 import { sleep } from "../../base/time/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
+import { joined, phrase, sentence, type Text } from "../../base/text/sentence.ts";
 import { decodeMembership, encodeMembership, NO_MEMBERS, withLevel } from "../raft/membership.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";
@@ -72,7 +73,7 @@ type Reached = NodeHello & { readonly reachedAt: string };
 
 /** A peer that did not respond. `missing` names the peer and gives the reason. */
 interface Unreached {
-  readonly missing: string;
+  readonly missing: Text;
 }
 
 /** The bootstrap record: the permanent id of a cluster and its first membership. */
@@ -149,7 +150,7 @@ export class Bootstrap {
   private commitDueMs: number | null = null;
   private locateAtMs: number | null = null;
   /** The latest reason why the node is not in a cluster. */
-  waitingFor = "it is contacting its peers";
+  waitingFor: Text = "it is contacting its peers";
 
   constructor(private readonly options: BootstrapOptions) {}
 
@@ -172,8 +173,9 @@ export class Bootstrap {
 
   private reportUnlistedPeer(name: string): void {
     if (this.options.growth !== undefined || this.peerNames().includes(name)) return;
+    const [its, own] = [phrase("peers_of_other_node", "--peers"), phrase("own_peers", "--peers")];
     this.report(
-      `${name} lists this node in its --peers, but this node's --peers does not list ${name}`,
+      sentence`${name} lists this node in its ${its}, but this node's ${own} does not list ${name}`,
     );
   }
 
@@ -205,7 +207,7 @@ export class Bootstrap {
       try {
         await this.attempt();
       } catch (thrown) {
-        this.report(toTrilogError(thrown).message);
+        this.report(sentenceOf(toTrilogError(thrown)));
       }
       if (!store.isMember()) await sleep(clock, RETRY_MS);
     }
@@ -245,7 +247,7 @@ export class Bootstrap {
       );
       await this.requestToJoin(responses.filter(isReached));
     } catch (thrown) {
-      const { message } = toTrilogError(thrown);
+      const message = sentenceOf(toTrilogError(thrown));
       if (localNode === undefined) this.report(message);
       else logger.debug("this node's membership entry is not updated yet", { reason: message });
     }
@@ -302,7 +304,7 @@ export class Bootstrap {
     const member = hellos.find(({ state }) => state === "member");
     if (member !== undefined) return await this.enterClusterOf(member, hellos);
     const missing = responses.flatMap((response) => isReached(response) ? [] : [response.missing]);
-    if (missing.length > 0) return this.report(`waiting for ${missing.join(", ")}`);
+    if (missing.length > 0) return this.report(sentence`waiting for ${joined(missing, ", ")}`);
     const isListed = otherPeers.length < peers.length || peers.length === 0;
     const addresses = otherPeers.map(({ address }) => address).join(", ");
     if (!isListed) return this.report(`waiting: ${addresses} is not in a cluster either`);
@@ -316,9 +318,9 @@ export class Bootstrap {
     const mismatched = hellos.find((hello) => hello.peers.join() !== names);
     if (mismatched !== undefined) {
       const { name, peers } = mismatched;
-      const flag = growth === undefined ? "--peers" : "--join";
+      const flag = growth === undefined ? phrase("peers_setting", "--peers") : "--join";
       const state = `this node lists ${names}, but ${name} lists ${peers.join()}`;
-      return this.report(`${flag} must name the same nodes everywhere: ${state}`);
+      return this.report(sentence`${flag} must name the same nodes everywhere: ${state}`);
     }
     const [lowest] = this.peerNames();
     const coordinator = peers.find(({ name }) => name === lowest);
@@ -328,9 +330,9 @@ export class Bootstrap {
     const localNode = helloCodec.decode(this.hello(), "own hello");
     const sameName = hellos.find(({ name }) => name === localNode.name);
     if (sameName !== undefined) {
-      return this.report(
-        `${sameName.reachedAt} also has the name ${localNode.name}; give one of them a different --id`,
-      );
+      const state = `${sameName.reachedAt} also has the name ${localNode.name}`;
+      const other = phrase("different_name", "a different --id");
+      return this.report(sentence`${state}; give one of them ${other}`);
     }
     const voters = growth === undefined ? hellos.length : votersAmong(hellos.length + 1) - 1;
     const otherVoters = hellos.slice(0, voters);
@@ -398,8 +400,8 @@ export class Bootstrap {
       if (refuseTakeover !== undefined && await this.isNameTakenAt(member)) return refuseTakeover();
       await this.requestToJoin(responses);
     } catch (thrown) {
-      const { message } = toTrilogError(thrown);
-      return this.report(`asking to join cluster ${cluster}: ${message}`);
+      const message = sentenceOf(toTrilogError(thrown));
+      return this.report(sentence`asking to join cluster ${cluster}: ${message}`);
     }
     this.options.becomeMember(cluster);
     logger.info("joined the cluster", { cluster });
@@ -477,20 +479,21 @@ export class Bootstrap {
       onPeer(hello.replicaId, peer.address);
       return { ...hello, reachedAt: peer.address };
     } catch (thrown) {
-      return { missing: `${peer.name} at ${peer.address} (${errorReason(toTrilogError(thrown))})` };
+      const reason = errorReason(toTrilogError(thrown));
+      return { missing: sentence`${peer.name} at ${peer.address} (${reason})` };
     }
   }
 
   /** Logs what the node is waiting for, at most once per minute for each reason. */
-  private report(state: string): void {
+  private report(state: Text): void {
     this.waitingFor = state;
     const nowMs = this.options.clock.monotonicMs();
-    const loggedMs = this.loggedMs.get(state);
+    const loggedMs = this.loggedMs.get(String(state));
     if (loggedMs !== undefined && nowMs - loggedMs < LOG_INTERVAL_MS) return;
     if (this.loggedMs.size >= MAX_LOGGED_REASONS) this.loggedMs.clear();
-    this.loggedMs.set(state, nowMs);
-    this.options.logger.info(`not in a cluster yet: ${state}`);
-    this.options.onWaiting?.(state);
+    this.loggedMs.set(String(state), nowMs);
+    this.options.logger.info(sentence`not in a cluster yet: ${state}`);
+    this.options.onWaiting?.(String(state));
   }
 }
 

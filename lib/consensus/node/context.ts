@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Replica } from "../multiraft/replica.ts";
@@ -58,8 +58,8 @@ export async function forwardToLeader(
   try {
     return await caller.call(...request);
   } catch (thrown) {
-    const { code, message } = toTrilogError(thrown);
-    if (!NODE_REFUSALS.includes(code)) throw thrown;
-    throw new TrilogError("unavailable", message, { cause: thrown });
+    const error = toTrilogError(thrown);
+    if (!NODE_REFUSALS.includes(error.code)) throw thrown;
+    throw new TrilogError("unavailable", sentenceOf(error), { cause: thrown });
   }
 }

@@ -17,6 +17,7 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import { MAX_OVERDUE_MS, Retry, withTimeout } from "../../base/async/retry.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import { estimatedBytesOf, QueryRunner } from "./query_runner.ts";
 import { forwardToLeader, type NodeContext, stoppedError } from "./context.ts";
@@ -44,7 +45,7 @@ export type ReadMode = "index" | "lease" | "stale";
 export interface GroupServiceOptions extends Omit<NodeContext, "logger"> {
   readonly random: Random;
   /** Returns what the node is waiting for while it has no replica. */
-  readonly waitingFor?: () => string;
+  readonly waitingFor?: () => Text;
   /** The read mode. The default is `index`. */
   readonly reads?: ReadMode | undefined;
   /** Returns the response to a command that must not be evaluated again, or null. */
@@ -377,7 +378,7 @@ export class GroupService {
     if (result.kind === "answered") return result.response;
     const error = result.error!;
     if (retry.mayHaveHappened) {
-      const message = `Cannot determine the outcome of command: ${errorReason(error)}`;
+      const message = sentence`Cannot determine the outcome of command: ${errorReason(error)}`;
       throw new TrilogError("outcome_unknown", message, { cause: error });
     }
     throw result.kind === "expired" ? this.unavailable(error) : error;
@@ -395,8 +396,8 @@ export class GroupService {
     const replica = this.options.replica();
     if (replica !== null) return replica;
     const reason = this.options.waitingFor?.() ?? "it is contacting its peers";
-    const state = `this node has not joined a cluster yet, ${reason}`;
-    throw new TrilogError("unavailable", `Cannot serve: ${state}`);
+    const state = sentence`this node has not joined a cluster yet, ${reason}`;
+    throw new TrilogError("unavailable", sentence`Cannot serve: ${state}`);
   }
 
   private unavailable(cause: TrilogError): TrilogError {
@@ -404,7 +405,7 @@ export class GroupService {
     if (cause.code === "disk_full") return cause;
     const unreachableVoters = this.options.replica()?.missingQuorum() ?? null;
     if (unreachableVoters === null && cause.code === "unavailable") return cause;
-    const message = `Cannot reach a quorum: ${unreachableVoters ?? errorReason(cause)}`;
+    const message = sentence`Cannot reach a quorum: ${unreachableVoters ?? errorReason(cause)}`;
     const subcode = unreachableVoters === null ? undefined : "missing_quorum";
     return new TrilogError("unavailable", message, { cause, subcode });
   }

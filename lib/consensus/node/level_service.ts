@@ -21,6 +21,7 @@ import { FIRST_LEVEL, OBSTACLES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { RunningTime } from "../../base/time/running_time.ts";
+import { joined, phrase, sentence } from "../../base/text/sentence.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
 import { raiseGroupLevel } from "../multiraft/raise_level.ts";
 import type { Replica } from "../multiraft/replica.ts";
@@ -72,7 +73,10 @@ export interface LevelServiceOptions extends NodeContext {
 }
 
 /** A handshake does not say whether a server's release or its flag limits its level. */
-export const HOW_TO_SUPPORT_LEVEL = "Upgrade these servers, or restart them without --max-level";
+export const HOW_TO_SUPPORT_LEVEL = joined([
+  "Upgrade these servers",
+  phrase("lift_level_limit", ", or restart them without --max-level"),
+], "");
 
 const CHECK_INTERVAL_MS = 1_000;
 
@@ -173,8 +177,13 @@ export class LevelService {
     const code = missing.every((participant) => participant.connected)
       ? "unsupported_version"
       : "unavailable";
-    const advice = missing.some(({ connected }) => connected) ? `. ${HOW_TO_SUPPORT_LEVEL}` : "";
-    throw new TrilogError(code, `Cannot raise the feature level to ${next}: ${state}${advice}`);
+    const advice = missing.some(({ connected }) => connected)
+      ? sentence`. ${HOW_TO_SUPPORT_LEVEL}`
+      : "";
+    throw new TrilogError(
+      code,
+      sentence`Cannot raise the feature level to ${next}: ${state}${advice}`,
+    );
   }
 
   private async raiseTo(replica: Replica, level: number): Promise<void> {

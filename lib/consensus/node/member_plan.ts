@@ -32,8 +32,10 @@
  * - The membership is joint or a change is pending: The leader waits.
  */
 
-import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, sentenceOf, TrilogError } from "../../base/errors.ts";
 import type { LogMs } from "../../base/time/time_kinds.ts";
+import { phrase, type Sentence, sentence, type Text } from "../../base/text/sentence.ts";
+import { errorAction } from "../../base/async/failures.ts";
 import { isJoint } from "../raft/membership.ts";
 import type { Membership, MembershipTarget, RaftStatus, ReplicaId } from "../raft/types.ts";
 import {
@@ -230,17 +232,22 @@ function refuseIfNameInUse(
   if (!voters.includes(id) || isKnownDead || msSinceLastContact(id, view) >= view.takeoverMs) {
     return null;
   }
-  const advice = "that identity is unreachable and will be replaced after " +
-    `${Math.round(view.takeoverMs / 1_000)} s ` +
-    `without contact, or immediately if you replace ${name} with ${name}=${address}`;
-  return refuse(new TrilogError("unavailable", `${conflict}; ${advice}`));
+  const state = "that identity is unreachable and will be replaced after " +
+    `${Math.round(view.takeoverMs / 1_000)} s without contact`;
+  const advice = sentence`or immediately if you ${replaceMember(name, address)}`;
+  return refuse(new TrilogError("unavailable", sentence`${conflict}; ${state}, ${advice}`));
+}
+
+function replaceMember(name: string, address: string): Sentence {
+  return phrase("replace_member", `replace ${name} with ${name}=${address}`, { name, address });
 }
 
 function refuseUninvited({ name, address }: JoinRequest, invited: string | undefined): Step {
+  const advice = phrase("add_member_first", `add ${name}=${address} first`, { name, address });
   const state = invited === undefined
-    ? `no member has that name; add ${name}=${address} first`
+    ? sentence`no member has that name; ${advice}`
     : `the node is at ${address}, but the command that added it gave the address ${invited}`;
-  return refuse(new TrilogError("invalid_membership", `Cannot admit ${name}: ${state}`));
+  return refuse(new TrilogError("invalid_membership", sentence`Cannot admit ${name}: ${state}`));
 }
 
 /**
@@ -276,8 +283,10 @@ export function planCommand(
   if (nodes[id].address === address) {
     return refuseLastingLearner(command, id, view) ?? stateOf(id, view);
   }
-  const advice = `replace ${name} with ${name}=${address} if that member is dead`;
-  return refuse(refusal(command, `a member at ${nodes[id].address} has that name; ${advice}`));
+  const advice = sentence`${replaceMember(name, address)} if that member is dead`;
+  return refuse(
+    refusal(command, sentence`a member at ${nodes[id].address} has that name; ${advice}`),
+  );
 }
 
 /** An interchangeable server votes only if there is a vacancy, so the command would wait for ever. */
@@ -469,16 +478,21 @@ export function hasCaughtUp(id: ReplicaId, view: MemberView): boolean {
 /** Returns the error with which a command is refused. */
 export function refusal(
   { action, name, replaces }: MemberChange,
-  state: string,
+  state: Text,
   code: ErrorCode = "invalid_membership",
 ): TrilogError {
   const operation = action === "replace" ? `replace ${replaces} with ${name}` : `${action} ${name}`;
-  return new TrilogError(code, `Cannot ${operation}: ${state}`);
+  return new TrilogError(code, sentence`Cannot ${phrase("member_change", operation)}: ${state}`);
+}
+
+/** Whether an error is a {@link refusal}, of this node or of the leader. */
+export function isRefusal(error: TrilogError): boolean {
+  return errorAction(error).has("member_change");
 }
 
 function absentMemberError(command: MemberChange): TrilogError {
-  const { code, message } = refusal(command, "no member has that name");
-  return new TrilogError(code, message, { subcode: "member_absent" });
+  const error = refusal(command, "no member has that name");
+  return new TrilogError(error.code, sentenceOf(error), { subcode: "member_absent" });
 }
 
 /** Returns whether the leader has refused a removal because the member is already gone. */

@@ -6,7 +6,7 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { sleep } from "../../base/time/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { RunningTime } from "../../base/time/running_time.ts";
 import type { Replica } from "../multiraft/replica.ts";
@@ -28,6 +28,7 @@ import { invitationCommand } from "./sessions.ts";
 import { isChangeRequested, planVoters } from "./voter_plan.ts";
 import { type ReceivedRequest, UNIDENTIFIED } from "../../base/requests/received_request.ts";
 import { errorReason } from "../../base/async/failures.ts";
+import type { Text } from "../../base/text/sentence.ts";
 
 export interface MemberServiceOptions extends NodeContext {
   readonly rules: plan.MemberRules;
@@ -152,7 +153,7 @@ export class MemberService {
     const isRemoval = change.action === "remove";
     const wasMember = this.hasMember(change.name);
     let mayHaveBegun = false;
-    const unavailable = (state: string) =>
+    const unavailable = (state: Text) =>
       plan.refusal(change, state, isRemoval && mayHaveBegun ? "outcome_unknown" : "unavailable");
     let lastError = unavailable("the change is still in progress");
     while (true) {
@@ -183,9 +184,9 @@ export class MemberService {
         if (!lastError.retryable) throw lastError;
       }
       if (remainingMs <= CHECK_INTERVAL_MS) {
-        const { code, message: prefix } = unavailable("");
-        if (!lastError.message.startsWith(prefix)) throw unavailable(lastError.message);
-        throw code === "unavailable" ? lastError : new TrilogError(code, lastError.message);
+        if (!plan.isRefusal(lastError)) throw unavailable(sentenceOf(lastError));
+        if (!isRemoval || !mayHaveBegun) throw lastError;
+        throw new TrilogError("outcome_unknown", sentenceOf(lastError));
       }
       await sleep(clock, CHECK_INTERVAL_MS);
     }

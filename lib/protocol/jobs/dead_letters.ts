@@ -9,6 +9,8 @@ import { COORDINATOR_LEVEL } from "../../base/levels.ts";
 import { counted } from "../../base/text/units.ts";
 import { partitionFields, readMethod } from "../method.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
+import { phrase, sentence } from "../../base/text/sentence.ts";
+import { groupNoun } from "../nouns.ts";
 
 /** Dead jobs of one share partition that have no dead letter yet. */
 const unsentLetters = t.record({
@@ -80,11 +82,14 @@ export function unsentLettersError(
 ): TrilogError {
   const { group, deadLetterTopic, count, state, reason } = unsent;
   const remedy = state === "refused" ? "Change that topic's settings and try again" : "Try again";
+  const jobs = `${counted(count, "dead job")} without a copy in the dead-letter topic ` +
+    `${deadLetterTopic}${reason === null ? "" : ` (${reason})`}`;
+  const command = `\`trilog group dead ${argumentWord(group)} --drop\``;
+  const drop = phrase("drop_dead_jobs", command, { group });
+  const advice = sentence`${remedy}, or discard the dead jobs with ${drop}`;
   return new TrilogError(
     state === "refused" ? "group_not_empty" : "unavailable",
-    `Cannot ${action}: group ${group} has ${counted(count, "dead job")} without a copy in the ` +
-      `dead-letter topic ${deadLetterTopic}${reason === null ? "" : ` (${reason})`}. ${remedy}, ` +
-      `or discard the dead jobs with \`trilog group dead ${argumentWord(group)} --drop\``,
+    sentence`Cannot ${action}: ${groupNoun(group)} has ${jobs}. ${advice}`,
     { retryable: state === "sending" && leavesTimeToRetry(timeoutMs) },
   );
 }

@@ -6,6 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
+import { phrase, type Sentence, sentence } from "../../base/text/sentence.ts";
 
 /**
  * The limit of 100 years. It applies to a job's initial delay, to the delay before a redelivery, to
@@ -46,10 +47,14 @@ export function validDelayMs(name: string, delayMs: unknown): number {
 export function retentionConflict(
   topic: { readonly name: string; readonly settings: { readonly retentionMs: number } },
   delayMs: number,
-): string | null {
+): Sentence | null {
   const { name, settings: { retentionMs } } = topic;
   if (retentionMs === 0 || delayMs < retentionMs) return null;
-  return `the retention time of topic ${name} is ${formatDuration(retentionMs)}, so a job that ` +
-    `is delayed by ${formatDuration(delayMs)} may be deleted before it is due. Use a shorter ` +
-    `delay, or run trilog topic alter ${argumentWord(name)} --retention-time 0`;
+  const state = sentence`the retention time of topic ${name} is ${formatDuration(retentionMs)}`;
+  const risk = `a job that is delayed by ${
+    formatDuration(delayMs)
+  } may be deleted before it is due`;
+  const command = `run trilog topic alter ${argumentWord(name)} --retention-time 0`;
+  const remedy = phrase("lift_retention", command, { topic: name });
+  return sentence`${state}, so ${risk}. Use a shorter delay, or ${remedy}`;
 }

@@ -4,7 +4,6 @@
  * after an event is a subscription. The Python package has the same rules in `_terms.py`.
  */
 
-import { TrilogError } from "../../base/errors.ts";
 import { eventOfGroup } from "../groups/subscriptions.ts";
 
 export type QueueKind = "queue" | "subscription";
@@ -39,14 +38,4 @@ export function inQueueTerms(kind: QueueKind | "event", name: string, message: s
     if (named !== name) return text;
     return `${noun === "Group" ? kind[0].toUpperCase() + kind.slice(1) : kind} ${name}`;
   });
-}
-
-/**
- * Returns an error with another message. It is a copy, because the requests of several queues may
- * fail with one error. A subclass composes its own message, and is returned unchanged.
- */
-export function withMessage(error: TrilogError, message: string): TrilogError {
-  if (message === error.message || error.constructor !== TrilogError) return error;
-  const { code, leader, retryable, answered, cause, subcode } = error;
-  return new TrilogError(code, message, { leader, retryable, answered, cause, subcode });
 }

@@ -9,6 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { LARGE_MESSAGES, type TopicOption } from "./topic_options.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
+import { phrase, type Sentence, sentence } from "../../base/text/sentence.ts";
 
 export const MAX_MESSAGE_BYTES = "max.message.bytes";
 
@@ -32,9 +33,10 @@ export function messageLimitOf(options: readonly TopicOption[]): number {
 }
 
 /** Returns the advice that follows the refusal of a message that is too large. */
-export function howToRaiseLimit(topic: string): string {
-  const effect = "raises the limit up to 16 MiB";
-  return `\`trilog topic alter ${argumentWord(topic)} --max-message-bytes SIZE\` ${effect}`;
+export function howToRaiseLimit(topic: string): Sentence {
+  const command = `\`trilog topic alter ${argumentWord(topic)} --max-message-bytes SIZE\``;
+  const remedy = phrase("raise_message_limit", command, { topic });
+  return sentence`${remedy} raises the limit up to 16 MiB`;
 }
 
 /** Throws `invalid_argument` unless a topic can have this limit. */

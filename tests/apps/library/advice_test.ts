@@ -1,41 +1,24 @@
 /** These tests check that a node's errors and log lines advise a program, and not a server. */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { join } from "@std/path";
-import { inProgramTerms } from "../../../lib/apps/library/advice.ts";
 import { issueCertificate, openAuthority } from "../../../lib/cli/tls/certificate_authority.ts";
 import { until } from "../../consensus/net/helpers.ts";
-import { importsOf } from "../../tidy/imports.ts";
+import { flagsOutsidePhrases } from "../../support/flags_in_texts.ts";
 import { Cluster, failure, newAddress, pay } from "./cluster.ts";
 import { BankWithRetroactiveFee } from "./machines.ts";
 
-const ROOT = join(import.meta.dirname!, "../../..");
-
-/** A node of the library never prints these lines, or they are a part of a text that is reworded. */
+/** A node of the library never prints these lines. */
 const OTHER_TEXTS = [
   "lib/base/levels.ts: --max-level",
   "lib/base/levels.ts: --raise",
   "lib/base/platform/deno_win32.ts: --allow-ffi",
   "lib/base/tls_rejection.ts: --tls-ca",
-  "lib/consensus/node/bootstrap.ts: --join",
-  "lib/consensus/node/bootstrap.ts: --peers",
   "lib/consensus/node/member_commands.ts: --peers",
   "lib/consensus/storage/directory/identity.ts: --max-level",
 ];
 
-Deno.test("every flag in the texts of a node has a rewording", () => {
-  const paths = new Set(["lib/apps/library/start_node.ts"]);
-  const flags = [];
-  for (const path of paths) {
-    const text = Deno.readTextFileSync(join(ROOT, path));
-    for (const imported of importsOf({ path, text })) paths.add(imported);
-    if (/(library\/advice|metric_catalog)\.ts$|\.json$/.test(path)) continue;
-    for (const line of text.split("\n").filter((line) => !/^\s*(\/?\*|\/\/)/.test(line))) {
-      const found = inProgramTerms(line).matchAll(/(?<=[ "(])--[a-z][a-z-]+\b/g);
-      flags.push(...[...found].map(([flag]) => `${path}: ${flag}`));
-    }
-  }
-  assertEquals(flags.sort(), OTHER_TEXTS);
+Deno.test("every flag in the texts of a node is in a phrase", () => {
+  assertEquals(flagsOutsidePhrases("lib/apps/library/start_node.ts"), OTHER_TEXTS);
 });
 
 /** Repeats a read until its error has the text, which may take the node a few dials. */

@@ -237,7 +237,7 @@ Deno.test("a waiting node logs which peer it waits for, at which address, and wh
   const reason = "waiting for a3 at a3:1 (no process there)";
   const line = world.log.find((line) => line.includes(reason));
   assert(line !== undefined, world.log.join("\n"));
-  assertEquals(bootstrap.waitingFor, reason);
+  assertEquals(String(bootstrap.waitingFor), reason);
 });
 
 Deno.test("an empty node follows redirects to a leader that is not in its --peers", async () => {

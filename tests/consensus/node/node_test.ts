@@ -46,7 +46,10 @@ Deno.test("nodes that have all set their groups aside do not bootstrap an empty 
   }
   for (const name of names) nodes.start(name);
   const { bootstrap } = nodes.running.get("k1")! as unknown as { bootstrap: Bootstrap };
-  await nodes.until("it says why", () => bootstrap.waitingFor.includes("set-aside-00000001"));
+  await nodes.until(
+    "it says why",
+    () => String(bootstrap.waitingFor).includes("set-aside-00000001"),
+  );
   assertEquals(names.map((name) => nodes.role(name)), ["blank", "blank", "blank"]);
 });
 

@@ -64,6 +64,7 @@ import {
 import { TrilogError } from "../../../base/errors.ts";
 import { type HasFeatureLevel, HIGHEST_LEVEL, levelOf } from "../../../base/levels.ts";
 import { pack, unpack } from "../../../base/encoding/msgpack.ts";
+import { phrase, sentence, type Text } from "../../../base/text/sentence.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import { type Disk, type DiskLock, isDiskFull, tryWrite, unlessInUse } from "../disks/disk.ts";
 import {
@@ -250,15 +251,26 @@ function lastIdentity(disk: Disk, options: DataDirectoryOptions): Identity {
 /** Throws if the directory belongs to another node or role, or has too high a feature level. */
 function checkOwnership(found: Identity, options: DataDirectoryOptions): void {
   const { name, role = found.role, maxLevel = HIGHEST_LEVEL } = options;
-  const refusal = (subject: string, reason: string) =>
-    new TrilogError("invalid_argument", `Cannot start ${subject}: its data directory ${reason}`);
+  const refusal = (subject: string, reason: Text) =>
+    new TrilogError(
+      "invalid_argument",
+      sentence`Cannot start ${subject}: its data directory ${reason}`,
+    );
   if (found.name !== name) {
-    const advice = `Start it with --id ${found.name}, or use another directory`;
-    throw refusal(`node ${name}`, `belongs to node ${found.name}. ${advice}`);
+    const start = phrase("use_stored_name", `Start it with --id ${found.name}`, {
+      name: found.name,
+    });
+    const advice = sentence`${start}, or use another directory`;
+    throw refusal(`node ${name}`, sentence`belongs to node ${found.name}. ${advice}`);
   }
   if (levelOf(found) > maxLevel) {
-    const reason = `is already at feature level ${levelOf(found)}. Start it without that flag`;
-    throw refusal(`node ${name} with --max-level ${maxLevel}`, reason);
+    const level = String(levelOf(found));
+    const text = `Cannot start node ${name} with --max-level ${maxLevel}: its data directory is ` +
+      `already at feature level ${level}. Start it without that flag`;
+    throw new TrilogError(
+      "invalid_argument",
+      phrase("stored_level_too_high", text, { name, level }),
+    );
   }
   if (found.role !== null && found.role !== role) {
     throw refusal(`${name} as ${role}`, `belongs to a node of role ${found.role}`);

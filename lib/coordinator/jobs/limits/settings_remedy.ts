@@ -4,8 +4,7 @@
  * settings, so that it repeats none of their rules.
  */
 
-import { TrilogError } from "../../../base/errors.ts";
-import { withMessage } from "../../../protocol/jobs/queue_terms.ts";
+import { TrilogError, withMessage } from "../../../base/errors.ts";
 import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import { featureConflict } from "./feature_settings.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";

@@ -33,6 +33,7 @@ import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { GroupCall } from "../../jobs/service/group_call.ts";
 import { withOriginsOfSender } from "./sender_keys.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
+import type { Text } from "../../../base/text/sentence.ts";
 import { headersOfCopy } from "../../../protocol/jobs/reruns.ts";
 import { addsOnlyCopies } from "../../../protocol/access/rerun_permission.ts";
 
@@ -171,7 +172,7 @@ export class SentMessages {
   private async problemOfTopic(
     topic: string,
     messages: readonly SentMessage[],
-  ): Promise<string | null> {
+  ): Promise<Text | null> {
     const { clock, client } = this.options;
     if (topic === COORDINATOR_TOPIC) return `topic ${topic} is internal`;
     const metadata = await client.topic(topic);
