@@ -49,7 +49,8 @@ import { scheduleResponse, ScheduleTable } from "./schedules/schedule_table.ts";
 import { MoveTable } from "./sqs_queues/move_table.ts";
 import { RecentReceives } from "./sqs_queues/recent_receives.ts";
 import { identityResponse, TransactionTable } from "./transactions/machine.ts";
-import type { SharePartition, WorkGroup } from "./jobs/table/work_group.ts";
+import type { PartitionReaders } from "./jobs/table/partition_readers.ts";
+import { longestLeaseMs, type SharePartition, type WorkGroup } from "./jobs/table/work_group.ts";
 import { WorkTable } from "./jobs/table/work_table.ts";
 import type { StoredResult } from "./jobs/results/group_results.ts";
 import { restoreResults } from "./jobs/results/result_backups.ts";
@@ -72,23 +73,6 @@ import { OutcomeTable, storedOutcomes } from "./outcomes/outcome_table.ts";
 
 /** A work group remembers this many names of deleted topics, and forgets the oldest first. */
 const MAX_DELETED_TOPICS = 1_000;
-
-export type { SharePartition, WorkGroup };
-
-/** The progress of all readers of a topic in one of its partitions. */
-export interface PartitionReaders {
-  /** The positions of the readers that finish messages in order. */
-  readonly offsets: readonly number[];
-  /** The tables of the work groups, which finish messages in any order. */
-  readonly tables: readonly WorkTable[];
-  /** The offsets of the finished jobs whose messages a history still needs, in any order. */
-  readonly uncopied?: readonly number[];
-}
-
-/** Returns the longest lease that a running job of the group may have. */
-export function longestLeaseMs({ settings, formerLeaseMs }: WorkGroup): number {
-  return Math.max(settings.leaseMs, formerLeaseMs);
-}
 
 export class GroupMachine implements StateMachine {
   private groups = new Map<string, WorkGroup>();

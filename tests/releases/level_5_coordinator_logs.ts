@@ -11,7 +11,8 @@ import {
   encodeCommand,
   type EntryBounds,
 } from "../../lib/coordinator/commands.ts";
-import { GroupMachine, type SharePartition } from "../../lib/coordinator/machine.ts";
+import { GroupMachine } from "../../lib/coordinator/machine.ts";
+import type { SharePartition } from "../../lib/coordinator/jobs/table/work_group.ts";
 import type { StepWrite } from "../../lib/coordinator/workflows/step_batch.ts";
 import {
   type Change,

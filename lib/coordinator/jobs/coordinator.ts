@@ -58,7 +58,7 @@ import type { Round } from "./dispatch/round.ts";
 import type { ScanBudget } from "./dispatch/scan_budget.ts";
 import { SecondLevelSupply } from "./compat/second_level_supply.ts";
 import { type CoordinatorLeadership, isTopicDeletedError, leaderLimitsOf } from "../leadership.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "./table/work_group.ts";
 import { EMPTY_WORK, ResultTracker } from "./results/result_tracker.ts";
 import { OutboxPauses } from "../workflows/outbox/outbox_pauses.ts";
 import { OutboxSender, type OutboxTransport } from "../workflows/outbox/outbox_sender.ts";

@@ -12,7 +12,7 @@ import type { CoordinatorCommand } from "../commands.ts";
 import { type Authorize, BY_SERVER, type GroupChanges } from "./group_changes.ts";
 import type { MessageSource } from "./message_source.ts";
 import { type CoordinatorLeadership, isTopicDeletedError } from "../leadership.ts";
-import type { WorkGroup } from "../machine.ts";
+import type { WorkGroup } from "./table/work_group.ts";
 import { featureConflict } from "./limits/feature_settings.ts";
 import { configuredSettings, withPause } from "./limits/group_settings.ts";
 import { applyOrAdvise } from "./limits/settings_remedy.ts";

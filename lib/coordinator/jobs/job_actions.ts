@@ -3,7 +3,7 @@
 import type { LogMs } from "../../base/time/time_kinds.ts";
 import type { changeJobsMethod } from "../../protocol/jobs/jobs.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
-import type { WorkGroup } from "../machine.ts";
+import type { WorkGroup } from "./table/work_group.ts";
 import { visibleStateOf } from "./search/job_search.ts";
 import type { ChangeKind, JobChanges } from "./table/changes.ts";
 import { type JobRange, spanValueOf } from "./table/job_states.ts";

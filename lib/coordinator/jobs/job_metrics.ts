@@ -9,7 +9,7 @@ import { MetricCollector, type MetricWith } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import type { LetterLag } from "../../protocol/jobs/dead_letters.ts";
 import type { GroupJobCounts, JobCounts } from "../../protocol/jobs/work.ts";
-import type { SharePartition, WorkGroup } from "../machine.ts";
+import type { SharePartition, WorkGroup } from "./table/work_group.ts";
 import { type Attempts, RecentAttempts } from "./recent_activity.ts";
 import { classesOf, SUSPENDED } from "./table/job_states.ts";
 import type { WorkTable } from "./table/work_table.ts";

@@ -4,7 +4,7 @@ import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import type { OffsetRange } from "../../protocol/batch/record_selection.ts";
 import type { PartitionRef } from "../../protocol/coordinators.ts";
 import type { LostRange } from "../../protocol/topics/epoch_offsets.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "./table/work_group.ts";
 import type { Death } from "./failures/dead_letter_message.ts";
 
 /** Consecutive messages of a partition. */

@@ -8,7 +8,7 @@ import type { HistoryCopier } from "./history/history_copier.ts";
 import type { Workers } from "./dispatch/workers.ts";
 import { type EarlyDelivery } from "./dispatch/early_delivery.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "./table/work_group.ts";
 import { type StepTracker } from "../workflows/step_tracker.ts";
 import type { PendingRequest, RequestQueues } from "./requests/request_queues.ts";
 

@@ -11,7 +11,7 @@
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import { QUEUE_DELAY_HEADER } from "../../protocol/sqs/sqs.ts";
 import { NOT_BEFORE_HEADER } from "../../protocol/jobs/work.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { MessageSource } from "../jobs/message_source.ts";
 
 /**

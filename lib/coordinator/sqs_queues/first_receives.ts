@@ -3,7 +3,7 @@
  * are not replicated, because Amazon promises only an approximation.
  */
 
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import { SpanMap } from "../jobs/table/span_map.ts";
 
 /** No further times are recorded for a partition that has this many. */

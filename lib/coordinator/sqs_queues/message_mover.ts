@@ -17,7 +17,7 @@ import { type MoveTask, sqsGroupOf } from "../../protocol/sqs/sqs.ts";
 import { deadLetterSourceOf } from "../../protocol/sqs/sqs_origin.ts";
 import { NOT_BEFORE_HEADER } from "../../protocol/jobs/work.ts";
 import { isTopicDeletedError } from "../leadership.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { JobState } from "../jobs/table/job_states.ts";
 import type { HiddenMessage } from "./message_picker.ts";
 import type { QueueContext } from "./queue_groups.ts";

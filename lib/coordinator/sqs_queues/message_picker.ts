@@ -6,7 +6,7 @@
 
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import type { WorkSettings } from "../../protocol/jobs/work.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import { expiryOf, postpone } from "../jobs/dispatch/expiry.ts";
 import type { JobQueue, PartitionJobs } from "../jobs/dispatch/partition_jobs.ts";
 import type { Rotation } from "../jobs/dispatch/rotation.ts";

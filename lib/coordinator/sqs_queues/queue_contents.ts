@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { type MessageCounts, type QueueSettings, sqsGroupOf } from "../../protocol/sqs/sqs.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { JobChanges } from "../jobs/table/changes.ts";
 import { queuePartitions } from "./sqs_dispatcher.ts";
 import type { QueueContext } from "./queue_groups.ts";

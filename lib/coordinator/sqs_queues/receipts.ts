@@ -5,7 +5,7 @@
  */
 
 import type { MessageChange, ReceiptResult } from "../../protocol/sqs/sqs.ts";
-import type { WorkGroup } from "../machine.ts";
+import type { WorkGroup } from "../jobs/table/work_group.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import type { Completion } from "../jobs/results/result_batch.ts";
 import type { JobChanges } from "../jobs/table/changes.ts";

@@ -6,7 +6,7 @@
 
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import type { DeliveredMessage } from "../../protocol/sqs/sqs.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import { QueueMessages } from "../jobs/service/queue_messages.ts";
 import type { PollRequest } from "./sqs_dispatcher.ts";
 import type { HiddenMessage, PickedMessage } from "./message_picker.ts";

@@ -11,7 +11,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import type { DeliveredMessage, MessageChange, ReceiptResult } from "../../protocol/sqs/sqs.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
-import type { SharePartition, WorkGroup } from "../machine.ts";
+import type { SharePartition, WorkGroup } from "../jobs/table/work_group.ts";
 import type { ResultTracker } from "../jobs/results/result_tracker.ts";
 import type { GroupLimits } from "../jobs/limits/group_limits.ts";
 import { currentSharePartitions } from "../jobs/search/job_search.ts";

@@ -26,7 +26,7 @@ import {
   startMoveMethod,
 } from "../../protocol/sqs/sqs.ts";
 import { requireClusterLevel } from "../../partition/replica/cluster_level.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import type { WorkGroupCoordinator } from "../jobs/coordinator.ts";
 import { MessageMover } from "./message_mover.ts";

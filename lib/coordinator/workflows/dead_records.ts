@@ -9,7 +9,8 @@ import {
   deadRecordsText,
 } from "../../protocol/jobs/dead_records.ts";
 import { inQueueTerms, queueKindOf } from "../../protocol/jobs/queue_terms.ts";
-import type { GroupMachine, WorkGroup } from "../machine.ts";
+import type { GroupMachine } from "../machine.ts";
+import type { WorkGroup } from "../jobs/table/work_group.ts";
 import { type StepLimits, THRESHOLD } from "./step_limits.ts";
 
 /** The room is at least this part of the limit, or a few dead jobs would be blamed for living ones. */

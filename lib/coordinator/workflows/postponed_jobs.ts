@@ -5,7 +5,8 @@
  */
 
 import type { Delivery, WorkRequest } from "../../protocol/jobs/work.ts";
-import type { GroupMachine, SharePartition } from "../machine.ts";
+import type { GroupMachine } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import { roundedDueTime } from "../jobs/work_rules.ts";
 import { hasStoredFailure, lifetimeOf } from "./job_record.ts";

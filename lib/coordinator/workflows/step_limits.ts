@@ -3,7 +3,8 @@
  * much memory. It never refuses the write of a running job, or jobs could not finish and free theirs.
  */
 
-import type { GroupMachine, WorkGroup } from "../machine.ts";
+import type { GroupMachine } from "../machine.ts";
+import type { WorkGroup } from "../jobs/table/work_group.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import type { PartitionRecords } from "./record_table.ts";
 import type { LeaderLimits } from "../../base/server_limits.ts";

@@ -3,7 +3,8 @@
 import { MetricCollector } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import { DEAD_RECORDS_WARNING_RATIO } from "../../protocol/jobs/dead_records.ts";
-import type { GroupMachine, WorkGroup } from "../machine.ts";
+import type { GroupMachine } from "../machine.ts";
+import type { WorkGroup } from "../jobs/table/work_group.ts";
 import { MAX_QUEUES } from "../jobs/job_metrics.ts";
 import type { OutboxFailure } from "./outbox/outbox_sender.ts";
 import { type DeadRecords, deadRecordsOf } from "./dead_records.ts";

@@ -16,7 +16,7 @@ import { bytesOfAllSent } from "../../protocol/jobs/job_messages.ts";
 import type { Notice, StepRequest, StepResponse } from "../../protocol/jobs/job_steps.ts";
 import type { Delivery, WorkRequest } from "../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../leadership.ts";
-import type { SharePartition } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import type { AssignedJob, Workers } from "../jobs/dispatch/workers.ts";
 import { bytesOfNotice } from "./outbox/outbox.ts";

@@ -5,7 +5,8 @@ import {
   type Obstacle,
   postponementReason,
 } from "../../protocol/jobs/job_versions.ts";
-import type { GroupMachine, SharePartition } from "../machine.ts";
+import type { GroupMachine } from "../machine.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import { lifetimeOf } from "./job_record.ts";
 import type { PostponedJobs } from "./postponed_jobs.ts";
 

@@ -4,7 +4,7 @@
  * workers, and supports neither priorities nor suspects.
  */
 
-import type { SharePartition, WorkGroup } from "../../machine.ts";
+import type { SharePartition, WorkGroup } from "../table/work_group.ts";
 import type { JobChanges } from "../table/changes.ts";
 import {
   type JobSource,

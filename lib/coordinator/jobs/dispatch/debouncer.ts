@@ -20,7 +20,7 @@ import {
   type WorkSettings,
 } from "../../../protocol/jobs/work.ts";
 import type { DebounceSetting } from "../../../protocol/jobs/work_features.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { MessageSource } from "../message_source.ts";
 import type { RecordTable } from "../../workflows/record_table.ts";
 import type { Change } from "../table/changes.ts";

@@ -12,7 +12,7 @@ import { sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Delivery, WorkRequest, WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { mayPrefetch } from "../limits/group_limits.ts";
 import type { JobChanges } from "../table/changes.ts";
 

@@ -8,7 +8,7 @@ import type { DateState } from "../../../base/time/dates.ts";
 import type { DateMs } from "../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import { EXPIRES_HEADER } from "../../../protocol/jobs/work.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { roundedDueTime } from "../work_rules.ts";
 import { timeIn } from "./job_headers.ts";
 import type { Round } from "./round.ts";

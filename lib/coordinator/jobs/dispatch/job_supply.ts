@@ -13,7 +13,7 @@ import {
   isTopicDeletedError,
   leaderLimitsOf,
 } from "../../leadership.ts";
-import type { SharePartition, WorkGroup } from "../../machine.ts";
+import type { SharePartition, WorkGroup } from "../table/work_group.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { checkLines } from "../invariants/lines.ts";
 import { FairGroups, isFair } from "../keys/fair_groups.ts";

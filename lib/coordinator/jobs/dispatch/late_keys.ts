@@ -6,7 +6,7 @@
 import type { OffsetRange } from "../../../protocol/batch/record_selection.ts";
 import { xxHash32 } from "../../../protocol/batch/xxhash32.ts";
 import { NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { MessageSource } from "../message_source.ts";
 import { classesOfQueues } from "../table/job_states.ts";
 import { timeIn } from "./job_headers.ts";

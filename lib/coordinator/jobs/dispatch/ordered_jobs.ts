@@ -12,7 +12,7 @@ import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import type { OffsetRange } from "../../../protocol/batch/record_selection.ts";
 import { wasReleased } from "../compat/released_jobs.ts";
 import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { Change } from "../table/changes.ts";
 import type { DueJobs } from "./due_jobs.ts";
 import type { JobRange } from "../table/job_states.ts";

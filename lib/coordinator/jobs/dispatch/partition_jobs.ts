@@ -8,7 +8,7 @@
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
 import { type JobPriority, PRIORITIES } from "../../../protocol/jobs/work.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
 import type { GroupKeys } from "../keys/group_keys.ts";
 import { PartitionLines } from "../keys/partition_lines.ts";

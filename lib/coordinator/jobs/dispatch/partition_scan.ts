@@ -17,7 +17,7 @@ import {
 import { isForOtherGroup } from "../../../protocol/jobs/only_group.ts";
 import { childHeaderIn } from "../../../protocol/jobs/parent_link.ts";
 import type { JobPriority, WorkSettings } from "../../../protocol/jobs/work.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { FifoDueTimes } from "../../sqs_queues/fifo_due_times.ts";
 import type { Debouncer } from "./debouncer.ts";
 import { expiryOf } from "./expiry.ts";

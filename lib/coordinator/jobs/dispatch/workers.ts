@@ -10,7 +10,7 @@
 
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import type { Delivery, WorkJob, WorkRequest, WorkResponse } from "../../../protocol/jobs/work.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { IDENTIFIED_PREFIX, type Receiver } from "../../../protocol/mod.ts";
 import { assert } from "../../../base/assert.ts";
 import { workerKeyOf } from "../worker_ids.ts";

@@ -23,7 +23,7 @@ import {
   originOf,
 } from "../../../protocol/sqs/sqs_origin.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 
 /** What a letter says about the death of its job. */
 export interface Death {

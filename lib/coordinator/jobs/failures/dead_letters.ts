@@ -17,7 +17,7 @@ import type { JobChanges } from "../table/changes.ts";
 import { classesOf, type JobRange } from "../table/job_states.ts";
 import { endOf, type MessageSource } from "../message_source.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import { partitionOfKey } from "../../../protocol/batch/murmur2.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";

@@ -6,7 +6,7 @@
  */
 
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import type { WorkGroup } from "../../machine.ts";
+import type { WorkGroup } from "../table/work_group.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { endUnreported, type UnreportedEnd } from "./unreported.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";

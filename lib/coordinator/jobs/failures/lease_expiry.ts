@@ -16,7 +16,7 @@ import type { Delivery } from "../../../protocol/jobs/work.ts";
 import type { JobChanges } from "../table/changes.ts";
 import type { CoordinatorCommand } from "../../commands.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import { longestLeaseMs, type WorkGroup } from "../../machine.ts";
+import { longestLeaseMs, type WorkGroup } from "../table/work_group.ts";
 import type { PendingRequest } from "../requests/request_queues.ts";
 import { OrphanWaits } from "./orphan_waits.ts";
 import { endUnreported, type UnreportedEnd } from "./unreported.ts";

@@ -9,7 +9,7 @@
 import { LOST_DELIVERIES_LEVEL } from "../../../base/levels.ts";
 import type { Delivery } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import { longestLeaseMs, type WorkGroup } from "../../machine.ts";
+import { longestLeaseMs, type WorkGroup } from "../table/work_group.ts";
 import { deliveryKeyOf, type Workers } from "../dispatch/workers.ts";
 import type { PendingRequest } from "../requests/request_queues.ts";
 import type { JobChanges } from "../table/changes.ts";

@@ -9,7 +9,7 @@ import { limits } from "../../../base/limits.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";
 import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { MessageSource } from "../message_source.ts";
 import { classesOf, type JobRange } from "../table/job_states.ts";
 import { letterIdentity } from "./dead_letter_message.ts";

@@ -2,7 +2,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import type { OffsetRange } from "../../../protocol/batch/record_selection.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 
 interface ListedLock {
   readonly holders: readonly number[];

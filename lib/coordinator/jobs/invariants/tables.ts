@@ -5,7 +5,8 @@
 
 import { assert } from "../../../base/assert.ts";
 import { senderOf } from "../../../protocol/jobs/job_steps.ts";
-import type { GroupMachine, SharePartition, WorkGroup } from "../../machine.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { SharePartition, WorkGroup } from "../table/work_group.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../failures/failure_log.ts";
 import {
   bytesOfMessage,

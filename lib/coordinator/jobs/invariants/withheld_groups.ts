@@ -1,7 +1,8 @@
 /** This module states that the limit on records never makes the jobs of a group wait for each other. */
 
 import { assert } from "../../../base/assert.ts";
-import type { GroupMachine, SharePartition } from "../../machine.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { PartitionJobs } from "../dispatch/partition_jobs.ts";
 import type { StepLimits } from "../../workflows/step_limits.ts";
 

@@ -1,6 +1,7 @@
 /** This module holds the keys of all groups of a coordinator that have the setting `perKey`. */
 
-import type { GroupMachine, WorkGroup } from "../../machine.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { WorkGroup } from "../table/work_group.ts";
 import { GroupKeys, type GroupKeysOptions } from "./group_keys.ts";
 
 export interface FairGroupsOptions extends GroupKeysOptions {

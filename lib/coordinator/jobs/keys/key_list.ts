@@ -8,7 +8,7 @@ import { limits } from "../../../base/limits.ts";
 import type { OffsetRange } from "../../../protocol/batch/record_selection.ts";
 import { type ListedKeys, MAX_SAMPLED_JOBS } from "../../../protocol/jobs/job_keys.ts";
 import { NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
-import type { SharePartition, WorkGroup } from "../../machine.ts";
+import type { SharePartition, WorkGroup } from "../table/work_group.ts";
 import { timeIn } from "../dispatch/job_headers.ts";
 import type { MessageSource } from "../message_source.ts";
 import { latestQuietEndMs } from "../quiet_times.ts";

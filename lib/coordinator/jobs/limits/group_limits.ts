@@ -7,7 +7,7 @@
 import type { Timer } from "../../../base/time/clock.ts";
 import type { Delivery, WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import type { WorkGroup } from "../../machine.ts";
+import type { WorkGroup } from "../table/work_group.ts";
 import { classesOf } from "../table/job_states.ts";
 import type { LeasedJob, Worker } from "../dispatch/workers.ts";
 import { RateLimit } from "./rate_limit.ts";

@@ -1,7 +1,7 @@
 /** This module carries the rate counters of groups and keys across a planned change of leader. */
 
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import type { WorkGroup } from "../../machine.ts";
+import type { WorkGroup } from "../table/work_group.ts";
 import type { FairGroups } from "../keys/fair_groups.ts";
 import { keyNameOf, keyOfName } from "../keys/key_names.ts";
 import type { GroupLimits } from "./group_limits.ts";

@@ -7,7 +7,7 @@ import type { AssignedJob, RecentDeliveries, Worker, Workers } from "../dispatch
 import { classesOfQueues } from "../table/job_states.ts";
 import { type EarlyDelivery } from "../dispatch/early_delivery.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import { longestLeaseMs } from "../../machine.ts";
+import { longestLeaseMs } from "../table/work_group.ts";
 import { type ResultTracker } from "../results/result_tracker.ts";
 import { DeadRecordWarnings } from "../../workflows/dead_records.ts";
 import { asDelivered } from "../../../protocol/jobs/sent_origin.ts";

@@ -3,7 +3,8 @@
 import { formatJobAddress } from "../../../protocol/jobs/job_address.ts";
 import { rerunsOfId, stemsFor } from "../../../client/rerun/rerun_ids.ts";
 import { type ExpectedJobs, hasEnded, type PinnedAddress } from "../../../protocol/mod.ts";
-import type { GroupMachine, SharePartition } from "../../machine.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { type IdentifiedJob, newestOf } from "../results/job_index.ts";
 import { isExpired, type StatusContext, statusOf } from "../results/job_status.ts";
 import { isReportedChild } from "../../workflows/children.ts";

@@ -10,7 +10,8 @@ import {
   retireJobsMethod,
   type Retirement,
 } from "../../../protocol/jobs/reruns.ts";
-import type { GroupMachine, SharePartition } from "../../machine.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { noticesForChildren } from "../../workflows/children.ts";
 import { bytesOfSignal, openChildSteps } from "../../workflows/job_record.ts";
 import { groupJobOf, isUnfinished } from "../../workflows/step_context.ts";

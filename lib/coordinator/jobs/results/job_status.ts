@@ -10,7 +10,7 @@ import type {
   WireJobStatus,
 } from "../../../protocol/jobs/job_results.ts";
 import type { RequestOf, ResponseOf } from "../../../protocol/method.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { describeJob, type SearchContext } from "../search/job_search.ts";
 import { isOlderThan } from "../retention_time.ts";
 import { bytesOfResult, type GroupResults, type StoredResult } from "./group_results.ts";

@@ -3,7 +3,7 @@
 import { MetricCollector } from "../../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../../base/metrics.ts";
 import type { WireJobStatistics } from "../../../protocol/jobs/job_results.ts";
-import type { WorkGroup } from "../../machine.ts";
+import type { WorkGroup } from "../table/work_group.ts";
 import { MAX_QUEUES } from "../job_metrics.ts";
 
 const PERCENTILES = ["50", "95", "99"] as const;

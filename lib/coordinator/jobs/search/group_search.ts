@@ -12,7 +12,7 @@ import type {
   WireFoundJob,
 } from "../../../protocol/topics/search.ts";
 import type { JobMatcher } from "../../../protocol/topics/search_matching.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../failures/failure_log.ts";
 import type { DetailsBuffer } from "../history/details_buffer.ts";
 import { describeJob } from "./job_search.ts";

@@ -14,7 +14,7 @@ import {
 } from "../../../protocol/jobs/jobs.ts";
 import type { KeyQuery } from "../../../protocol/jobs/jobs_by_key.ts";
 import { MAX_JOB_TIME_MS } from "../../../protocol/jobs/delays.ts";
-import type { SharePartition, WorkGroup } from "../../machine.ts";
+import type { SharePartition, WorkGroup } from "../table/work_group.ts";
 import { type FailureLog, MAX_ATTEMPTS_PER_JOB, RECORD_BYTES } from "../failures/failure_log.ts";
 import { type JobRange, type JobState, spanValueOf } from "../table/job_states.ts";
 import type { Dates } from "../../../base/time/dates.ts";

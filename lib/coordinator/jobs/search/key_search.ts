@@ -13,7 +13,7 @@ import type { ExpectedJobs, ListedJob } from "../../../protocol/jobs/jobs.ts";
 import type { KeyCursor, KeyPage, KeyQuery } from "../../../protocol/jobs/jobs_by_key.ts";
 import { MAX_FETCHED_RANGES } from "../../../protocol/topics/partitions.ts";
 import { isTopicDeletedError } from "../../leadership.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import {
   candidatesIn,
   comparePartitions,

@@ -14,7 +14,7 @@ import {
   type searchResultsMethod,
 } from "../../../protocol/topics/search.ts";
 import { earliestFinishMs } from "../../../protocol/topics/search_matching.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { isExpired } from "../results/job_status.ts";
 import {
   factsOfResult,

@@ -17,7 +17,7 @@ import {
   type searchUnfinishedMethod,
 } from "../../../protocol/topics/search.ts";
 import type { JobMatcher } from "../../../protocol/topics/search_matching.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { STORED_STATES, visibleStateOf } from "./job_search.ts";
 import type { JobRange } from "../table/job_states.ts";
 import {

@@ -7,7 +7,7 @@
 
 import { OffsetRanges } from "../../../partition/offset_ranges.ts";
 import type { finishedRangesMethod, ResponseOf } from "../../../protocol/mod.ts";
-import type { PartitionReaders } from "../../machine.ts";
+import type { PartitionReaders } from "../table/partition_readers.ts";
 import type { WorkTable } from "../table/work_table.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 

@@ -16,7 +16,7 @@ import {
   type WorkRequest,
 } from "../../../protocol/mod.ts";
 import { requireClusterLevel } from "../../../partition/replica/cluster_level.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { WorkGroupCoordinator } from "../coordinator.ts";
 import { MAX_AWAITED_OFFSETS } from "../dispatch/job_supply.ts";
 import { currentSharePartitions, matchesNewJobs } from "../search/job_search.ts";

@@ -10,7 +10,7 @@ import {
   noSuchWorkGroup,
 } from "../../../protocol/jobs/work.ts";
 import { requireClusterLevel } from "../../../partition/replica/cluster_level.ts";
-import type { WorkGroup } from "../../machine.ts";
+import type { WorkGroup } from "../table/work_group.ts";
 import type { WorkGroupCoordinator } from "../coordinator.ts";
 import { busiestKeys } from "../keys/key_list.ts";
 import type { CoordinatorPartition } from "../../coordinator_partition.ts";

@@ -26,7 +26,7 @@ import {
 } from "../../../protocol/mod.ts";
 import { deadLetterOf, type Death } from "../failures/dead_letter_message.ts";
 import type { FetchedRanges, FetchedRecords, MessageSource } from "../message_source.ts";
-import type { SharePartition } from "../../machine.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import type { LostRange } from "../../../protocol/topics/epoch_offsets.ts";
 

@@ -5,7 +5,7 @@
 
 import { type Access, CLUSTER, type Principal } from "../../../protocol/access/access.ts";
 import { topicsOrAny } from "../../../protocol/access/group_visibility.ts";
-import type { WorkGroup } from "../../machine.ts";
+import type { WorkGroup } from "../table/work_group.ts";
 import { mayChangeSettings } from "../work_rules.ts";
 import {
   type ConfigureRequest,

@@ -34,3 +34,8 @@ export interface WorkGroup {
   /** The share partitions, keyed by the Raft group id of the topic partition. */
   readonly sharePartitions: ReadonlyMap<string, SharePartition>;
 }
+
+/** Returns the longest lease that a running job of the group may have. */
+export function longestLeaseMs({ settings, formerLeaseMs }: WorkGroup): number {
+  return Math.max(settings.leaseMs, formerLeaseMs);
+}

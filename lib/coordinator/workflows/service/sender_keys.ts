@@ -11,7 +11,8 @@ import {
   stepKeyOf,
 } from "../../../protocol/jobs/idempotency_key.ts";
 import type { Delivery, SentMessage, StepRequest } from "../../../protocol/mod.ts";
-import type { GroupMachine, SharePartition } from "../../machine.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { SharePartition } from "../../jobs/table/work_group.ts";
 import { lifetimeOf, stepNamed } from "../job_record.ts";
 import {
   asDelivered,

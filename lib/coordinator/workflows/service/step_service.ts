@@ -32,7 +32,8 @@ import {
   storeStepsMethod,
 } from "../../../protocol/mod.ts";
 import { inQueueTerms, queueKindOf } from "../../../protocol/jobs/queue_terms.ts";
-import type { GroupMachine, SharePartition } from "../../machine.ts";
+import type { GroupMachine } from "../../machine.ts";
+import type { SharePartition } from "../../jobs/table/work_group.ts";
 import { bytesOfEnding, bytesOfEndMessages, stepNamed } from "../job_record.ts";
 import type { ChildOrigin } from "../step_batch.ts";
 import { isUnfinished, ownerOf } from "../step_context.ts";
