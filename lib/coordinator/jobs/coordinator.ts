@@ -160,10 +160,10 @@ export class WorkGroupCoordinator {
   private readonly assignment: JobAssignment;
   private readonly responses: Responses;
   private readonly collaborators: readonly Collaborator[];
-  private readonly secondLevelSupply: SecondLevelSupply;
-  private readonly thirdLevelSupply: JobSupply;
-  /** Reads messages and finds the jobs that can be delivered. It changes only between rounds. */
-  private supply: JobSource;
+  /** Reads messages and finds the jobs that can be delivered. */
+  private readonly supply: JobSupply;
+  /** Rounds take their jobs from here. It is `supply`, unless the log is below feature level 3. */
+  private source: JobSource;
   private withheldGroups: WithheldGroupsCheck | null = null;
   private isRaisingLevel = false;
   private readonly queuedChanges: QueuedChange[] = [];
@@ -229,8 +229,8 @@ export class WorkGroupCoordinator {
       },
     });
     const supplyOptions = this.supplyOptions();
-    this.supply = this.secondLevelSupply = new SecondLevelSupply(supplyOptions);
-    const supply = this.thirdLevelSupply = new JobSupply(supplyOptions);
+    const supply = this.supply = new JobSupply(supplyOptions);
+    this.source = options.level() < JOB_SCAN_LEVEL ? new SecondLevelSupply(supplyOptions) : supply;
     this.handover = new RateHandover({ ...options, limits, fairGroups: supply.fairGroups });
     this.handover.inherit();
     this.sqs = new SqsDispatcher({ ...supplyOptions, supply, limits, results });
@@ -239,7 +239,7 @@ export class WorkGroupCoordinator {
     const parts = { ...shared, history, recentDeliveries, early, limits, results, steps };
     this.removals = new RemovalGuard({ ...parts, deadLetters: this.deadLetters, sqs: this.sqs });
     this.reports = new WorkerReports(parts);
-    this.assignment = new JobAssignment({ ...parts, supply: () => this.supply });
+    this.assignment = new JobAssignment({ ...parts, supply: () => this.source });
     this.responses = new Responses(parts);
     this.intake = new RequestIntake({
       ...parts,
@@ -254,7 +254,7 @@ export class WorkGroupCoordinator {
 
   /** Returns the parts that are checked, told of deleted groups, and stopped. */
   private listCollaborators(): Collaborator[] {
-    const supply = this.thirdLevelSupply;
+    const { supply } = this;
     return [
       this.registration,
       this.deadLetters,
@@ -324,7 +324,7 @@ export class WorkGroupCoordinator {
    * called between two rounds. Returns the number of items that it has examined.
    */
   checkInvariants(): number {
-    const { workers, thirdLevelSupply: supply, steps: { limits }, options: { machine } } = this;
+    const { workers, supply, steps: { limits }, options: { machine } } = this;
     const partitions = supply.currentPartitions();
     workers.checkInvariants();
     for (const { order } of partitions) order?.checkInvariants();
@@ -410,7 +410,7 @@ export class WorkGroupCoordinator {
     const group = this.options.machine.group(name);
     if (group === undefined || this.options.level() < JOB_SCAN_LEVEL || this.stopped) return true;
     const sharePartitions = job ? [job.sharePartition] : [...group.sharePartitions.values()];
-    return await this.thirdLevelSupply.catchUp(group, sharePartitions, job?.offset ?? null);
+    return await this.supply.catchUp(group, sharePartitions, job?.offset ?? null);
   }
 
   /** Returns the counts of an existing group as they are now. See also {@link catchUp}. */
@@ -419,7 +419,7 @@ export class WorkGroupCoordinator {
     const nowMs = this.options.logTimeMs();
     const counted = [...sharePartitions.values()].map((sharePartition) => ({
       ...sharePartition,
-      ...this.thirdLevelSupply.endOf(sharePartition),
+      ...this.supply.endOf(sharePartition),
     }));
     const counts = jobCounts(counted, nowMs, createdAtMs);
     const partitions = counted.map((one) => ({
@@ -434,16 +434,16 @@ export class WorkGroupCoordinator {
   /** Returns the share partitions with due jobs that have found no room in the lines of their keys. */
   fullLinesOf(name: string): SharePartition[] {
     return this.options.machine.sharePartitionsOf(name)
-      .filter((sharePartition) => this.thirdLevelSupply.hasFullLines(sharePartition));
+      .filter((sharePartition) => this.supply.hasFullLines(sharePartition));
   }
 
   throttlingOf(sharePartition: SharePartition): Throttling {
-    return this.thirdLevelSupply.throttlingOf(sharePartition);
+    return this.supply.throttlingOf(sharePartition);
   }
 
   /** Returns an offset that a partition is known to have reached. */
   knownEndOf(sharePartition: SharePartition): number {
-    const { endOffset } = this.thirdLevelSupply.endOf(sharePartition);
+    const { endOffset } = this.supply.endOf(sharePartition);
     return Math.max(sharePartition.table.next, endOffset);
   }
 
@@ -456,7 +456,7 @@ export class WorkGroupCoordinator {
     this.requireRunning();
     const isScanned = hasCaughtUp && this.countsOf(name).counts.unscanned === 0;
     const counted = isFair(group)
-      ? await this.thirdLevelSupply.countKeys(group)
+      ? await this.supply.countKeys(group)
       : await sampleKeys(messages, group, logTimeMs());
     return { keys: counted.keys, isComplete: counted.isComplete && isScanned };
   }
@@ -593,7 +593,7 @@ export class WorkGroupCoordinator {
       this.sqs.onCommitted();
       for (const { resolve } of queuedChanges) resolve();
       this.responses.respondToAll(requests, index);
-      this.supply.onCommitted(changes);
+      this.source.onCommitted(changes);
       this.results.waiters.onCommitted(changes);
       this.outbox.check();
       if (!changes.isEmpty) this.knownRevision += 1;
@@ -632,17 +632,17 @@ export class WorkGroupCoordinator {
   private deliver(round: Round, earlyId: number): void {
     this.assignment.serveWaitingRequests(round, earlyId);
     this.sqs.serve(round);
-    this.supply.endRound(round);
+    this.source.endRound(round);
     if (earlyId > 0 && !round.changes.isEmpty) this.responses.respondEarly(earlyId);
   }
 
-  /** Switches to the supply of feature level 3 once the log has that level. */
+  /** Drops the supply of feature level 2 once the log has level 3. Call it only between rounds. */
   private followLevel(): void {
-    if (this.supply === this.thirdLevelSupply) return;
-    if (this.options.level() < JOB_SCAN_LEVEL) return this.thirdLevelSupply.noteSecondLevel();
-    this.thirdLevelSupply.noteRise();
-    this.secondLevelSupply.clear();
-    this.supply = this.thirdLevelSupply;
+    if (this.source === this.supply) return;
+    if (this.options.level() < JOB_SCAN_LEVEL) return this.supply.noteSecondLevel();
+    this.supply.noteRise();
+    this.source.clear();
+    this.source = this.supply;
   }
 
   /**
@@ -680,7 +680,7 @@ export class WorkGroupCoordinator {
       for (const { kind, from, to } of list) {
         if (kind === "cancel") {
           for (const [worker, job] of this.workers.leasedIn(sharePartition, from, to)) {
-            this.limits.recordCancellation(worker, job, this.thirdLevelSupply.holdKeySlot(job));
+            this.limits.recordCancellation(worker, job, this.supply.holdKeySlot(job));
           }
         }
         if (ENDING_KINDS.has(kind)) this.workers.unassignRange(sharePartition, from, to);
@@ -694,7 +694,7 @@ export class WorkGroupCoordinator {
    */
   private onReplicationFailed(requests: readonly PendingRequest[], thrown: unknown): void {
     this.wake();
-    this.supply.clear();
+    this.source.clear();
     this.options.marks?.reach("round_failed");
     this.leaseExpiry.recordFailedProposal();
     this.sqs.onFailed(thrown);
@@ -719,7 +719,7 @@ export class WorkGroupCoordinator {
     if (machine.revision !== this.knownRevision || this.backdated.isPending) {
       delayMs = Math.min(delayMs, RELAXED_CHECK_MS);
     }
-    return Math.min(delayMs, this.supply.dueInMs(nowMs));
+    return Math.min(delayMs, this.source.dueInMs(nowMs));
   }
 
   private check(isSweep: boolean): void {
@@ -736,7 +736,7 @@ export class WorkGroupCoordinator {
     });
     if (!this.isRaisingLevel) void this.raiseLevel();
     if (!this.busy) this.followLevel();
-    this.supply.check(isSweep);
+    this.source.check(isSweep);
     if (needsRound) this.schedule();
   }
 }

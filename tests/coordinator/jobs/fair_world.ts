@@ -50,7 +50,7 @@ export class FairWorld extends WorkWorld {
 
   /** The leader's state of the keys of the group. */
   get groupKeys() {
-    return this.leader["thirdLevelSupply"]["fairGroups"].of(this.machine.group("g")!)!;
+    return this.leader["supply"]["fairGroups"].of(this.machine.group("g")!)!;
   }
 
   override async runTo(atMs: number, isDone?: () => boolean): Promise<boolean> {

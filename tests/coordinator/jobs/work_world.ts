@@ -47,8 +47,7 @@ export class WorkWorld extends VirtualTime {
   /** The number of entries so far. */
   index = 0;
   term = 1;
-  /** The feature level of the entries. */
-  level: number = THIRD_LEVEL;
+  private levelOfLog: number = THIRD_LEVEL;
   /** If this is higher than {@link level}, the next entry of the leader raises that. */
   clusterLevel = 0;
   /** The number in the ids of the topic's partitions. A recreated topic has a different one. */
@@ -243,6 +242,20 @@ export class WorkWorld extends VirtualTime {
   /** Sends a worker's request to the current leader. */
   call(worker: string, more: Partial<WorkRequest> = {}) {
     return this.leader.work(this.request(worker, more), "host");
+  }
+
+  /** The feature level of the entries. */
+  get level(): number {
+    return this.levelOfLog;
+  }
+
+  /** The level of a real leader never falls, so a lower one is given to a new coordinator. */
+  set level(level: number) {
+    const isLower = level < this.levelOfLog;
+    this.levelOfLog = level;
+    if (!isLower) return;
+    this.leader.stop();
+    this.leader = this.elect();
   }
 
   /** Applies an entry directly. `term` is the term of the leader that decided it. */

@@ -131,7 +131,7 @@ export class JobSupply implements JobSource {
     this.firstLaterNumber = this.options.machine.nextSharePartitionNumber;
   }
 
-  /** Must be called before the first round. It records which jobs stem from feature level 2. */
+  /** Must be called if the level rises from 2 in this term. It records the jobs of that level. */
   noteRise(): void {
     for (const { sharePartitions } of this.options.machine.list()) {
       for (const one of sharePartitions.values()) {

@@ -26,7 +26,7 @@ import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
 import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import { isRefusal, LetterBacklog, RETRY_DELAY_MS } from "./letter_backlog.ts";
 import { nowFor } from "../retention_time.ts";
-import { SecondLevelLetters } from "./second_level_letters.ts";
+import { SecondLevelLetters } from "../compat/second_level_letters.ts";
 import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 export interface DeadLettersOptions extends CoordinatorLeadership {

@@ -12,7 +12,7 @@ import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import type { MessageSource } from "../message_source.ts";
 import { classesOf, type JobRange } from "../table/job_states.ts";
-import { letterIdentity } from "./dead_letter_message.ts";
+import { letterIdentity } from "../failures/dead_letter_message.ts";
 
 /** A letter has the timestamp of its sender's clock, which may be behind the time of death. */
 const CLOCK_TOLERANCE_MS = 60_000;
