@@ -14,15 +14,16 @@ import type { Marks } from "../base/marks.ts";
 import type { LogMs } from "../base/time/time_kinds.ts";
 import type { LeaderLimits } from "../base/server_limits.ts";
 
+/** No field is optional, so that the compiler notices if a collaborator does not receive one. */
 export interface CoordinatorLeadership {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly marks?: Marks | undefined;
+  readonly marks: Marks | undefined;
   /** Lets a simulation check how long each request has waited for a backup. */
-  readonly afterBackupDelay?: ((delayMs: number) => void) | undefined;
+  readonly afterBackupDelay: ((delayMs: number) => void) | undefined;
   readonly machine: GroupMachine;
   /** The limits as the memory of the replicas has lowered them. The default is the machine's. */
-  readonly leaderLimits?: LeaderLimits;
+  readonly leaderLimits: LeaderLimits | undefined;
   /** The number of the coordinator partition. */
   readonly coordinatorPartition: number;
   readonly term: number;

@@ -190,64 +190,54 @@ export class WorkGroupCoordinator {
   private readonly observer: RoundObserver | undefined;
 
   constructor(private readonly options: WorkGroupCoordinatorOptions) {
-    const { workers, queues, recentDeliveries } = this;
-    this.checkTimer = new CheckTimer(
-      options.clock,
-      () => this.dueInMs(),
-      (isSweep) => this.check(isSweep),
-    );
+    const { clock, logger, machine, leaderLimits, logTimeMs, time, level } = options;
+    const { backdatedCommands, isOver } = options;
+    const { workers } = this;
+    const schedule = () => this.schedule();
+    const onUnresponsive = (worker: Worker) => this.queues.dismissRequestsOf(worker);
+    this.checkTimer = new CheckTimer(clock, () => this.dueInMs(), (isSweep) => this.check(isSweep));
     this.observer = options.observeRounds?.(this, options);
-    const shared = {
-      ...options,
+    this.leaseExpiry = this.newLeaseExpiry(onUnresponsive);
+    this.early = this.newEarlyDelivery();
+    this.recentRequests = new RecentRequests(clock);
+    this.timeouts = new JobTimeouts({ clock, machine, logTimeMs, level, workers, onUnresponsive });
+    this.backdated = new BackdatedDueTimes({ logger, machine, time, level, backdatedCommands });
+    this.bounds = new TableBounds({ machine, leaderLimits, level }, () => this.writeEmptyEntry());
+    const results = this.results = this.newResultTracker();
+    this.steps = new StepTracker({
+      clock,
+      machine,
+      leaderLimits,
+      isOver,
+      time,
+      level,
       workers,
-      queues,
-      run: (command: CoordinatorCommand) => this.run(command),
-      changeInRound: this.changeInRound.bind(this),
-      schedule: () => this.schedule(),
-      updateTimer: () => this.updateTimer(),
-      onUnresponsive: (worker: Worker) => queues.dismissRequestsOf(worker),
-    };
-    this.leaseExpiry = new LeaseExpiry({ ...shared, checkTimer: this.checkTimer });
-    const early = this.early = this.newEarlyDelivery();
-    this.recentRequests = new RecentRequests(options.clock);
-    this.timeouts = new JobTimeouts(shared);
-    this.backdated = new BackdatedDueTimes(options);
-    const bounds = this.bounds = new TableBounds(options, () => this.writeEmptyEntry());
-    const results = this.results = new ResultTracker({ ...shared, bounds });
-    const steps = this.steps = new StepTracker(shared);
-    const outboxOptions = { ...options, writes: steps.writes };
-    this.pauses = new OutboxPauses(outboxOptions);
-    this.outbox = new OutboxSender({ ...outboxOptions, pauses: this.pauses.leases });
-    this.restores = new RestoreWatcher(outboxOptions);
-    const limits = this.limits = new GroupLimits({ ...options, onAvailable: shared.schedule });
-    this.registration = new GroupRegistration({
-      ...options,
-      changes: this.changes,
-      onConfigured: () => {
-        this.schedule();
-        results.waiters.wakeAll();
-      },
+      schedule,
     });
+    this.pauses = this.newOutboxPauses();
+    this.outbox = this.newOutboxSender();
+    this.restores = this.newRestoreWatcher();
+    const limits = this.limits = new GroupLimits({
+      clock,
+      machine,
+      logTimeMs,
+      onAvailable: schedule,
+    });
+    this.registration = this.newRegistration();
     const supplyOptions = this.supplyOptions();
     const supply = this.supply = new JobSupply(supplyOptions);
-    this.source = options.level() < JOB_SCAN_LEVEL ? new SecondLevelSupply(supplyOptions) : supply;
-    this.handover = new RateHandover({ ...options, limits, fairGroups: supply.fairGroups });
+    this.source = level() < JOB_SCAN_LEVEL ? new SecondLevelSupply(supplyOptions) : supply;
+    const { fairGroups } = supply;
+    this.handover = new RateHandover({ clock, machine, logTimeMs, limits, fairGroups });
     this.handover.inherit();
-    this.sqs = new SqsDispatcher({ ...supplyOptions, supply, limits, results });
-    this.deadLetters = new DeadLetters(shared);
-    const history = this.history = new HistoryCopier(shared);
-    const parts = { ...shared, history, recentDeliveries, early, limits, results, steps };
-    this.removals = new RemovalGuard({ ...parts, deadLetters: this.deadLetters, sqs: this.sqs });
-    this.reports = new WorkerReports(parts);
-    this.assignment = new JobAssignment({ ...parts, supply: () => this.source });
-    this.responses = new Responses(parts);
-    this.intake = new RequestIntake({
-      ...parts,
-      responses: this.responses,
-      registration: this.registration,
-      recentRequests: this.recentRequests,
-      requireRunning: () => this.requireRunning(),
-    });
+    this.sqs = new SqsDispatcher({ clock, machine, supply, limits, results, schedule });
+    this.deadLetters = this.newDeadLetters();
+    this.history = this.newHistoryCopier();
+    this.removals = this.newRemovalGuard();
+    this.reports = this.newWorkerReports();
+    this.assignment = this.newJobAssignment();
+    this.responses = this.newResponses();
+    this.intake = this.newRequestIntake();
     this.collaborators = this.listCollaborators();
     this.checkTimer.checkSoon();
   }
@@ -255,17 +245,18 @@ export class WorkGroupCoordinator {
   /** Returns the parts that are checked, told of deleted groups, and stopped. */
   private listCollaborators(): Collaborator[] {
     const { supply } = this;
+    const { clock, logger, machine, isOver, logTimeMs, time, transport } = this.options;
     return [
       this.registration,
       this.deadLetters,
       this.history,
       this.limits,
       { stop: () => supply.stop(), forget: (group) => supply.forget(group) },
-      new LogTimeRecorder(this.options, () => this.writeEmptyEntry()),
+      new LogTimeRecorder({ clock, machine, logTimeMs, time }, () => this.writeEmptyEntry()),
       this.pauses,
       this.outbox,
       this.restores,
-      new ChildChecks(this.options),
+      new ChildChecks({ clock, logger, machine, isOver, logTimeMs, transport }),
       this.sqs,
       this.steps.writes,
       this.results,
@@ -277,8 +268,17 @@ export class WorkGroupCoordinator {
   }
 
   private supplyOptions(): JobSourceOptions {
+    const { clock, logger, machine, leaderLimits, logTimeMs, time, level } = this.options;
     return {
-      ...this.options,
+      clock,
+      logger,
+      machine,
+      leaderLimits,
+      logTimeMs,
+      time,
+      level,
+      messages: this.options.messages,
+      scanBudget: this.options.scanBudget,
       isAwaited: (group) =>
         this.sqs.isAwaited(group) ||
         this.queues.waitingRequests.some(({ request }) => request.group === group),
@@ -292,9 +292,216 @@ export class WorkGroupCoordinator {
     };
   }
 
+  private newLeaseExpiry(onUnresponsive: (worker: Worker) => void): LeaseExpiry {
+    const { clock, logger, machine, logTimeMs, level } = this.options;
+    const { workers, checkTimer } = this;
+    return new LeaseExpiry({
+      clock,
+      logger,
+      machine,
+      logTimeMs,
+      level,
+      workers,
+      checkTimer,
+      onUnresponsive,
+      run: (command) => this.run(command),
+    });
+  }
+
+  private newResultTracker(): ResultTracker {
+    const { clock, logger, machine, logTimeMs, time, level, valueRoomBytes } = this.options;
+    const { workers, bounds } = this;
+    return new ResultTracker({
+      clock,
+      logger,
+      machine,
+      logTimeMs,
+      time,
+      level,
+      valueRoomBytes,
+      workers,
+      bounds,
+      run: (command) => this.run(command),
+    });
+  }
+
+  private newOutboxPauses(): OutboxPauses {
+    const { clock, afterBackupDelay, machine, term, logTimeMs, time } = this.options;
+    return new OutboxPauses({
+      clock,
+      afterBackupDelay,
+      machine,
+      term,
+      logTimeMs,
+      time,
+      writes: this.steps.writes,
+    });
+  }
+
+  private newOutboxSender(): OutboxSender {
+    const { clock, logger, marks, machine, isOver, time, transport } = this.options;
+    return new OutboxSender({
+      clock,
+      logger,
+      marks,
+      machine,
+      isOver,
+      time,
+      transport,
+      writes: this.steps.writes,
+      pauses: this.pauses.leases,
+    });
+  }
+
+  private newRestoreWatcher(): RestoreWatcher {
+    const { clock, logger, machine, transport } = this.options;
+    return new RestoreWatcher({ clock, logger, machine, transport, writes: this.steps.writes });
+  }
+
+  private newRegistration(): GroupRegistration {
+    const { clock, machine, messages } = this.options;
+    return new GroupRegistration({
+      clock,
+      machine,
+      messages,
+      changes: this.changes,
+      onConfigured: () => {
+        this.schedule();
+        this.results.waiters.wakeAll();
+      },
+    });
+  }
+
+  private newDeadLetters(): DeadLetters {
+    const { clock, logger, marks, machine, isOver, logTimeMs, time, level, messages } =
+      this.options;
+    return new DeadLetters({
+      clock,
+      logger,
+      marks,
+      machine,
+      isOver,
+      logTimeMs,
+      time,
+      level,
+      messages,
+      run: (command) => this.run(command),
+      changeInRound: (record) => this.changeInRound(record),
+    });
+  }
+
+  private newHistoryCopier(): HistoryCopier {
+    const {
+      clock,
+      logger,
+      marks,
+      machine,
+      leaderLimits,
+      isOver,
+      logTimeMs,
+      time,
+      messages,
+      historyTransport,
+    } = this.options;
+    return new HistoryCopier({
+      clock,
+      logger,
+      marks,
+      machine,
+      leaderLimits,
+      isOver,
+      logTimeMs,
+      time,
+      messages,
+      historyTransport,
+      run: (command) => this.run(command),
+    });
+  }
+
+  private newRemovalGuard(): RemovalGuard {
+    const { logger, marks } = this.options;
+    const { queues, workers, early, steps, deadLetters, history, sqs } = this;
+    return new RemovalGuard({
+      logger,
+      marks,
+      queues,
+      workers,
+      early,
+      steps,
+      deadLetters,
+      history,
+      sqs,
+    });
+  }
+
+  private newWorkerReports(): WorkerReports {
+    const { marks, machine, logTimeMs, level } = this.options;
+    const { workers, results } = this;
+    return new WorkerReports({ marks, machine, logTimeMs, level, workers, results });
+  }
+
+  private newJobAssignment(): JobAssignment {
+    const { marks, machine } = this.options;
+    const { queues, early, limits, results, steps } = this;
+    return new JobAssignment({
+      marks,
+      machine,
+      queues,
+      early,
+      limits,
+      results,
+      steps,
+      supply: () => this.source,
+    });
+  }
+
+  private newResponses(): Responses {
+    const { clock, marks, machine, logTimeMs } = this.options;
+    const { queues, workers, recentDeliveries, early, limits, results, steps } = this;
+    return new Responses({
+      clock,
+      marks,
+      machine,
+      logTimeMs,
+      queues,
+      workers,
+      recentDeliveries,
+      early,
+      limits,
+      results,
+      steps,
+    });
+  }
+
+  private newRequestIntake(): RequestIntake {
+    const { clock, marks, machine, messages } = this.options;
+    const { queues, workers, early, results, steps, responses, registration, recentRequests } =
+      this;
+    return new RequestIntake({
+      clock,
+      marks,
+      machine,
+      messages,
+      queues,
+      workers,
+      early,
+      results,
+      steps,
+      responses,
+      registration,
+      recentRequests,
+      schedule: () => this.schedule(),
+      requireRunning: () => this.requireRunning(),
+    });
+  }
+
   private newEarlyDelivery(): EarlyDelivery {
+    const { clock, machine, isOver, barrier } = this.options;
     return new EarlyDelivery({
-      ...this.options,
+      clock,
+      machine,
+      isOver,
+      barrier,
       writeEmptyEntry: () => this.writeEmptyEntry(),
       changeInRound: (record) => this.changeInRound(record),
       scanTo: (sharePartition, offset) =>

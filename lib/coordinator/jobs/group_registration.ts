@@ -18,7 +18,7 @@ import { configuredSettings, withPause } from "./limits/group_settings.ts";
 import { applyOrAdvise } from "./limits/settings_remedy.ts";
 import { areSame, DEFAULT_WORK_SETTINGS, mayChangeSettings, mergeSettings } from "./work_rules.ts";
 
-export interface GroupRegistrationOptions extends CoordinatorLeadership {
+export interface GroupRegistrationOptions extends Pick<CoordinatorLeadership, "clock" | "machine"> {
   readonly messages: MessageSource;
   readonly changes: GroupChanges;
   /** Called when a group has been created or its settings have changed. */

@@ -12,7 +12,7 @@ import type { SharePartition } from "./table/work_group.ts";
 import { type StepTracker } from "../workflows/step_tracker.ts";
 import type { PendingRequest, RequestQueues } from "./requests/request_queues.ts";
 
-export interface RemovalGuardOptions extends CoordinatorLeadership {
+export interface RemovalGuardOptions extends Pick<CoordinatorLeadership, "logger" | "marks"> {
   readonly queues: RequestQueues;
   readonly workers: Workers;
   readonly early: EarlyDelivery;

@@ -135,6 +135,7 @@ export class Leaderships {
       marks: this.options.marks,
       afterBackupDelay: this.options.afterBackupDelay,
       machine: coordinatorPartition.machine,
+      leaderLimits: undefined,
       coordinatorPartition: coordinatorPartition.partition,
       term,
       isOver: () => !coordinatorPartition.leadsIn(term),

@@ -16,10 +16,15 @@ import { groupJobOf } from "./step_context.ts";
 /** The interval between checks, and the age at which a child is overdue. */
 export const CHILD_CHECK_MS = 60_000;
 
+export interface ChildChecksOptions
+  extends Pick<CoordinatorLeadership, "clock" | "logger" | "machine" | "isOver" | "logTimeMs"> {
+  readonly transport: OutboxTransport;
+}
+
 export class ChildChecks {
   private nextCheckMs: number;
 
-  constructor(private readonly options: CoordinatorLeadership & { transport: OutboxTransport }) {
+  constructor(private readonly options: ChildChecksOptions) {
     // Leaders that change more often than once a minute must still make checks.
     this.nextCheckMs = options.clock.monotonicMs() + CHILD_CHECK_MS / 12;
   }

@@ -44,7 +44,8 @@ import { RecordGrowth } from "./record_growth.ts";
 import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
 import { answerOf, deliveredSteps } from "../../protocol/jobs/delivered_steps.ts";
 
-export interface StepTrackerOptions extends CoordinatorLeadership {
+export interface StepTrackerOptions
+  extends Pick<CoordinatorLeadership, "clock" | "machine" | "leaderLimits" | "isOver" | "time"> {
   readonly workers: Workers;
   readonly level: () => number;
   readonly schedule: () => void;

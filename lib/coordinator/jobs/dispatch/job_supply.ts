@@ -29,7 +29,11 @@ import type { ScanBudget } from "./scan_budget.ts";
 import type { LeasedJob, Worker } from "./workers.ts";
 import { MIN_CHECK_INTERVAL_MS, RELAXED_CHECK_MS, TIMER_ERROR_MS } from "../check_timer.ts";
 
-export interface JobSourceOptions extends CoordinatorLeadership {
+export interface JobSourceOptions extends
+  Pick<
+    CoordinatorLeadership,
+    "clock" | "logger" | "machine" | "leaderLimits" | "logTimeMs" | "time"
+  > {
   readonly messages: MessageSource;
   readonly scanBudget: ScanBudget;
   /** Returns the feature level of the coordinator partition. */
@@ -121,8 +125,9 @@ export class JobSupply implements JobSource {
   private readonly secondLevelEnds = new WeakMap<SharePartition, number>();
 
   constructor(private readonly options: JobSourceOptions) {
-    this.progress = new ChangeNotifier(options.clock);
-    this.fairGroups = new FairGroups({ ...options, onAvailable: options.schedule });
+    const { clock, machine, schedule } = options;
+    this.progress = new ChangeNotifier(clock);
+    this.fairGroups = new FairGroups({ clock, machine, onAvailable: schedule });
     if (options.level() < JOB_SCAN_LEVEL) this.noteSecondLevel();
   }
 

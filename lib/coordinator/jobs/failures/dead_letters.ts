@@ -29,7 +29,11 @@ import { nowFor } from "../retention_time.ts";
 import { SecondLevelLetters } from "../compat/second_level_letters.ts";
 import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
-export interface DeadLettersOptions extends CoordinatorLeadership {
+export interface DeadLettersOptions extends
+  Pick<
+    CoordinatorLeadership,
+    "clock" | "logger" | "marks" | "machine" | "isOver" | "logTimeMs" | "time"
+  > {
   readonly messages: MessageSource;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;

@@ -11,7 +11,8 @@ import type { JobChanges } from "../table/changes.ts";
 import { endUnreported, type UnreportedEnd } from "./unreported.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";
 
-export interface JobTimeoutsOptions extends CoordinatorLeadership {
+export interface JobTimeoutsOptions
+  extends Pick<CoordinatorLeadership, "clock" | "machine" | "logTimeMs"> {
   readonly workers: Workers;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;

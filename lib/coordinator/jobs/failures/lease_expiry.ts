@@ -23,7 +23,8 @@ import { endUnreported, type UnreportedEnd } from "./unreported.ts";
 import type { Worker, Workers } from "../dispatch/workers.ts";
 import { type CheckTimer, MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
-export interface LeaseExpiryOptions extends CoordinatorLeadership {
+export interface LeaseExpiryOptions
+  extends Pick<CoordinatorLeadership, "clock" | "logger" | "machine" | "logTimeMs"> {
   readonly workers: Workers;
   /** Is called for a worker that loses jobs, because it may be unable to start further ones. */
   readonly onUnresponsive: (worker: Worker) => void;
@@ -59,11 +60,15 @@ export class LeaseExpiry {
   );
 
   constructor(private readonly options: LeaseExpiryOptions) {
-    this.startedMs = this.lastCheckMs = options.clock.monotonicMs();
+    const { clock, machine, workers, level } = options;
+    this.startedMs = this.lastCheckMs = clock.monotonicMs();
     this.waits = new OrphanWaits({
-      ...options,
+      clock,
+      machine,
+      workers,
+      level,
       orphans: () =>
-        options.machine.list().values().filter((group) => this.orphansSinceMs(group) < Infinity)
+        machine.list().values().filter((group) => this.orphansSinceMs(group) < Infinity)
           .flatMap((group) => this.orphansOf(group)),
       requeue: (group, orphan, changes) =>
         this.requeue(group, orphan, { cause: "orphan" }, changes),

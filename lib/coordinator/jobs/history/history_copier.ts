@@ -28,7 +28,11 @@ import { type HistoryTransport, HistoryWriter, withoutRetries } from "./history_
 import { readMessages } from "./message_reads.ts";
 import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
-export interface HistoryCopierOptions extends CoordinatorLeadership {
+export interface HistoryCopierOptions extends
+  Pick<
+    CoordinatorLeadership,
+    "clock" | "logger" | "marks" | "machine" | "leaderLimits" | "isOver" | "logTimeMs" | "time"
+  > {
   readonly messages: MessageSource;
   readonly historyTransport: HistoryTransport;
   readonly run: (command: CoordinatorCommand) => Promise<unknown>;

@@ -7,7 +7,8 @@ import { MEMORY_BOUNDS_LEVEL } from "../../../base/levels.ts";
 import type { EntryBounds } from "../../commands.ts";
 import { type CoordinatorLeadership, leaderLimitsOf } from "../../leadership.ts";
 
-export interface TableBoundsOptions extends CoordinatorLeadership {
+export interface TableBoundsOptions
+  extends Pick<CoordinatorLeadership, "machine" | "leaderLimits"> {
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
 }

@@ -6,7 +6,11 @@ import type { Round } from "../dispatch/round.ts";
 import { dismiss, type PendingRequest } from "./request_queues.ts";
 import type { ResponsesOptions } from "./responses.ts";
 
-export interface JobAssignmentOptions extends ResponsesOptions {
+export interface JobAssignmentOptions extends
+  Pick<
+    ResponsesOptions,
+    "marks" | "machine" | "queues" | "early" | "limits" | "results" | "steps"
+  > {
   readonly supply: () => JobSource;
 }
 

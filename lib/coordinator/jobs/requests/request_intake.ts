@@ -16,7 +16,10 @@ import {
 import { deadlineOf } from "./request_queues.ts";
 import type { Responses, ResponsesOptions } from "./responses.ts";
 
-export interface RequestIntakeOptions extends ResponsesOptions, LostResponseOptions {
+export interface RequestIntakeOptions
+  extends
+    Pick<ResponsesOptions, "clock" | "marks" | "queues" | "early" | "results" | "steps">,
+    LostResponseOptions {
   readonly responses: Responses;
   readonly registration: GroupRegistration;
   readonly recentRequests: RecentRequests;

@@ -17,7 +17,8 @@ import type { PendingRequest, RequestQueues } from "./request_queues.ts";
 import { lifetimeOf } from "../../workflows/job_record.ts";
 import { utf8 } from "../../../base/encoding/bytes.ts";
 
-export interface ResponsesOptions extends CoordinatorLeadership {
+export interface ResponsesOptions
+  extends Pick<CoordinatorLeadership, "clock" | "marks" | "machine" | "logTimeMs"> {
   readonly queues: RequestQueues;
   readonly workers: Workers;
   readonly recentDeliveries: RecentDeliveries;

@@ -18,7 +18,8 @@ import type { WorkResult, WorkSettings } from "../../../protocol/jobs/work.ts";
 import { lifetimeOf } from "../../workflows/job_record.ts";
 import { HOLD_NOTE, MAX_MISMATCH_LENGTH } from "../../../protocol/jobs/job_versions.ts";
 
-export interface WorkerReportsOptions extends CoordinatorLeadership {
+export interface WorkerReportsOptions
+  extends Pick<CoordinatorLeadership, "marks" | "machine" | "logTimeMs"> {
   readonly workers: Workers;
   readonly results: ResultTracker;
   /** Returns the feature level of the coordinator partition. */

@@ -30,14 +30,15 @@ import {
 import type { TableBounds } from "../limits/table_bounds.ts";
 import type { RunningJob } from "../search/job_search.ts";
 
-export interface ResultTrackerOptions extends CoordinatorLeadership {
+export interface ResultTrackerOptions
+  extends Pick<CoordinatorLeadership, "clock" | "logger" | "machine" | "logTimeMs" | "time"> {
   readonly workers: Workers;
   readonly bounds: TableBounds;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
   readonly run: (command: CoordinatorCommand) => Promise<unknown>;
   /** Returns how many bytes of values the disks can take. The default is no limit. */
-  readonly valueRoomBytes?: () => number;
+  readonly valueRoomBytes: (() => number) | undefined;
 }
 
 /** Reads skip expired results, so the leader can delete them in few entries. */

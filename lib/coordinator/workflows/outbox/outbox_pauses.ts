@@ -13,13 +13,21 @@ import type { RoundWrites } from "../round_writes.ts";
 /** A view that no request has used for this long is dropped. */
 const VIEW_IDLE_MS = 60_000;
 
+export interface OutboxPausesOptions extends
+  Pick<
+    CoordinatorLeadership,
+    "clock" | "afterBackupDelay" | "machine" | "term" | "logTimeMs" | "time"
+  > {
+  readonly writes: RoundWrites;
+}
+
 export class OutboxPauses {
   /** The leases and the views are keyed by the id of their cut. */
   readonly leases: BackupLeases;
   private readonly views = new Map<string, { view: BackupView; timer: Timer }>();
   private readonly requestedViews = new WeakMap<BackupLease, Promise<BackupView | null>>();
 
-  constructor(private readonly options: CoordinatorLeadership & { readonly writes: RoundWrites }) {
+  constructor(private readonly options: OutboxPausesOptions) {
     this.leases = new BackupLeases(options);
   }
 

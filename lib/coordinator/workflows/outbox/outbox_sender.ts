@@ -41,7 +41,9 @@ export function partitionIdsOf(
   });
 }
 
-export interface OutboxSenderOptions extends CoordinatorLeadership {
+export interface OutboxSenderOptions
+  extends
+    Pick<CoordinatorLeadership, "clock" | "logger" | "marks" | "machine" | "isOver" | "time"> {
   readonly transport: OutboxTransport;
   readonly writes: RoundWrites;
   readonly pauses: Pick<BackupLeases, "isPaused" | "whenResumed">;

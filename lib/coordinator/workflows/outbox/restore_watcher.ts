@@ -11,7 +11,12 @@ const TOPIC_BYTES = 20;
 export class RestoreWatcher {
   private nextCheckMs = 0;
 
-  constructor(private readonly options: Omit<OutboxSenderOptions, "pauses">) {}
+  constructor(
+    private readonly options: Pick<
+      OutboxSenderOptions,
+      "clock" | "logger" | "machine" | "transport" | "writes"
+    >,
+  ) {}
 
   check(): void {
     const { clock, machine, logger } = this.options;

@@ -6,11 +6,10 @@
 import { displayText } from "../../../../base/encoding/bytes.ts";
 import type { BatchRecord } from "../../../../protocol/batch/batch_reader.ts";
 import type { GroupMachine } from "../../../../coordinator/machine.ts";
-import type { WorkGroup } from "../../../../coordinator/jobs/table/work_group.ts";
+import type { SharePartition, WorkGroup } from "../../../../coordinator/jobs/table/work_group.ts";
 import type { Round } from "../../../../coordinator/jobs/dispatch/round.ts";
 import type { Change } from "../../../../coordinator/jobs/table/changes.ts";
 import { type JobRange, queueKindOf } from "../../../../coordinator/jobs/table/job_states.ts";
-import type { SharePartition } from "../../../../coordinator/jobs/table/work_group.ts";
 import { PARENT_HEADER } from "../../../../protocol/jobs/parent_link.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../../protocol/jobs/work.ts";
 
