@@ -71,8 +71,8 @@ export const permissionMutants: readonly Mutant[] = [
   {
     name: "worker-adopts-job-of-other-topic",
     file: "lib/coordinator/jobs/requests/responses.ts",
-    find: " && request.topics.includes(sharePartition!.topic);",
-    put: ";",
+    find: "!request.topics.includes(owner.topic) || ",
+    put: "",
     breaks: "After a failover, a user releases a running job of a topic that it may not consume.",
     killers: [SHARED],
   },

@@ -77,13 +77,14 @@ export class OrphanWaits {
     this.isUpdateDue = false;
     this.updatedMs = clock.monotonicMs();
     const stored = new Map(machine.orphans.map((one) => [deliveryKeyOf(one), one.waitedMs]));
-    changes.orphans = orphans().filter(isUnclaimed).take(MAX_STORED_ORPHANS).flatMap((orphan) => {
+    const waiting = [];
+    for (const orphan of orphans().filter(isUnclaimed).take(MAX_STORED_ORPHANS)) {
       const before = stored.get(deliveryKeyOf(orphan));
       const waitedMs = before === undefined ? 0 : before + UPDATE_INTERVAL_MS;
       const group = machine.group(machine.sharePartition(orphan.sharePartition)!.group)!;
-      if (waitedMs <= longestLeaseMs(group)) return [{ ...orphan, waitedMs }];
-      requeue(group, orphan, changes);
-      return [];
-    }).toArray();
+      if (waitedMs <= longestLeaseMs(group)) waiting.push({ ...orphan, waitedMs });
+      else requeue(group, orphan, changes);
+    }
+    changes.orphans = waiting;
   }
 }

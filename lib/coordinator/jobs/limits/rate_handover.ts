@@ -71,12 +71,13 @@ export class RateHandover {
     const groups = machine.list()
       .filter(({ settings }) => settings.rateLimit > 0 || settings.perKey?.rate)
       .sort((left, right) => sizeOf(left) - sizeOf(right));
-    const passed = groups.flatMap((group, at) => {
+    const passed = [];
+    for (const [at, group] of groups.entries()) {
       const { counters, bytes } = this.countersOf(group, freeBytes / (groups.length - at), atMs);
-      if (bytes > freeBytes || (counters.own === null && counters.keys.length === 0)) return [];
+      if (bytes > freeBytes || (counters.own === null && counters.keys.length === 0)) continue;
       freeBytes -= bytes;
-      return [counters];
-    });
+      passed.push(counters);
+    }
     this.isPassed = passed.length > 0;
     return passed;
   }

@@ -7,7 +7,7 @@ import type { AssignedJob, RecentDeliveries, Worker, Workers } from "../dispatch
 import { classesOfQueues } from "../table/job_states.ts";
 import { type EarlyDelivery } from "../dispatch/early_delivery.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
-import { longestLeaseMs } from "../table/work_group.ts";
+import { longestLeaseMs, type SharePartition } from "../table/work_group.ts";
 import { type ResultTracker } from "../results/result_tracker.ts";
 import { DeadRecordWarnings } from "../../workflows/dead_records.ts";
 import { asDelivered } from "../../../protocol/jobs/sent_origin.ts";
@@ -59,9 +59,9 @@ export class Responses {
   /** Gives the jobs the headers that their worker gets, and records their leases. */
   private recordDeliveries({ request, worker, jobs }: PendingRequest, sinceMs: number): void {
     const wallMs = this.options.clock.wallMs();
-    jobs.forEach((job, index) =>
-      jobs[index] = this.withState(request.group, asDelivered(request.group, job))
-    );
+    for (let at = 0; at < jobs.length; at += 1) {
+      jobs[at] = this.withState(request.group, asDelivered(request.group, jobs[at]));
+    }
     for (const job of jobs) this.options.recentDeliveries.record(job, worker, wallMs);
     const leaseMs = this.leaseMsOf(request.group);
     // The messages that a job sends need its key, which would otherwise take a read of its partition.
@@ -119,25 +119,12 @@ export class Responses {
     const { request, worker, jobs, resolve } = pending;
     const { group, leased, sequence } = request;
     const sharePartitions = this.options.machine.sharePartitionsOf(group);
-    const lost = (leased ?? []).filter((reportedJob) => {
-      const sharePartition = sharePartitions.find(({ number }) =>
-        number === reportedJob.sharePartition
-      );
-      const job = sharePartition?.table.at(reportedJob.offset);
-      const isCurrentDelivery = job?.state === "leased" && job.deliveryId === reportedJob.delivery;
-      // Permissions are checked only for the request's topics, and delivery ids can be guessed.
-      const mayHold = isCurrentDelivery && request.topics.includes(sharePartition!.topic);
-      if (mayHold && !this.options.workers.isLeased(reportedJob)) {
-        const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
-        this.options.marks?.reach("running_job_reclaimed");
-        this.options.workers.assign(worker, [reportedJob], {
-          sinceMs: nowMs,
-          sequence: 0,
-          leaseMs,
-        });
-      }
-      return !isCurrentDelivery;
-    });
+    const lost: Delivery[] = [];
+    for (let at = 0; leased && at < leased.length; at += 1) {
+      const owner = ownerOfCurrent(leased[at], sharePartitions);
+      if (owner === null) lost.push(leased[at]);
+      else this.reclaim(pending, leased[at], owner, nowMs);
+    }
     this.options.limits.recordEnded(group, lost);
     this.options.results.recordProgress(worker, request);
     if (worker.leavesWith(request) && worker.jobs.size === 0) this.options.workers.markLeft(worker);
@@ -169,6 +156,21 @@ export class Responses {
     });
   }
 
+  /** Gives a running job that has no lease, as after a failover, to the worker that reports it. */
+  private reclaim(
+    { request, worker }: PendingRequest,
+    job: Delivery,
+    owner: SharePartition,
+    sinceMs: number,
+  ): void {
+    const { machine, workers, marks } = this.options;
+    // Permissions are checked only for the request's topics, and delivery ids can be guessed.
+    if (!request.topics.includes(owner.topic) || workers.isLeased(job)) return;
+    const leaseMs = longestLeaseMs(machine.group(request.group)!);
+    marks?.reach("running_job_reclaimed");
+    workers.assign(worker, [job], { sinceMs, sequence: 0, leaseMs });
+  }
+
   private warningFor(request: WorkRequest, nowMs: number): string | null {
     return this.deadRecords.warningFor(request.group, request.topics, nowMs) ??
       this.options.steps.postponedJobs.warningFor(request);
@@ -194,4 +196,14 @@ export class Responses {
   leaseMsOf(group: string): number {
     return (this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS).leaseMs;
   }
+}
+
+/** Returns the share partition of a job, or null unless the job is leased under this delivery. */
+function ownerOfCurrent(
+  { sharePartition, offset, delivery }: Delivery,
+  candidates: readonly SharePartition[],
+): SharePartition | null {
+  const owner = candidates.find(({ number }) => number === sharePartition);
+  const job = owner?.table.at(offset);
+  return job?.state === "leased" && job.deliveryId === delivery ? owner! : null;
 }

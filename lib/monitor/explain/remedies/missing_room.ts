@@ -78,8 +78,11 @@ function newTargets(
   const servers = new Set(kept.map(({ server }) => server));
   if (servers.size >= replicaCount) return [];
   const roomOf = ({ replicaId }: Target) => Math.min(room.roomBytes(replicaId), Number.MAX_VALUE);
-  return targets.toSorted((left, right) => roomOf(right) - roomOf(left))
-    .filter(({ server }) =>
-      servers.size < replicaCount && !servers.has(server) && servers.add(server)
-    );
+  const chosen: Target[] = [];
+  for (const target of targets.toSorted((left, right) => roomOf(right) - roomOf(left))) {
+    if (servers.size >= replicaCount || servers.has(target.server)) continue;
+    servers.add(target.server);
+    chosen.push(target);
+  }
+  return chosen;
 }
