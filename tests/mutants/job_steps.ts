@@ -96,8 +96,8 @@ export const jobStepMutants: readonly Mutant[] = [
   {
     name: "lower-version-receives-a-job",
     file: "lib/coordinator/workflows/postponed_jobs.ts",
-    find: "worker.version >= highestVersion",
-    put: "true",
+    find: "worker.version < highestVersion",
+    put: "false",
     breaks: "After a rollback, old code continues a job in which newer code has had an effect.",
     ...RELEASES,
   },

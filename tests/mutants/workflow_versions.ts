@@ -40,8 +40,8 @@ const FAULTS: readonly Omit<Mutant, "killers">[] = [
   {
     name: "older-worker-receives-newer-job",
     file: `${STEPS}/postponed_jobs.ts`,
-    find: "worker.version >= highestVersion ?",
-    put: "worker.version >= Math.min(highestVersion, 1) ?",
+    find: "worker.version < highestVersion)",
+    put: "worker.version < Math.min(highestVersion, 1))",
     breaks: "An older worker continues a job in which a newer one has stored steps.",
   },
 ];

@@ -9,7 +9,7 @@ import type { GroupMachine } from "../machine.ts";
 import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import { roundedDueTime } from "../jobs/work_rules.ts";
-import { hasStoredFailure, lifetimeOf } from "./job_record.ts";
+import { hasStoredFailure, type JobRecord, lifetimeOf } from "./job_record.ts";
 import type { JobVersions } from "../../protocol/jobs/job_versions.ts";
 
 /** The delay grows with the number of postponed jobs, which bounds the changes per second. */
@@ -18,15 +18,14 @@ const MIN_DELAY_MS = 1_000;
 const MAX_DELAY_MS = 60_000;
 
 type Abilities = Pick<WorkRequest, "version" | "knowsFailures">;
+/** What a job needs of its worker: a lowest version, or the ability to replay a stored failure. */
+type Need = number | "failures";
 
 export class PostponedJobs {
-  /**
-   * The jobs that this leader has postponed since their last delivery. Each offset has the version
-   * that its worker lacked, or 0 if the cause was a stored failure.
-   */
-  private readonly postponed = new WeakMap<SharePartition, Map<number, number>>();
-  /** The version that the last postponed job of each share partition needed. */
-  private readonly lastNeeded = new WeakMap<SharePartition, number>();
+  /** The jobs that this leader has postponed since their last delivery, by offset. */
+  private readonly postponed = new WeakMap<SharePartition, Map<number, Need>>();
+  /** What the last postponed job of each share partition needed. */
+  private readonly lastNeeded = new WeakMap<SharePartition, Need>();
 
   constructor(private readonly machine: GroupMachine) {}
 
@@ -41,10 +40,8 @@ export class PostponedJobs {
 
   /** Postpones a due job if a worker must not get it, and returns whether it has done so. */
   postpone(worker: Abilities, owner: SharePartition, offset: number, round: Round): boolean {
-    const record = this.machine.records.get(owner.number, offset);
-    const { highestVersion } = lifetimeOf(record);
-    const needed = worker.version >= highestVersion ? 0 : highestVersion;
-    if (needed === 0 && (worker.knowsFailures || !hasStoredFailure(record))) return false;
+    const needed = unmetNeedOf(worker, this.machine.records.get(owner.number, offset));
+    if (needed === null) return false;
     const { size } = this.postponed.getOrInsertComputed(owner, () => new Map()).set(offset, needed);
     this.lastNeeded.set(owner, needed);
     const delayMs = Math.min(Math.max(size * DELAY_PER_JOB_MS, MIN_DELAY_MS), MAX_DELAY_MS);
@@ -60,17 +57,18 @@ export class PostponedJobs {
 
   /** Returns the number of jobs that wait for a worker that knows stored failures. */
   countOf(group: string): number {
-    return this.neededVersions(group).filter((version) => version === 0).length;
+    return this.needsOf(group).filter((need) => need === "failures").length;
   }
 
-  /** Returns the version that a postponed job waits for, or 0 if it waits for none. */
-  versionAwaitedBy(owner: SharePartition, offset: number): number {
-    return this.postponed.get(owner)?.get(offset) ?? 0;
+  /** Returns the version that a postponed job waits for, or null if it waits for none. */
+  versionAwaitedBy(owner: SharePartition, offset: number): number | null {
+    const need = this.postponed.get(owner)?.get(offset);
+    return typeof need === "number" ? need : null;
   }
 
   /** Returns the number of jobs that wait for a higher version, and the one that would run all. */
   awaitingVersion(group: string): Pick<JobVersions, "postponed" | "neededVersion"> {
-    const versions = this.neededVersions(group).filter((version) => version > 0);
+    const versions = this.needsOf(group).filter((need) => need !== "failures");
     const neededVersion = versions.reduce((highest, one) => Math.max(highest, one), 0);
     return { postponed: versions.length, neededVersion };
   }
@@ -80,7 +78,7 @@ export class PostponedJobs {
     for (const owner of this.machine.sharePartitionsOf(group)) {
       if (!this.postponed.get(owner)?.size || this.unfinishedOf(owner).next().done) continue;
       const needed = this.lastNeeded.get(owner)!;
-      if (needed > version) {
+      if (needed !== "failures" && needed > version) {
         return `Some jobs of ${group} wait for a worker with version ${needed} or higher, because ` +
           "that version has run them. After a rollback, release the corrected code with a " +
           "higher version";
@@ -92,16 +90,23 @@ export class PostponedJobs {
     return null;
   }
 
-  private neededVersions(group: string): number[] {
+  private needsOf(group: string): Need[] {
     return this.machine.sharePartitionsOf(group).flatMap((owner) => [...this.unfinishedOf(owner)]);
   }
 
   /** Yields what each postponed job needs, and forgets those that have ended without a delivery. */
-  private *unfinishedOf(owner: SharePartition): Generator<number, void, void> {
+  private *unfinishedOf(owner: SharePartition): Generator<Need, void, void> {
     const jobs = this.postponed.get(owner);
     for (const [offset, needed] of jobs ?? []) {
       if (this.machine.records.get(owner.number, offset) === undefined) jobs!.delete(offset);
       else yield needed;
     }
   }
+}
+
+/** Returns what a worker lacks to run a job, or null if it may get the job. */
+function unmetNeedOf(worker: Abilities, record: JobRecord | undefined): Need | null {
+  const { highestVersion } = lifetimeOf(record);
+  if (worker.version < highestVersion) return highestVersion;
+  return !worker.knowsFailures && hasStoredFailure(record) ? "failures" : null;
 }

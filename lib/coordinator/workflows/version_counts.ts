@@ -25,7 +25,7 @@ export function obstacleOf(
   const state = lifetime && owner.table.at(offset)?.state;
   if (!lifetime || state === "dead" || state === "copied") return null;
   const version = postponedJobs.versionAwaitedBy(owner, offset);
-  if (version > 0) return { kind: "postponed", reason: postponementReason(version) };
+  if (version !== null) return { kind: "postponed", reason: postponementReason(version) };
   const { mismatch } = lifetime;
   return mismatch && { kind: mismatch.isHeld ? "held" : "stopped", reason: mismatch.reason };
 }
