@@ -37,18 +37,18 @@ export class CursorCalls {
   /** Ends the calling step and releases its job, or a long loop would outlast any grace period. */
   private yieldStep(): void {
     const { scopes, host: { job } } = this.state;
-    if (!scopes.isCalledByStep) return;
-    scopes.caller!.hasYielded = true;
-    scopes.giveUp(job.requeueOf("release", {}), true);
+    if (scopes.caller.place !== "step") return;
+    scopes.yieldStep(job.requeueOf("release", {}));
     throw endedError();
   }
 
   private claim(action: string, name: string): EndedStep | undefined {
     const { state, state: { scopes } } = this;
-    if (scopes.timedOutCaller !== null) throw endedError();
+    if (scopes.caller.hasTimedOut) throw endedError();
     return state.checked(() => {
       const stored = state.names.claim(action, name, "cursor");
-      if (!scopes.isCalledOutsideSteps) return stored;
+      // A caller whose place is unknown counts as inside if any step is running.
+      if (scopes.hasRunningSteps && scopes.caller.place !== "handler") return stored;
       this.outsideSteps.add(name);
       if (!state.version.isStrict) return stored;
       const reason = "outside a step, it would let a replay skip stored steps. Move its loop " +

@@ -125,7 +125,7 @@ export class JobSteps {
   }
 
   requeue(requeue: Requeue): Promise<unknown> {
-    if (this.state.scopes.timedOutCaller !== null) return Promise.resolve({});
+    if (this.state.scopes.caller.hasTimedOut) return Promise.resolve({});
     return this.ending.requeue(requeue);
   }
 
@@ -203,7 +203,7 @@ export class JobSteps {
     race = new RaceWatch(),
   ): Promise<Value> {
     const { state } = this;
-    const call = state.failures.begin(name, race, state.scopes.isCalledByStep);
+    const call = state.failures.begin(name, race, state.scopes.caller.place === "step");
     this.callCount += 1;
     if (state.openWait?.name === name && state.openWait.race === null) {
       state.openWait.race = race;

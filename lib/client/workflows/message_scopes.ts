@@ -11,10 +11,22 @@ import type { Requeue } from "../workers/job.ts";
 import { MessageList, type Outgoing } from "./message_list.ts";
 import { invalidCall } from "./step_names.ts";
 
+/** The code that is calling a method of a job. */
+export interface Caller {
+  /**
+   * It is `unknown` for code without a context, and for that of a step that has ended. A limiter or
+   * a pool runs a task without a context, or in that of whichever task has ended before it.
+   */
+  readonly place: "handler" | "step" | "unknown";
+  /** Whether its step has failed at its timeout, although the step's function is still running. */
+  readonly hasTimedOut: boolean;
+}
+
+const WITHOUT_CONTEXT: Caller = { place: "unknown", hasTimedOut: false };
+
 /** The messages of one step, or of the attempt outside its steps. */
-export class Scope extends MessageList {
+export class Scope extends MessageList implements Caller {
   state: "open" | "returned" | "threw" = "open";
-  /** Whether the step has failed at its timeout, although its function may still be running. */
   hasTimedOut = false;
   /** Whether a save has ended the step halfway, because the run is draining. */
   hasYielded = false;
@@ -31,6 +43,11 @@ export class Scope extends MessageList {
     readonly outer: Scope | null = null,
   ) {
     super();
+  }
+
+  get place(): Caller["place"] {
+    if (this.state !== "open") return "unknown";
+    return this.stepName === null ? "handler" : "step";
   }
 }
 
@@ -59,28 +76,13 @@ export class MessageScopes {
   /** `warn` receives the rest of a sentence that begins with the job. */
   constructor(private readonly warn: (predicate: string) => void) {}
 
-  /**
-   * The scope of the calling code, or null if it is unknown. A limiter or a pool runs a task without
-   * a context, or in that of whichever task has ended before it.
-   */
-  get caller(): Scope | null {
+  get caller(): Caller {
     const scope = context.getStore();
-    return scope?.owner === this && scope.state === "open" ? scope : null;
+    return scope?.owner === this ? scope : WITHOUT_CONTEXT;
   }
 
-  get isCalledByStep(): boolean {
-    return this.caller !== null && this.caller !== this.attempt;
-  }
-
-  /** The step whose function makes this call after its timeout, or null. */
-  get timedOutCaller(): Scope | null {
-    const scope = context.getStore();
-    return scope?.owner === this && scope.hasTimedOut ? scope : null;
-  }
-
-  /** A caller without a context counts as inside if any step is running. */
-  get isCalledOutsideSteps(): boolean {
-    return this.openSteps.size === 0 || this.caller === this.attempt;
+  get hasRunningSteps(): boolean {
+    return this.openSteps.size > 0;
   }
 
   get hasUnstoredSteps(): boolean {
@@ -101,7 +103,7 @@ export class MessageScopes {
     run: (scope: Scope) => unknown,
     store: (value: unknown, scope: Scope) => Promise<unknown>,
   ): Promise<unknown> {
-    const scope = new Scope(this, name, this.caller);
+    const scope = new Scope(this, name, openScopeOf(this.caller));
     this.openSteps.add(scope);
     this.unstoredSteps.add(scope);
     try {
@@ -127,7 +129,7 @@ export class MessageScopes {
    */
   giveUp(requeue: Requeue, isOfStep: boolean): object {
     const value = {};
-    const scope = this.openSteps.size === 0 ? this.attempt : this.caller;
+    const scope = this.openSteps.size === 0 ? this.attempt : openScopeOf(this.caller);
     this.requeues.set(value, { requeue, isOfStep, scope });
     return value;
   }
@@ -143,15 +145,27 @@ export class MessageScopes {
     return null;
   }
 
+  /** A caller whose place is unknown counts as the handler. */
+  get hasCallerGivenUp(): boolean {
+    return this.requeueOf(openScopeOf(this.caller) ?? this.attempt) !== null;
+  }
+
+  /** Records that a save has ended the calling step halfway, and that its job is to be released. */
+  yieldStep(release: Requeue): void {
+    openScopeOf(this.caller)!.hasYielded = true;
+    this.giveUp(release, true);
+  }
+
   get mayAnyStepHaveGivenUp(): boolean {
     return this.requeues.size > 0 && [...this.requeues.values()].some(({ scope }) => !scope);
   }
 
   /** Returns the scope that `job.send` means. Throws `invalid_argument` if that is ambiguous. */
   implied(): Scope {
-    const { openSteps } = this;
-    const caller = this.caller ?? this.timedOutCaller;
-    if (caller !== null) return caller;
+    const { openSteps, caller } = this;
+    if (caller instanceof Scope && (caller.place !== "unknown" || caller.hasTimedOut)) {
+      return caller;
+    }
     const [first = this.attempt, second] = openSteps;
     if (second === undefined) return first;
     const reason = `job.send was called through a limiter, a pool or a callback while steps ` +
@@ -185,7 +199,8 @@ export class MessageScopes {
 
   noteSave(): void {
     this.hasUsedCursor = true;
-    const scopes = this.caller === null ? [this.attempt, ...this.openSteps] : [this.caller];
+    const own = openScopeOf(this.caller);
+    const scopes = own === null ? [this.attempt, ...this.openSteps] : [own];
     for (const scope of scopes) scope.countBetweenSaves = scope.countAfterCursor;
   }
 
@@ -213,4 +228,8 @@ export class MessageScopes {
         "Pass such messages to job.save, in its option messages",
     );
   }
+}
+
+function openScopeOf(caller: Caller): Scope | null {
+  return caller instanceof Scope && caller.place !== "unknown" ? caller : null;
 }

@@ -162,7 +162,7 @@ export class RunEnding {
    */
   requeue(requeue: Requeue): Promise<unknown> {
     const { state, state: { scopes, host } } = this;
-    const isOfStep = state.isWorkflow && scopes.isCalledByStep;
+    const isOfStep = state.isWorkflow && scopes.caller.place === "step";
     const value = scopes.giveUp(requeue, isOfStep);
     if (isOfStep) return Promise.resolve(value);
     const report = () => state.failed.store()?.finally(requeue.report) ?? requeue.report();

@@ -116,7 +116,8 @@ export class RunState {
 
   /** Whether the calling code is a workflow's handler, and is outside its steps. */
   get setsFailureAside(): boolean {
-    return this.isWorkflow && !this.scopes.isCalledByStep && this.scopes.timedOutCaller === null;
+    const { place, hasTimedOut } = this.scopes.caller;
+    return this.isWorkflow && place !== "step" && !hasTimedOut;
   }
 
   /** Runs a check of the handler's call. What it refuses fails the attempt, even if it is caught. */
@@ -132,7 +133,7 @@ export class RunState {
   }
 
   noteMistake(error: Error): void {
-    const mayBeInStep = this.scopes.caller !== this.scopes.attempt ||
+    const mayBeInStep = this.scopes.caller.place !== "handler" ||
       this.mistake?.mayBeInStep === true;
     this.mistake = { error: this.mistake?.error ?? error, mayBeInStep };
     this.endRun({ error });
@@ -155,7 +156,7 @@ export class RunState {
    * caller without a context may be inside that step, which would then wait for itself.
    */
   afterRaces<Value>(call: () => Promise<Value>): Promise<Value> {
-    if (!this.races.noteCall() || this.scopes.caller !== this.scopes.attempt) return call();
+    if (!this.races.noteCall() || this.scopes.caller.place !== "handler") return call();
     this.advice.watchSlowSteps(() => this.scopes.runningStepNames);
     return this.races.after(() => {
       if (!this.isAwaitingIdle) this.advice.stopWatchingSteps();
@@ -190,7 +191,7 @@ export class RunState {
     if (this.mistake !== null) throw this.mistake.error;
     this.requireAttempt();
     // Only a step that is still to be stored may make further calls.
-    if (this.scopes.requeueOf(this.scopes.caller ?? this.scopes.attempt) !== null) {
+    if (this.scopes.hasCallerGivenUp) {
       await this.nextTurn();
       throw endedError();
     }

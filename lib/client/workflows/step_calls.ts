@@ -40,7 +40,7 @@ export class StepCalls {
     const { state } = this;
     const ended = state.checked(() => {
       const ended = state.names.claim("run step", name, "step");
-      if (state.version.isStrict && state.scopes.isCalledByStep) {
+      if (state.version.isStrict && state.scopes.caller.place === "step") {
         const reason = "it is inside another step, so no replay would call it. Make the outer " +
           "step a plain function";
         throw invalidCall("run step", name, reason);
@@ -115,7 +115,7 @@ export class StepCalls {
     trace: Error | null,
   ) {
     const { state, state: { advice, races } } = this;
-    const hasContext = state.scopes.caller !== null;
+    const hasContext = state.scopes.caller.place !== "unknown";
     const task = { race };
     races.begin(race);
     try {
@@ -167,7 +167,7 @@ export class StepCalls {
   private async runAndStore(name: string, run: StepFunction, task: Task, tried: StepTry | null) {
     const { state, state: { scopes, host, host: { clock, job } } } = this;
     const startedMs = clock.monotonicMs();
-    const isNested = scopes.isCalledByStep;
+    const isNested = scopes.caller.place === "step";
     state.caughtSteps.delete(name);
     let own!: Scope;
     const runIn = (scope: Scope) => this.callFunction(run, own = scope, tried?.timeoutMs);

@@ -35,7 +35,7 @@ export class WaitCalls {
     children?: Children,
   ): Promise<unknown> {
     const { state } = this;
-    const isInStep = state.scopes.isCalledByStep;
+    const isInStep = state.scopes.caller.place === "step";
     try {
       const ended = state.checked(() => this.claim(name, kind, isInStep));
       if (ended !== undefined) return await this.replay(ended, fieldsOf);
@@ -64,7 +64,7 @@ export class WaitCalls {
     input: StandardSchema<unknown, unknown> | undefined,
   ): Promise<never> {
     const { state, state: { host, scopes } } = this;
-    const isInStep = scopes.isCalledByStep;
+    const isInStep = scopes.caller.place === "step";
     try {
       state.checked(() => this.requireRestartable(isInStep));
       const value = storable(host, next, "the state of the restart") ?? "null";
