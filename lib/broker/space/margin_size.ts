@@ -1,7 +1,7 @@
 /**
- * This module decides how large a broker's margin is, the free space that streams leave for jobs and
- * keys. A margin begins or grows only while twice its size is free, so that doing so refuses nothing.
- * Its size is stored, because a restart would otherwise hand it to the stream that it has stopped.
+ * A broker's margin is the free space that streams leave for jobs and keys. A margin begins or grows
+ * only while twice its size is free, so that doing so refuses no write. Its size is stored, because
+ * a stream that the margin has stopped could otherwise fill that space after a restart.
  */
 
 import type { Clock } from "../../base/time/clock.ts";
@@ -11,7 +11,10 @@ import { type Disk, tryWrite, withFile } from "../../consensus/storage/disks/dis
 const DEFAULT_SHARE = 0.05;
 const MIN_DEFAULT_BYTES = 32 * 2 ** 20;
 const MAX_DEFAULT_BYTES = 2 * 2 ** 30;
-/** A margin outlasts its purpose by this time, since locks come and go, and a start knows no group. */
+/**
+ * A margin is kept for this long after it was last needed. Locks come and go, and a broker that has
+ * just started does not know yet whether the cluster has work groups.
+ */
 const LINGER_MS = 60_000;
 /** The default follows the available space, so only a change by this fraction is stored. */
 const STORED_CHANGE = 1 / 8;
