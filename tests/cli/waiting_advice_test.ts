@@ -2,10 +2,13 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { drainAdviceOf, riseAdviceOf } from "../../lib/cli/cluster/waiting_advice.ts";
-import { drainRefusalOf } from "../../lib/monitor/explain/remedies/drain_obstacles.ts";
+import {
+  canTakeReplicas,
+  drainRefusalOf,
+} from "../../lib/monitor/explain/remedies/drain_obstacles.ts";
 import { rackToleranceOf } from "../../lib/monitor/explain/reports/rack_tolerance.ts";
 import { replicaProgressOf } from "../../lib/monitor/explain/reports/replica_progress.ts";
-import { broker, cluster, partition } from "../manager/status_fixture.ts";
+import { broker, cluster, manager, partition } from "../manager/status_fixture.ts";
 
 /** `states` has a character for each broker: `x` is dead, `d` dead and draining, and any other its rack. */
 function withFiveReplicas(states: string, holders = "12345") {
@@ -42,6 +45,32 @@ Deno.test("the preview of a drain follows the number of replicas", () => {
   assertMatch(drainRefusalOf("b5", withFiveReplicas("aaaaa")), /^4 other .* 5 are needed/);
   assertMatch(drainRefusalOf("b1", withFiveReplicas("aaaaxa")), /^4 other/);
   assertEquals(drainRefusalOf("b5", withFiveReplicas("aaaxxa")), null);
+});
+
+/** Returns servers that run three brokers each, as with `--cores 3`. */
+function withThreeCores(servers: string[], dead = "") {
+  const addressOf = (id: string) => ({ address: `${id}:9001` });
+  return cluster({
+    managers: servers.map((id) => manager(id, addressOf(id))),
+    brokers: servers.flatMap((server) =>
+      [server, `${server}-2`, `${server}-3`]
+        .map((id) => broker(id, { ...addressOf(id), alive: server !== dead }))
+    ),
+  });
+}
+
+Deno.test("the preview of a drain counts servers, as the managers do, and not their brokers", () => {
+  const degraded = withThreeCores(["s1", "s2", "s3"], "s3");
+  assertMatch(drainRefusalOf("s3", degraded), /^2 other servers are alive, and 3 are needed/);
+  assertEquals(drainRefusalOf("s3", withThreeCores(["s1", "s2", "s3"])), null);
+  assertEquals(drainRefusalOf("s3", withThreeCores(["s1", "s2", "s3", "s4"], "s3")), null);
+  assertEquals(drainRefusalOf("s1-2", withThreeCores(["s1"])), null);
+});
+
+Deno.test("six brokers on two servers cannot take the replicas of a third server", () => {
+  const canTake = (status) => canTakeReplicas(status.brokers.filter(({ alive }) => alive), status);
+  assertEquals(canTake(withThreeCores(["s1", "s2", "s3"], "s3")), false);
+  assertEquals(canTake(withThreeCores(["s1", "s2", "s3", "s4"], "s3")), true);
 });
 
 Deno.test("five replicas on three servers in one rack and two elsewhere bring a warning", () => {

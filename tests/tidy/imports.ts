@@ -182,6 +182,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "terminal",
     "consensus/diagnosis",
     "protocol",
+    "manager/metadata/drain_rule.ts",
     "manager/metadata/recovery_skip.ts",
     "manager/metadata/survivors.ts",
   ],

@@ -7,6 +7,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import { drainBrokerMethod, removeBrokerMethod } from "../../protocol/cluster/maintenance.ts";
 import { change } from "./command.ts";
+import { drainShortageOf } from "./drain_rule.ts";
 import { assignReplicas } from "./moves.ts";
 import { cheapest, countServers, leaderRankOf } from "./placement.ts";
 import { hasRaisedReplicas, replicaCountOf } from "./replica_count.ts";
@@ -73,33 +74,26 @@ export function countHeldReplicas(state: MetadataView, replicaId: string): numbe
     .length;
 }
 
-/**
- * Refuses a drain that would leave fewer other live servers than replicas, even if the broker is
- * empty, because no partition could be placed afterwards. With only two servers, either may be
- * drained if the minimum replication factor is one. The refusal states how many other servers have
- * a live broker, and how many are needed.
- *
- * Five replicas survive two dead servers, and the replacement of one must not wait for the other.
- */
 function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
-  const brokers = [...state.brokers.values()];
-  const remaining = brokers.filter((other) => other !== broker && !state.draining.has(other.id));
-  const others = countServers(remaining.filter(({ alive }) => alive));
-  const isSmall = countServers(brokers) < limits.partitionReplicas;
-  const needed = isSmall ? state.minReplicas : replicaCountOf(state);
-  if (others >= needed) return;
+  const shortage = drainShortageOf(broker.id, {
+    brokers: [...state.brokers.values()]
+      .map(({ id, server, alive }) => ({ id, server, alive, draining: state.draining.has(id) })),
+    minReplicas: state.minReplicas,
+    replicaCount: replicaCountOf(state),
+  });
+  if (shortage === null) return;
+  const { running, needed } = shortage;
   if (hasRaisedReplicas(state)) {
-    if (!broker.alive && others >= needed - 1 && countServers(remaining) >= needed) return;
     throw new TrilogError(
       "not_enough_brokers",
       `Cannot drain broker ${broker.id}: ${needed} replicas need ${needed} other running servers, ` +
-        `but the cluster has ${others}. Start or add a server, or run ` +
+        `but the cluster has ${running}. Start or add a server, or run ` +
         `\`trilog cluster replicas ${limits.partitionReplicas}\``,
     );
   }
   throw new TrilogError(
     "not_enough_brokers",
-    `Cannot drain broker ${broker.id}: other brokers alive: ${others}; ` +
+    `Cannot drain broker ${broker.id}: other brokers alive: ${running}; ` +
       `${needed} are needed for the replicas of a partition`,
   );
 }

@@ -16,7 +16,6 @@ import { counted, roundedDuration } from "../../base/text/units.ts";
 import { explainBackups } from "./findings/backup_findings.ts";
 import { codeAndLevel } from "./catalog/mod.ts";
 import {
-  brokersNeededToDrain,
   type BrokerState,
   brokerState,
   closedTopicsText,
@@ -45,6 +44,7 @@ import {
 import { growthOf, isPartOfServer } from "./reports/growth.ts";
 import { hasLostData } from "./findings/identities.ts";
 import { explainJoinLists } from "./findings/join_lists.ts";
+import { canTakeReplicas } from "./remedies/drain_obstacles.ts";
 import { missingRoomOf } from "./remedies/missing_room.ts";
 import { copyAdvice, copyingSurvivorOf } from "./remedies/recovery_room.ts";
 import { explainRoom } from "./findings/room_findings.ts";
@@ -417,7 +417,7 @@ export function explainBroker(
   // A broker can be drained only if enough other brokers can take its replicas. A broker that holds
   // no replicas (`held` is 0) can be removed instead.
   const mayDrain = (state === "dead" || state === "slow") && !outage?.causes.has(id) &&
-    others.length >= brokersNeededToDrain(status) && missingRoomOf(status, [id]) === null;
+    canTakeReplicas(others, status) && missingRoomOf(status, [id]) === null;
   const drain = mayDrain ? clientCommand(status, `cluster drain ${argumentWord(id)}`) : null;
   const [alternativeAdvice, other] = broker.held === 0
     ? ["If it is permanently lost", clientCommand(status, `cluster remove ${argumentWord(id)}`)]

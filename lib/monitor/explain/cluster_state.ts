@@ -86,12 +86,6 @@ export function neededBrokers(
   return voters === 1 && brokers.length < partitionReplicas ? 1 : partitionReplicas;
 }
 
-/** Returns how many other live brokers it takes to move all replicas off a broker. */
-export function brokersNeededToDrain(status: ClusterStatus): number {
-  const { replicaCount } = status;
-  return replicaCount > limits.partitionReplicas ? replicaCount : neededBrokers(status);
-}
-
 /**
  * Returns the lowest replication factor among the partitions and how many partitions have it, or
  * null if all partitions have enough replicas to survive the loss of one.

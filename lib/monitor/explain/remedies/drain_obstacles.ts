@@ -1,18 +1,38 @@
-/** PURE. This module determines what keeps a drain from starting or from ending. */
+/** PURE. A drain cannot start without enough servers, and cannot end while it awaits a dead broker. */
 
 import { limits } from "../../../base/limits.ts";
+import {
+  type DrainCluster,
+  drainShortageOf,
+  serversNeededToDrain,
+} from "../../../manager/metadata/drain_rule.ts";
 import type { BrokerStatus, ClusterStatus, PartitionStatus } from "../../../protocol/mod.ts";
-import { brokersNeededToDrain } from "../cluster_state.ts";
+import { serverOf } from "../reports/growth.ts";
 
-/** Returns why the managers would refuse a drain (see `metadata/drains.ts`), or null. */
+/** Returns why the managers would refuse a drain, or null. */
 export function drainRefusalOf(id: string, status: ClusterStatus): string | null {
-  const remaining = status.brokers.filter((other) => other.id !== id && !other.draining);
-  const { length: running } = remaining.filter(({ alive }) => alive);
-  const needed = brokersNeededToDrain(status);
-  const mayLeaveOneDead = needed > limits.partitionReplicas && remaining.length >= needed &&
-    status.brokers.some((broker) => broker.id === id && !broker.alive);
-  if (running + Number(mayLeaveOneDead) >= needed) return null;
-  return `${running} other brokers are alive, and ${needed} are needed for the replicas of a partition`;
+  const cluster = drainClusterOf(status);
+  const shortage = drainShortageOf(id, cluster);
+  if (shortage === null) return null;
+  const noun = cluster.brokers.every(({ id, server }) => id === server) ? "brokers" : "servers";
+  return `${shortage.running} other ${noun} are alive, and ${shortage.needed} are needed for the ` +
+    "replicas of a partition";
+}
+
+/** Returns whether these brokers are on enough servers to take all replicas of another broker. */
+export function canTakeReplicas(brokers: readonly BrokerStatus[], status: ClusterStatus): boolean {
+  const servers = new Set(brokers.map((broker) => serverOf(broker, status)));
+  return servers.size >= serversNeededToDrain(drainClusterOf(status));
+}
+
+/** The status omits the minimum replication factor, which is one if only one manager votes. */
+function drainClusterOf(status: ClusterStatus): DrainCluster {
+  const voters = status.managers.filter(({ role }) => role !== "learner").length;
+  return {
+    brokers: status.brokers.map((broker) => ({ ...broker, server: serverOf(broker, status) })),
+    minReplicas: voters === 1 ? 1 : limits.partitionReplicas,
+    replicaCount: status.replicaCount,
+  };
 }
 
 /**

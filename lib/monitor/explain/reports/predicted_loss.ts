@@ -7,7 +7,8 @@ import { isStorePartition, type PartitionStatus } from "../../../protocol/mod.ts
 import { partitionLabel } from "../../../protocol/topics/partition_label.ts";
 import { codeAndLevel, type FindingCode } from "../catalog/mod.ts";
 import { leaderName } from "../cluster.ts";
-import { brokersNeededToDrain, isUserPartition } from "../cluster_state.ts";
+import { isUserPartition } from "../cluster_state.ts";
+import { canTakeReplicas } from "../remedies/drain_obstacles.ts";
 import type { Evidence, Finding } from "../evidence.ts";
 import { brokenLinksOf, explainLinks, largestReach } from "../findings/fitness_findings.ts";
 import { currentVoters, deadServersOf, listNames, serverOf, votingManagers } from "./growth.ts";
@@ -105,9 +106,9 @@ function predictLostMajorities(
   const others = status.brokers.filter(({ id }) => !names.includes(id));
   const dead = deadServersOf(status).filter((name) => !names.includes(name));
   const first = dead.length > 0 ? `Bring back ${listNames(dead)} first` : "Stop them one at a time";
-  const alternative = others.filter(({ alive }) => alive).length < brokersNeededToDrain(status)
-    ? ""
-    : `, or move replicas of ${listed(topics)} to other brokers first`;
+  const alternative = canTakeReplicas(others.filter(({ alive }) => alive), status)
+    ? `, or move replicas of ${listed(topics)} to other brokers first`
+    : "";
   const storeText = `${STORE_NAME} would stop, and programs would lose their locks`;
   return [
     ["would_lose_majority", text, first + alternative],
