@@ -58,6 +58,7 @@ Deno.test("at three quarters of the limit, children overtake fresh parents, and 
     }, { concurrency: 1 });
     await wait(2_000);
     const { suspended, ready } = await queue.counts();
+    // Three quarters of the limit hold eight records, and jobs that are already delivered still run.
     assert(suspended >= 8 && suspended <= 10 && ready === 30 - suspended, `${suspended}`);
     assertEquals(await codes(), ["job_records_large"]);
     await parents[0].signal("go");
@@ -176,6 +177,7 @@ Deno.test("at the limit, dead jobs that are retried get their keys from the with
     }, { concurrency: 3, prefetch: 0, onError() {} });
     await wait(2_000);
     const { dead, ready } = await queue.counts();
+    // The ninth record passes three quarters of the limit, when three more jobs may be running.
     assert(dead >= 9 && dead <= 12 && ready === 3, `${dead} dead, ${ready} ready`);
     isBroken = false;
     await queue.retry({ state: "dead" });
