@@ -1,4 +1,9 @@
-"""Keeps the record of one job, as tests/coordinator/workflows/generated/memory_record.ts does."""
+"""Keeps the record of one job, as tests/coordinator/workflows/generated/memory_record.ts does.
+
+That file says why the record of `trilog.testing` cannot take its place. Python has a twin, because
+its handlers run in another process on virtual time, which cannot wait for a request at each write.
+The same judge reads the results of both.
+"""
 
 import json
 

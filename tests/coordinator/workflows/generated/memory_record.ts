@@ -1,6 +1,12 @@
 /**
- * This module keeps the record of one job as a coordinator does (`step_writes.ts`). Its state is
- * plain data, so that Python can continue a job. A test compares it with a real coordinator.
+ * The generated handlers run against this model of a job's record, which `generated_test.ts` compares
+ * with a real coordinator (`step_writes.ts`). Its state is plain data, so that Python can continue a
+ * job.
+ *
+ * It shares no code with the record of `runJob` (`lib/client/testing/local_record.ts`), which holds
+ * only the steps that have ended. These tests interrupt a job at every point, so they also need its
+ * open waits, their deadlines and its unconsumed signals. The judge reads this record too, and must
+ * not rely on the library that it judges.
  */
 
 import { textOf } from "../../../../lib/base/encoding/bytes.ts";
