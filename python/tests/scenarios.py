@@ -1,4 +1,4 @@
-"""Python's side of tests/integration/python/scenarios.ts, which describes the programs and runs this.
+"""Python's side of tests/integration/python/scenarios.ts, which describes the programs.
 
 As a module, it declares queues whose handlers interpret programs. As a script, it reads scenarios
 from its argument, runs them, and prints their outcomes as JSON.

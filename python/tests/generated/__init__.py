@@ -1,1 +1,1 @@
-"""Python's side of tests/coordinator/workflows/generated, which generates the programs and judges them."""
+"""Python's side of tests/coordinator/workflows/generated, which makes and judges the programs."""

@@ -1,4 +1,7 @@
-"""Runs a generated program as a handler. tests/coordinator/workflows/generated/interpreter.ts is its twin."""
+"""Runs a generated program as a handler.
+
+tests/coordinator/workflows/generated/interpreter.ts is its twin.
+"""
 
 import asyncio
 import collections

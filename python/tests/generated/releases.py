@@ -1,4 +1,4 @@
-"""Runs the handlers of tests/coordinator/workflows/generated/releases, which keeps and judges their jobs.
+"""Runs the handlers of tests/coordinator/workflows/generated/releases, which judges their jobs.
 
 Each line of the standard input asks for one run or one replay. Each write of a run is printed with
 what the handler has done since the last one, and the next line is its response.
