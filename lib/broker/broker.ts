@@ -24,6 +24,7 @@ import { NewReplicaDisk } from "../consensus/storage/journal/new_replica_disk.ts
 import { Access, CLUSTER, type Principal } from "../protocol/access/access.ts";
 import { serveBrokerDelegated } from "../protocol/access/delegation.ts";
 import { Client } from "../client/client.ts";
+import type { WatchedCaller } from "../client/connection/leader_watch.ts";
 import type { PartitionRequest } from "../client/connection/access.ts";
 import { TopicDirectory } from "../client/connection/topic_directory.ts";
 import { CoordinatorPartition } from "../coordinator/coordinator_partition.ts";
@@ -170,8 +171,7 @@ export class Broker {
     this.reconciler = this.newReconciler();
     this.reports = this.newReports();
     const runtime = { bootstrap, clock: calendar, random, ...newRequestId && { newRequestId } };
-    caller.detector.useLocalReports((address) => this.silentPeers.names.includes(address));
-    const client = this.client = Client.unconnected({ caller, ...runtime });
+    const client = this.client = Client.unconnected({ caller: this.watchedCaller(), ...runtime });
     const { managers } = client;
     this.topics = new TopicDirectory(clock, managers);
     this.coordinators = this.newCoordinators();
@@ -628,6 +628,15 @@ export class Broker {
     const hasSamePeers = this.assignments.changeOnlyTopics(assignments);
     this.reconciler.applyAssignments(assignments);
     if (!hasSamePeers) setPeerAddresses(this.process, this.hosting, this.assignments, assignments);
+  }
+
+  private watchedCaller(): WatchedCaller {
+    const { caller } = this.process;
+    return {
+      call: (...request) => caller.call(...request),
+      isConnected: (address) => caller.isConnected(address),
+      isReported: (address) => this.silentPeers.names.includes(address),
+    };
   }
 
   private stopBackgroundTasks(): void {

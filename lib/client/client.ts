@@ -199,9 +199,7 @@ export class Client {
     const routing = new Routing(random);
     const partitionErrors = new PartitionErrors((raftGroupId) => routing.has(raftGroupId));
     const metadata = new MetadataCache(clock, random, this.managers, routing, this);
-    // Only servers probe, because a cluster has few of them, and may have thousands of clients.
-    const evidence = connections === null ? "probes" : "witnesses";
-    const leaders = new LeaderWatch(clock, this.rpc, routing, evidence);
+    const leaders = new LeaderWatch(clock, this.rpc, routing, connections?.detector ?? null);
     const offsetRequests = new OffsetRequests(clock, this);
     this.link = {
       connections,

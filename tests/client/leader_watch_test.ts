@@ -8,6 +8,7 @@ import { sleep } from "../../lib/base/time/clock.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import type { Packable } from "../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
+import { Client } from "../../lib/client/mod.ts";
 import { FailureDetector } from "../../lib/consensus/net/failure_detector.ts";
 import { LeaderWatch } from "../../lib/client/connection/leader_watch.ts";
 import { leadersMethod } from "../../lib/protocol/mod.ts";
@@ -29,8 +30,8 @@ class World {
   readonly unconnected = new Set<string>();
   readonly watch: LeaderWatch;
 
-  /** With `localReports` the client is a broker's, which probes. */
-  constructor(localReports = undefined) {
+  /** With `isReported` the client is a broker's, which probes. */
+  constructor(isReported = undefined) {
     this.routing.update({
       clusterId: "c",
       version: 1,
@@ -48,11 +49,9 @@ class World {
       });
     };
     const isConnected = (broker: string) => !this.unconnected.has(broker);
-    const detector = new FailureDetector();
-    if (localReports) detector.useLocalReports(localReports);
-    const evidence = localReports ? "probes" : "witnesses";
-    const caller = { call, isConnected, detector };
-    this.watch = new LeaderWatch(this.clock, caller, this.routing, evidence);
+    const detector = isReported ? null : new FailureDetector();
+    const caller = { call, isConnected, isReported };
+    this.watch = new LeaderWatch(this.clock, caller, this.routing, detector);
   }
 
   route(partition = 0): Route {
@@ -118,6 +117,17 @@ Deno.test("a broker's poll leaves a server at once that the broker knows to be s
       100,
     );
   }
+});
+
+Deno.test("the latencies of one client do not count for another that borrows the same connections", async () => {
+  const clock = new VirtualClock();
+  const caller = { call: () => never, detector: new FailureDetector() };
+  const [slow, other] = [1, 2].map(() =>
+    Client.unconnected({ bootstrap: ["m1:1"], caller, clock }).link.leaders
+  );
+  await clock.settle(slow.watch(new World().route(), 0, sleep(clock, 100)));
+  const patience = [slow, other].map(({ detector }) => detector.expect("b1:1", 0, false, 0));
+  assertEquals(patience.map(({ overdueAtMs }) => overdueAtMs), [190, 150]);
 });
 
 Deno.test("a leader that is only slow is waited for", async () => {

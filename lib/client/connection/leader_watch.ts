@@ -22,11 +22,10 @@ import { BrokerProbes } from "./broker_probes.ts";
 import type { Route, Routing } from "./routing.ts";
 import { type WitnessedPolls, Witnesses } from "./witnesses.ts";
 
-/** A caller that has no connections of its own has no detector either. */
-type WatchedCaller = Caller & Partial<Pick<RpcClient, "isConnected" | "detector">>;
-
-/** The source of evidence about a server at which a long poll waits. */
-export type PollEvidence = "witnesses" | "probes";
+export interface WatchedCaller extends Caller, Partial<Pick<RpcClient, "isConnected">> {
+  /** Whether the broker that embeds the client has stopped hearing a server. */
+  readonly isReported?: (address: string) => boolean;
+}
 
 /** A pending request. It is called suspect while the detector suspects its server. */
 interface PendingRequest {
@@ -84,15 +83,21 @@ export class LeaderWatch {
   private readonly probes: BrokerProbes | null;
   private readonly witnesses: Witnesses | null;
 
+  /**
+   * `ownDetector` is that of the client's own connections, or null if it borrows those of a server.
+   * Several clients borrow them, and each needs its own detector for its latencies and probes.
+   */
   constructor(
     private readonly clock: Clock,
     private readonly caller: WatchedCaller,
     private readonly routing: Routing,
-    evidence: PollEvidence,
+    ownDetector: FailureDetector | null,
   ) {
-    const detector = this.detector = caller.detector ?? new FailureDetector();
-    this.probes = evidence === "probes" ? new BrokerProbes(clock, caller, detector) : null;
-    this.witnesses = evidence === "probes" ? null : new Witnesses(clock, caller, detector, {
+    const detector = this.detector = ownDetector ?? new FailureDetector(caller.isReported);
+    // Only servers probe, because a cluster has few of them, and may have thousands of clients.
+    const isServer = ownDetector === null;
+    this.probes = isServer ? new BrokerProbes(clock, caller, detector) : null;
+    this.witnesses = isServer ? null : new Witnesses(clock, caller, detector, {
       servers: () => this.polledServers(),
       onReport: () => {
         this.endSuspicion();

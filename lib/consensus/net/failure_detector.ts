@@ -87,8 +87,10 @@ export class FailureDetector {
   private readonly probedSinceMs = new Map<string, number>();
   /** The time of the latest report about each server, unless it has been refuted or withdrawn. */
   private readonly reportedAtMs = new Map<string, number>();
-  private isReportedLocally: ((address: string) => boolean) | null = null;
   private averageLatencyMs = 0;
+
+  /** `isReportedLocally` is what this process observes as a server, which no response refutes. */
+  constructor(private readonly isReportedLocally: (address: string) => boolean = () => false) {}
 
   recordDial(address: string, nowMs: number): void {
     const evidence = this.connections.get(address) ??
@@ -203,14 +205,8 @@ export class FailureDetector {
     return withdrawn;
   }
 
-  /** Adds what this process observes as a server. No response refutes that, since it is current. */
-  useLocalReports(isReported: (address: string) => boolean): void {
-    assert(this.isReportedLocally === null, "a process has one source of local reports");
-    this.isReportedLocally = isReported;
-  }
-
   isReported(address: string): boolean {
-    return this.reportedAtMs.has(address) || (this.isReportedLocally?.(address) ?? false);
+    return this.reportedAtMs.has(address) || this.isReportedLocally(address);
   }
 
   /** Returns the time from which the server of a request is suspected, on the present evidence. */

@@ -232,9 +232,8 @@ Deno.test("a report ends when no witness names its server any longer", () => {
 });
 
 Deno.test("a local report lasts for as long as its source says, despite responses", () => {
-  const detector = new FailureDetector();
   const silent = new Set([SERVER]);
-  detector.useLocalReports((address) => silent.has(address));
+  const detector = new FailureDetector((address) => silent.has(address));
   detector.recordResponse(detector.expect(SERVER, 0, false, 0), false, 0);
   assertEquals(suspectAtMs(detector), -Infinity);
   silent.clear();
@@ -250,10 +249,4 @@ Deno.test("a suspicion leaves the connection usable", () => {
 
 Deno.test("evidence about a connection that was never dialled is a bug", () => {
   assertThrows(() => connected().recordFrame(OTHER, 0), AssertionError, "begins with its dial");
-});
-
-Deno.test("a second source of local reports is a bug", () => {
-  const detector = new FailureDetector();
-  detector.useLocalReports(() => false);
-  assertThrows(() => detector.useLocalReports(() => false), AssertionError, "one source");
 });
