@@ -1,4 +1,7 @@
-"""Finds out whether a handler still needs what one of its tasks is waiting for."""
+"""Finds out whether a handler still needs what one of its tasks is waiting for.
+
+Only the private state of asyncio shows that. `asyncio_check.py` warns where it has changed.
+"""
 
 import asyncio
 import functools

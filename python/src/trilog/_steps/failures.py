@@ -38,6 +38,11 @@ class _Rejection:
         return frames is not None and "set_exception" in frames.tb_frame.f_code.co_names
 
 
+def is_exception_retrieved(task: "asyncio.Task[Any]") -> bool:
+    """Only this private attribute shows that something has asked a task for its exception."""
+    return not getattr(task, "_log_traceback", True)
+
+
 class Failures:
     def __init__(self) -> None:
         self._moments = itertools.count()
@@ -65,9 +70,8 @@ class Failures:
     def end_handler(self) -> None:
         self._handler_ended = next(self._moments)
         for one in self._rejections:
-            # Only this attribute shows that something has asked a task for its exception.
             if one.task is not None and one.task.done():
-                one.is_caught |= not getattr(one.task, "_log_traceback", True)
+                one.is_caught |= is_exception_retrieved(one.task)
 
     def is_from_step(self, error: BaseException | None) -> bool:
         return any(type(one) in self._periods for one in chain_of(error))

@@ -1,7 +1,7 @@
 """Finds the task groups that are cancelling the current task, and the errors that caused it.
 
 A cancellation does not say where it comes from, so this reads the private state of asyncio. Where
-that differs, no group is found.
+that differs, no group is found, and `asyncio_check.py` warns.
 """
 
 import asyncio

@@ -13,6 +13,7 @@ from .._clock import monotonic
 from .._definition import Definition
 from .._errors import TrilogError, invalid
 from .._logs import enable_worker_log
+from .._steps.asyncio_check import warn_about_unknown_python
 from .._transport import Transport
 from .channel import Channel
 from .context import ApplicationContext
@@ -43,6 +44,8 @@ class Host:
                 raise invalid(f"start a worker of {queue.label}", reason)
             warn_about_child_queues(queue)
         self._queues = queues
+        if self.needs_event_loop and any(queue.settings.get("steps") for queue in queues):
+            warn_about_unknown_python()
         self._options = options
         self._context = ApplicationContext()
         self._lifetime = Lifetime(options, lambda reason: self._channel.send("retire", reason))
