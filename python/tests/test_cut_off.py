@@ -42,14 +42,14 @@ async def check_outage(has_option, healthy_seconds, outage):
     ledger.receive({"jobs": [{"job": name} for name in names], "may_prefetch": True}, 2)
     ledger.start(assignment, "running")
     ledger.end(assignment, "ended", "done", {}, 0)
-    assignment.tell = mock.Mock()
+    send = assignment.process.link.send = mock.Mock()
     renewing = asyncio.create_task(ledger.renewals.run())
     await asyncio.sleep(healthy_seconds)
     transport.send = outage
     await asyncio.sleep(6.8)
-    assignment.tell.assert_not_called()
+    send.assert_not_called()
     await asyncio.sleep(0.4)
-    assert assignment.tell.mock_calls == ([mock.call("lost", {"running"})] if has_option else [])
+    assert send.mock_calls == ([mock.call(("lost", 0, {"running"}))] if has_option else [])
     assert leases.names == ({"ended"} if has_option else set(names))
     assert leases.identity.must_list == has_option
     assert renewing.cancel()

@@ -60,6 +60,6 @@ def test_an_interruption_does_not_keep_the_lock_of_the_channel():
     channel = Channel(near)
     with near, far, pytest.raises(KeyboardInterrupt):
         sys.setprofile(profile)
-        channel.send("line")
+        channel.send(("line",))
     assert not channel._lock.locked()
     channel.close()

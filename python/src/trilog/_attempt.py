@@ -4,6 +4,8 @@ import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from typing_extensions import NotRequired, TypedDict
+
 from ._attempt_log import AttemptLog, Line
 from ._definition import Definition, topic_exists
 from ._errors import PermanentError, TrilogError
@@ -15,6 +17,20 @@ if TYPE_CHECKING:
     from ._tracing import AttemptTrace
 
 _RETRY_SECONDS = 0.5
+
+
+class Terms(TypedDict):
+    """What applies to all jobs of one response. A run without a server has no times or cluster."""
+
+    #: It is infinite in a replay.
+    retries: float
+    keeps_results: bool
+    #: It is omitted unless the queue stores the log lines of its jobs.
+    keeps_logs: NotRequired[bool]
+    timeout_seconds: NotRequired[float]
+    #: The monotonic time after which the supervisor releases a job that has not started.
+    start_deadline: NotRequired[float]
+    cluster: NotRequired[str | None]
 
 
 class Reporter(Protocol):
@@ -56,7 +72,7 @@ class RetryRule(NamedTuple):
 
 
 class Attempt:
-    def __init__(self, reporter: Reporter, queue: Definition, job: Fields, terms: Fields) -> None:
+    def __init__(self, reporter: Reporter, queue: Definition, job: Fields, terms: Terms) -> None:
         self.reporter = reporter
         self.queue = queue
         #: The job, and the other fields of the response, as `take` has returned them.

@@ -87,7 +87,7 @@ class Advice:
             "once. Add the item to the name",
         )
 
-    def excess_retries(self, step: str, retries: int) -> None:
+    def excess_retries(self, step: str, retries: float) -> None:
         self.once(
             "excess retries",
             f"gives step {step!r} only the {retries} retries of its workflow. Raise that setting "

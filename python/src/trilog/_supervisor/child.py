@@ -15,7 +15,7 @@ from .._errors import TrilogError
 from .._options import Fields
 from .._worker import trilog_launcher
 from .._worker.interpreter import start_interpreter
-from .._worker.protocol import HardLimit, Message, timeout_message
+from .._worker.protocol import FromHandlers, HardLimit, timeout_message
 from .._worker.trilog_launcher import Setup
 from .supervisor import Supervisor
 
@@ -78,11 +78,11 @@ class Child:
             self.is_exiting = True
             return self._kill()
         if grace_seconds > 0:
-            self.process.link.send("stop", math.inf)
-            self._set_timer("drain", grace_seconds / 2, lambda: self.process.link.send("drain"))
+            self.process.link.send(("stop", math.inf))
+            self._set_timer("drain", grace_seconds / 2, lambda: self.process.link.send(("drain",)))
             return self._set_timer("grace", grace_seconds, lambda: self.stop(0))
         self.process.is_being_killed = True
-        self.process.link.send("stop", 0)
+        self.process.link.send(("stop", 0))
         self._await_exit()
 
     def after_exit(self, wait_status: int) -> str | None:
@@ -102,7 +102,7 @@ class Child:
         self._supervisor.log.remove(self.process)
         return death
 
-    def _on_message(self, message: Message) -> None:
+    def _on_message(self, message: FromHandlers) -> None:
         match message:
             case "start" | "restart", number, name, HardLimit() as limit:
                 if name in self._hard_limits:
@@ -146,7 +146,7 @@ class Child:
 
     def _retire(self, level: int, reason: str, fields: Fields | None = None) -> None:
         self.process.is_retired = True
-        self.process.link.send("retire")
+        self.process.link.send(("retire",))
         text = f"Handler process {self.pid} is replaced, because {reason}"
         self._supervisor.log.write(level, text, fields)
         self._on_change()

@@ -9,7 +9,7 @@ from .. import _clock
 from .._errors import TrilogError
 from .._worker.interpreter import read_setup
 from .._worker.options import WorkerOptions
-from .._worker.protocol import Message
+from .._worker.protocol import FromHandlers
 from .._worker.stop import LAST_POLL_SECONDS
 from .supervisor import Supervisor
 from .wakeup import Wakeup
@@ -62,7 +62,7 @@ class _Embedded:
         """
         return not self._is_closed and (sys.platform == "win32" or os.getppid() == self._parent)
 
-    def _on_message(self, message: Message) -> None:
+    def _on_message(self, message: FromHandlers) -> None:
         match message:
             case "stop", abandon_polls_at:
                 self._stop(abandon_polls_at)
@@ -78,4 +78,4 @@ class _Embedded:
         self._supervisor.stop(abandon_polls_at)
 
     def _on_failure(self, error: TrilogError) -> None:
-        self._process.link.send("failed", error.code, str(error))
+        self._process.link.send(("failed", error.code, str(error)))

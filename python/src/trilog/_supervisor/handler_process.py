@@ -4,13 +4,16 @@ import socket
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from .._worker.protocol import Message, Plan
+from .._options import Fields
+from .._worker.protocol import FromHandlers, Plan
 from .link import Link
 
 
 class HandlerProcess:
     def __init__(
-        self, connection: socket.socket, on_message: Callable[["HandlerProcess", Message], None]
+        self,
+        connection: socket.socket,
+        on_message: Callable[["HandlerProcess", FromHandlers], None],
     ) -> None:
         self.link = Link(connection, lambda message: on_message(self, message))
         self.is_retired = False
@@ -26,7 +29,7 @@ class HandlerProcess:
     def ping(self) -> None:
         if self.is_responsive:
             self.is_responsive = False
-            self.link.send("ping")
+            self.link.send(("ping",))
 
 
 @dataclass(eq=False)
@@ -54,5 +57,6 @@ class Assignment:
         """It is negative while the process has prefetched jobs."""
         return self.plan.concurrency - len(self.open) + len(self.vacated)
 
-    def tell(self, kind: str, *details: object) -> None:
-        self.process.link.send(kind, self.number, *details)
+    def confirm_report(self, result: Fields) -> None:
+        """Passes on the cluster's response to an outcome, which the hooks of the process await."""
+        self.process.link.send(("reported", self.number, result))

@@ -1,12 +1,13 @@
 """Gives the jobs of one queue to handler processes, and follows each until it has an outcome."""
 
 import asyncio
-import functools
 import math
 from collections import defaultdict
 from collections.abc import Callable
+from typing import cast
 
 from .. import _clock as time
+from .._attempt import Terms
 from .._options import Fields
 from .._worker.protocol import AT_ONCE, START_SECONDS, may_fail
 from .deadlines import Deadlines
@@ -71,13 +72,14 @@ class Ledger:
             emptiest.unstarted.add(job["job"])
             shares[emptiest].append(job)
         deadline = time.monotonic() + START_SECONDS
-        terms = {**response, "start_deadline": deadline, "cluster": self._leases.cluster}
+        cluster = self._leases.cluster
+        terms = cast(Terms, {**response, "start_deadline": deadline, "cluster": cluster})
         had_room = {job["job"] for job in jobs[:immediate]}
         for assignment, share in shares.items():
             names, delay = [job["job"] for job in share], START_SECONDS + _CLOCK_SECONDS
             loop = asyncio.get_running_loop()
             loop.call_later(delay, self._release_overdue, assignment, names, had_room)
-            assignment.tell("jobs", share, terms)
+            assignment.process.link.send(("jobs", assignment.number, share, terms))
 
     def _release_overdue(
         self, assignment: Assignment, names: list[str], had_room: set[str]
@@ -161,7 +163,7 @@ class Ledger:
         if route is None:
             self._leases.names.discard(name)
         elif assignment.plan.has_hooks and may_fail(route, fields):
-            self.reports.add(name, route, fields, functools.partial(assignment.tell, "reported"))
+            self.reports.add(name, route, fields, assignment.confirm_report)
         else:
             self.reports.add(name, route, fields)
 
@@ -177,7 +179,7 @@ class Ledger:
                 self._close(assignment, name, None, {})
                 if assignment.plan.has_hooks:
                     # The attempt may have failed just now, and its hooks would await the report.
-                    assignment.tell("reported", {"job": name, "status": "success"})
+                    assignment.confirm_report({"job": name, "status": "success"})
         leases.lost_names |= names
         leases.names.clear()
         leases.cluster = None
@@ -193,4 +195,4 @@ class Ledger:
     def _lose(self, names: set[str]) -> None:
         for assignment in self.assignments:
             if lost := names & assignment.open:
-                assignment.tell("lost", lost)
+                assignment.process.link.send(("lost", assignment.number, lost))

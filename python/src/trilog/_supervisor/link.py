@@ -4,16 +4,18 @@ import asyncio
 import socket
 from collections.abc import Callable
 
-from .._worker.protocol import READ_BYTES, Decoder, Message, encode
+from .._worker.protocol import READ_BYTES, Decoder, FromHandlers, FromSupervisor, encode
 
 
 class Link:
     """When the other end has closed, it passes on the message `closed`."""
 
-    def __init__(self, connection: socket.socket, on_message: Callable[[Message], None]) -> None:
+    def __init__(
+        self, connection: socket.socket, on_message: Callable[[FromHandlers], None]
+    ) -> None:
         self._connection = connection
         self._on_message = on_message
-        self._decoder = Decoder()
+        self._decoder: Decoder[FromHandlers] = Decoder()
         self._unsent = bytearray()
         self._is_reading = True
         self._is_open = True
@@ -42,7 +44,7 @@ class Link:
             if len(data) < READ_BYTES:
                 return
 
-    def send(self, *message: object) -> None:
+    def send(self, message: FromSupervisor) -> None:
         if not self._is_open:
             return
         is_waiting = self.has_unsent

@@ -47,4 +47,4 @@ class LogRelay:
         process = max(self._unconfirmed, key=lambda one: one.accepts_jobs, default=None)
         while process is not None and self._unsent:
             self._unconfirmed[process].append(record := self._unsent.popleft())
-            process.link.send("log", *record)
+            process.link.send(("log", *record))

@@ -14,7 +14,7 @@ from .._async_transport import AsyncTransport
 from .._connection import Connection
 from .._errors import TrilogError
 from .._worker.options import WorkerOptions
-from .._worker.protocol import FLUSH_SECONDS, START_SECONDS, Message, Plan
+from .._worker.protocol import FLUSH_SECONDS, START_SECONDS, FromHandlers, Plan
 from .._worker.stop import LAST_POLL_SECONDS
 from .handler_process import Assignment, HandlerProcess
 from .leases import Leases
@@ -41,17 +41,17 @@ class Supervisor:
         asyncio.get_running_loop().set_exception_handler(self._on_loop_error)
 
     def connect(
-        self, connection: socket.socket, on_message: Callable[[Message], None]
+        self, connection: socket.socket, on_message: Callable[[FromHandlers], None]
     ) -> HandlerProcess:
         """The owner gets every message too, after the supervisor has handled it."""
 
-        def handle(process: HandlerProcess, message: Message) -> None:
+        def handle(process: HandlerProcess, message: FromHandlers) -> None:
             self._handle(process, message)
             on_message(message)
 
         return HandlerProcess(connection, handle)
 
-    def _handle(self, process: HandlerProcess, message: Message) -> None:
+    def _handle(self, process: HandlerProcess, message: FromHandlers) -> None:
         assignments = self._assignments.get(process)
         match message:
             case "start", number, name, _ if assignments:
@@ -114,7 +114,7 @@ class Supervisor:
         self.log.write(logging.INFO, f"The worker of {plan.queue.label} {text}")
         if all(queue.is_ready for queue in self._declared.values()):
             for process in self._assignments:
-                process.link.send("ready")
+                process.link.send(("ready",))
 
     def _stop_unused_queues(self) -> None:
         for queue in self._queues.difference(self._declared.values()):

@@ -8,7 +8,7 @@ import threading
 from collections import deque
 from collections.abc import Iterator
 
-from .protocol import READ_BYTES, Decoder, Message, encode
+from .protocol import READ_BYTES, Decoder, FromHandlers, FromSupervisor, encode
 
 log = logging.getLogger("trilog")
 
@@ -26,7 +26,7 @@ class Channel:
         self._has_warned = False
         _open_channels.add(self)
 
-    def send(self, *message: object) -> None:
+    def send(self, message: FromHandlers) -> None:
         """Drops the message if the supervisor has ended, which `receive` reports."""
         if os.getpid() != self._owner:
             if not self._has_warned:
@@ -52,9 +52,9 @@ class Channel:
                 if acquired == [True]:
                     self._lock.release()
 
-    def receive(self) -> Iterator[Message]:
+    def receive(self) -> Iterator[FromSupervisor]:
         """Yields the messages until the supervisor ends."""
-        decoder = Decoder()
+        decoder: Decoder[FromSupervisor] = Decoder()
         with contextlib.suppress(ConnectionError):
             while data := self._connection.recv(READ_BYTES):
                 yield from decoder.feed(data)

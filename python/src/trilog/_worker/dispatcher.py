@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from typing import Any
 
-from .._attempt import Attempt
+from .._attempt import Attempt, Terms
 from .._attempt_log import Line
 from .._clock import monotonic
 from .._definition import Definition
@@ -20,7 +20,7 @@ from .._options import Fields
 from .hooks import Hooks
 from .lifetime import Lifetime
 from .outcomes import ended_error, time_out
-from .protocol import AT_ONCE, HardLimit, timeout_message
+from .protocol import AT_ONCE, FromHandlers, HardLimit, timeout_message
 from .slots import MAX_TASKS_WITHOUT_SLOT, MAX_THREADS_WITHOUT_SLOT, Slots, Wake
 
 log = logging.getLogger("trilog")
@@ -34,18 +34,20 @@ class Dispatcher:
         self,
         queue: Definition,
         concurrency: int,
-        tell: Callable[..., None],
+        number: int,
+        send: Callable[[FromHandlers], None],
         lifetime: Lifetime,
         hooks: Hooks,
         *,
         has_hard_timeout: bool,
         has_tasks: bool,
     ) -> None:
-        """`tell` sends the supervisor a message of a kind, with the queue's number inserted."""
+        """`send` reaches the supervisor, which knows the queue by its `number`."""
         self.hooks = hooks
         self.queue = queue
         self.concurrency = concurrency
-        self._tell = tell
+        self._number = number
+        self._send = send
         self._lifetime = lifetime
         self._has_hard_timeout = has_hard_timeout
         self._lock = threading.Lock()
@@ -68,7 +70,7 @@ class Dispatcher:
         attempt.timed_from = monotonic()
         if attempt.name in self._calls and attempt.end_reason is None:
             limit = HardLimit(attempt.terms["timeout_seconds"], log_fields_of(attempt))
-            self._tell("restart", attempt.name, limit)
+            self._send(("restart", self._number, attempt.name, limit))
 
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
         now = monotonic()
@@ -82,17 +84,17 @@ class Dispatcher:
         attempt.failure = attempt.view = None
         # A job that has never started tells the supervisor to stop prefetching.
         run_seconds = now - attempt.started_at if attempt.started_at else math.inf
-        self._tell("end", attempt.name, route, fields, run_seconds)
+        self._send(("end", self._number, attempt.name, route, fields, run_seconds))
         # The report may belong to an abort.
         self._lifetime.alarm.set(now + _ABORT_SECONDS)
 
     def report_progress(self, attempt: Attempt, value: object) -> None:
-        self._tell("progress", attempt.name, value)
+        self._send(("progress", self._number, attempt.name, value))
 
     def report_line(self, address: str, line: Line) -> None:
-        self._tell("line", address, line)
+        self._send(("line", self._number, address, line))
 
-    def add(self, jobs: list[Fields], terms: Fields) -> None:
+    def add(self, jobs: list[Fields], terms: Terms) -> None:
         with self._lock:
             self._waiting.extend(Attempt(self, self.queue, job, terms) for job in jobs)
         if self._lifetime.is_over:
@@ -116,14 +118,14 @@ class Dispatcher:
         with self._slots_changing():
             if not self._slots.vacate(attempt.name):
                 return
-            self._tell("vacate", attempt.name)
+            self._send(("vacate", self._number, attempt.name))
         # The thread that supervises starts a prefetched job.
         self._lifetime.alarm.set()
 
     def regain_slot(self, attempt: Attempt, wake: Wake) -> None:
         with self._slots_changing():
             if self._slots.ask_again(attempt.name, wake):
-                self._tell("regain", attempt.name)
+                self._send(("regain", self._number, attempt.name))
 
     def lacks_slot(self, attempt: Attempt) -> bool:
         return self._slots.is_vacated(attempt.name)
@@ -150,7 +152,7 @@ class Dispatcher:
         deadline, timeout = attempt.terms["start_deadline"], attempt.terms["timeout_seconds"]
         may_start = monotonic() <= deadline and self._lifetime.admit_job()
         if may_start:
-            self._tell("start", attempt.name, self._hard_limit_of(attempt))
+            self._send(("start", self._number, attempt.name, self._hard_limit_of(attempt)))
         if (now := monotonic()) > deadline or not may_start:
             attempt.end("release", AT_ONCE, ended_error())
         if attempt.end_reason is not None:
@@ -191,7 +193,7 @@ class Dispatcher:
         if pending := [call for call in calls if not call.done()]:
             pending[0].add_done_callback(lambda _: self._announce_return(name, pending))
         else:
-            self._tell("returned", name)
+            self._send(("returned", self._number, name))
 
     def lose(self, names: set[str]) -> None:
         """Ends the attempts whose leases could not be renewed."""

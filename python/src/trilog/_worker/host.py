@@ -21,7 +21,7 @@ from .dispatcher import Dispatcher
 from .hooks import Hooks
 from .lifetime import Lifetime
 from .options import WorkerOptions, grace_seconds_of
-from .protocol import FLUSH_SECONDS, Message, Plan
+from .protocol import FLUSH_SECONDS, FromSupervisor, Plan
 from .runners import TaskRunner, ThreadRunner
 from .wrappers import is_async
 
@@ -48,7 +48,7 @@ class Host:
             warn_about_unknown_python()
         self._options = options
         self._context = ApplicationContext()
-        self._lifetime = Lifetime(options, lambda reason: self._channel.send("retire", reason))
+        self._lifetime = Lifetime(options, lambda reason: self._channel.send(("retire", reason)))
         self._dispatchers: list[Dispatcher] = []
         self._runners: list[TaskRunner | ThreadRunner] = []
         self._announced_stop = math.inf
@@ -105,12 +105,9 @@ class Host:
         threading.Thread(
             target=self._listen, args=(on_disconnect,), name="trilog-listener", daemon=True
         ).start()
-        channel.send("hello", plans)
+        channel.send(("hello", plans))
 
     def _dispatcher_of(self, number: int, queue: Definition, plan: Plan) -> Dispatcher:
-        def tell(kind: str, *details: object) -> None:
-            self._channel.send(kind, number, *details)
-
         def on_idle_hooks() -> None:
             if lifetime.is_over:
                 lifetime.alarm.set()
@@ -121,7 +118,8 @@ class Host:
         return Dispatcher(
             queue,
             plan.concurrency,
-            tell,
+            number,
+            self._channel.send,
             lifetime,
             hooks,
             has_hard_timeout=is_hard,
@@ -158,7 +156,7 @@ class Host:
     def finish(self) -> None:
         """Tells the supervisor that it may release whatever this process has not ended."""
         self._has_finished = True
-        self._channel.send("finished")
+        self._channel.send(("finished",))
 
     def await_disconnection(self) -> None:
         self._supervise_until(lambda: self._is_disconnected)
@@ -172,7 +170,7 @@ class Host:
         while True:
             if stop.abandon_polls_at < self._announced_stop:
                 self._announced_stop = stop.abandon_polls_at
-                self._channel.send("stop", self._announced_stop)
+                self._channel.send(("stop", self._announced_stop))
             if monotonic() < stop.abort_at:
                 alarm.set(stop.abort_at)
             for dispatcher, runner in zip(self._dispatchers, self._runners, strict=True):
@@ -195,7 +193,7 @@ class Host:
             self._is_disconnected = True
             self._lifetime.alarm.set()
 
-    def _handle(self, message: Message) -> None:
+    def _handle(self, message: FromSupervisor) -> None:
         match message:
             case "jobs", number, jobs, terms:
                 self._dispatchers[number].add(jobs, terms)
@@ -206,7 +204,7 @@ class Host:
                 self._dispatchers[number].hooks.after_report(result)
             case "log", level, text, fields:
                 log.log(level, "%s", text, extra=fields)
-                self._channel.send("logged")
+                self._channel.send(("logged",))
             case ("ping",):
                 self._answer_ping()
             case ("ready",):
@@ -223,11 +221,11 @@ class Host:
     def _answer_ping(self) -> None:
         """The answer passes through the event loop, which a handler may be blocking."""
         if self._loop is None:
-            return self._channel.send("pong")
+            return self._channel.send(("pong",))
         try:
-            self._loop.call_soon_threadsafe(self._channel.send, "pong")
+            self._loop.call_soon_threadsafe(self._channel.send, ("pong",))
         except RuntimeError:  # The application has closed the loop.
-            self._channel.send("pong")
+            self._channel.send(("pong",))
 
     def _fail(self, error: TrilogError) -> None:
         self.failure = self.failure or error

@@ -35,12 +35,12 @@ def main(text: str) -> None:
         host = Host([queue._definition for queue in queues], WorkerOptions(**setup.options))
         plans = host.plans()
     except TrilogError as error:
-        Channel(socket.socket(fileno=descriptor)).send("refused", error.code, str(error))
+        Channel(socket.socket(fileno=descriptor)).send(("refused", error.code, str(error)))
         sys.exit(2)
     # The application may have replaced sockets and locks with those of gevent.
     channel = Channel(socket.socket(fileno=descriptor))
     own_signals = signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2
-    channel.send("signals", [int(one) for one in own_signals if callable(signal.getsignal(one))])
+    channel.send(("signals", [int(one) for one in own_signals if callable(signal.getsignal(one))]))
     _leave_signals_to_supervisor()
     if host.needs_event_loop:
         asyncio.run(_serve_beside_loop(host, channel, plans))

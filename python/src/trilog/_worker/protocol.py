@@ -1,23 +1,7 @@
 """What a supervisor and its handler processes tell each other.
 
-A message is a tuple that begins with its kind. `number` is the position of a queue's plan.
-
-A handler process sends:
-    signals(numbers), for those that the application handles
-    hello(plans), or refused(code, message) if it cannot load its queues
-    start(number, name, hard_limit), progress(number, name, value)
-    restart(number, name, hard_limit), when a workflow has stored a step or a cursor
-    vacate(number, name) and regain(number, name), when a run gives up its slot and needs one again
-    line(number, address, line), for a job that may have ended
-    end(number, name, route, fields, run_seconds)
-    returned(number, name), once no code of a job with a hard limit runs any more
-    retire(reason), stop(abandon_polls_at), finished()
-    pong(), logged()
-
-A supervisor sends:
-    jobs(number, jobs, terms), lost(number, names), reported(number, result)
-    ready(), retire(), stop(grace_seconds), drain(), failed(code, message)
-    ping(), log(level, text, fields)
+A message is a tuple that begins with its kind. A message about one queue continues with the
+position of that queue's plan, and one about a single job continues with the job's name.
 """
 
 import dataclasses
@@ -26,14 +10,14 @@ import os
 import pickle
 import struct
 from dataclasses import dataclass
-from typing import Any
+from typing import Generic, Literal, TypeVar
 
+from .._attempt import Terms
+from .._attempt_log import Line
 from .._definition import Definition
 from .._json import dumps
 from .._options import Fields
 from .._redirection import redirected
-
-Message = tuple[Any, ...]
 
 #: A job that has not started after this time goes back, so that another worker can run it.
 START_SECONDS = 1
@@ -80,6 +64,51 @@ class HardLimit:
     log_fields: Fields
 
 
+FromHandlers = (
+    # The numbers of the signals that the application handles.
+    tuple[Literal["signals"], list[int]]
+    | tuple[Literal["hello"], list[Plan]]
+    # The code and the text of the error with which the queues have failed to load.
+    | tuple[Literal["refused"], str, str]
+    | tuple[Literal["start"], int, str, HardLimit | None]
+    | tuple[Literal["progress"], int, str, object]
+    # A workflow has stored a step or a cursor.
+    | tuple[Literal["restart"], int, str, HardLimit]
+    # A run gives up its slot, or needs one again.
+    | tuple[Literal["vacate"], int, str]
+    | tuple[Literal["regain"], int, str]
+    # It names its job by the address, because the job may have ended.
+    | tuple[Literal["line"], int, str, Line]
+    # The route of the outcome, its fields, and the seconds for which the job has run.
+    | tuple[Literal["end"], int, str, str | None, Fields, float]
+    # No code of a job with a hard limit runs any more.
+    | tuple[Literal["returned"], int, str]
+    # The reason why the process takes no more jobs.
+    | tuple[Literal["retire"], str]
+    # The time at which open polls are to be abandoned.
+    | tuple[Literal["stop"], float]
+    # The supervisor's `Link` adds `closed` when the process has closed its end.
+    | tuple[Literal["finished", "pong", "logged", "closed"]]
+)
+
+FromSupervisor = (
+    tuple[Literal["jobs"], int, list[Fields], Terms]
+    # The names of the jobs whose leases could not be renewed.
+    | tuple[Literal["lost"], int, set[str]]
+    # The cluster's response to one outcome.
+    | tuple[Literal["reported"], int, Fields]
+    # The grace period in seconds.
+    | tuple[Literal["stop"], float]
+    # The code and the text of an error.
+    | tuple[Literal["failed"], str, str]
+    # The level, the text and the fields of a log record.
+    | tuple[Literal["log"], int, str, Fields]
+    | tuple[Literal["ready", "retire", "drain", "ping"]]
+)
+
+Received = TypeVar("Received", FromHandlers, FromSupervisor)
+
+
 def may_fail(route: str | None, fields: Fields) -> bool:
     """Whether an outcome is a failure, or becomes one if the cluster refuses its messages."""
     return route in ("retry", "reject") or "messages" in fields
@@ -89,16 +118,16 @@ def timeout_message(seconds: float) -> str:
     return f"The job has run for longer than its timeout of {seconds:g} seconds"
 
 
-def encode(message: Message) -> bytes:
+def encode(message: FromHandlers | FromSupervisor) -> bytes:
     data = pickle.dumps(message)
     return _LENGTH.pack(len(data)) + data
 
 
-class Decoder:
+class Decoder(Generic[Received]):
     def __init__(self) -> None:
         self._buffer = bytearray()
 
-    def feed(self, data: bytes) -> list[Message]:
+    def feed(self, data: bytes) -> list[Received]:
         """Returns the messages that these bytes complete."""
         buffer, messages, at = self._buffer, [], 0
         buffer += data

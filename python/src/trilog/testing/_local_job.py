@@ -12,7 +12,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 from .. import _clock
-from .._attempt import Attempt
+from .._attempt import Attempt, Terms
 from .._attempt_log import Line
 from .._definition import Definition
 from .._errors import TrilogError, awaiting_repair, invalid
@@ -52,7 +52,7 @@ class Surroundings:
 class Delivery(LocalRun):
     """One run of the handler, which the caller of `LocalJob.deliveries` performs."""
 
-    def __init__(self, owner: "LocalJob", job: Fields, terms: Fields) -> None:
+    def __init__(self, owner: "LocalJob", job: Fields, terms: Terms) -> None:
         super().__init__(owner, owner.queue, owner.handler, job, terms)
         self._owner = owner
         self.give_steps(owner.given_steps)
@@ -235,7 +235,7 @@ class LocalJob:
         retries, has_steps = settings.get("retries", _DEFAULT_RETRIES), settings.get("steps")
         job = {**self._delivered(), "attempt": self.attempt, "last_attempt": self.attempt > retries}
         keeps_results = has_steps or settings.get("keep_results_seconds") != 0
-        terms = {"retries": retries, "keeps_results": keeps_results, "keeps_logs": True}
+        terms: Terms = {"retries": retries, "keeps_results": keeps_results, "keeps_logs": True}
         return Delivery(self, job, terms)
 
     def _end_wait(self, delivery: Delivery) -> Generator[LocalRun, None, bool]:

@@ -6,7 +6,7 @@ import contextvars
 from collections.abc import Iterator
 
 from .._async_transport import AsyncTransport
-from .._attempt import Attempt, Reporter
+from .._attempt import Attempt, Reporter, Terms
 from .._clock import monotonic
 from .._definition import Definition
 from .._errors import invalid
@@ -19,7 +19,7 @@ from .._worker.wrappers import Handler, awaitable_handler
 
 class LocalRun(Attempt):
     def __init__(
-        self, reporter: Reporter, queue: Definition, handler: Handler, job: Fields, terms: Fields
+        self, reporter: Reporter, queue: Definition, handler: Handler, job: Fields, terms: Terms
     ) -> None:
         super().__init__(reporter, queue, job, terms)
         self.handler = handler

@@ -10,7 +10,7 @@ import math
 import sys
 from typing import Any, Literal, NamedTuple
 
-from .._attempt import Attempt
+from .._attempt import Attempt, Terms
 from .._attempt_log import Line
 from .._definition import Definition
 from .._errors import Retry, StepError, Suspended, invalid
@@ -24,7 +24,7 @@ from ._local_run import LocalRun
 
 OWN_CURSORS = (input_defaults.CURSOR, deferred_failures.CURSOR)
 
-_TERMS = {"retries": math.inf, "keeps_results": True, "keeps_logs": True}
+_TERMS: Terms = {"retries": math.inf, "keeps_results": True, "keeps_logs": True}
 
 
 class Verdict(NamedTuple):
