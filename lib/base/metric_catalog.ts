@@ -113,6 +113,10 @@ const SERVER_METRICS = {
     "Always 1. The server has no working link to this peer, although the peer is running.",
     "peer",
   ),
+  trilog_cluster_conflict: gauge(
+    "1 while another cluster lists this server as its member, or runs at the address of one of " +
+      "this cluster's members. Otherwise 0. The server's log names the other side.",
+  ),
   trilog_avoids_leadership: gauge(
     "1 while the server leaves leaderships to healthier ones, because it has or has just had " +
       "a broken link, a full disk or slow syncs. Otherwise 0.",

@@ -15,6 +15,7 @@ import { Manager, type ManagerOptions } from "../manager/manager.ts";
 import { managerFamilies } from "../manager/manager_metrics.ts";
 import { recordHistorySample } from "../manager/metadata/history.ts";
 import { MetadataMachine } from "../manager/metadata/machine.ts";
+import { holdsRestoredBackup } from "../manager/metadata/restores.ts";
 import { serve } from "../protocol/calls.ts";
 import { checkLinksMethod, metricsMethod, signingKeyMethod } from "../protocol/mod.ts";
 import { Recorder } from "../monitor/dashboard/recorder.ts";
@@ -68,7 +69,6 @@ export function startManager(
   // A node that finds its log corrupt restarts with a new state machine, so this variable may be
   // assigned twice.
   let machine!: MetadataMachine;
-  const { takeoverMs } = settings.liveness;
   const node = startNode({
     ...options,
     ...sizes,
@@ -77,7 +77,8 @@ export function startManager(
     role: "manager",
     reach: "peers",
     machine: () => machine = new MetadataMachine(),
-    ...(takeoverMs === undefined ? {} : { takeoverMs }),
+    holdsRestoredBackup: () => holdsRestoredBackup(machine.state),
+    takeoverMs: settings.liveness.takeoverMs,
   });
   const { rpc, caller, address } = node.process;
   const { clock, random, logger } = options;
@@ -192,6 +193,7 @@ function nodeFamilies(
     metric("trilog_manager_has_leader", Number(leader !== null)),
     labelledMetric("trilog_identity_info", [[["manager", replicaId], 1]]),
     join,
+    node.otherClusters.metricFamily(),
   ];
   if (location === undefined) return families;
   const { directory, http } = location;

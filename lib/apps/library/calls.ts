@@ -44,7 +44,9 @@ export function callsOf<M extends Machine>(member: Member<M>): RaftNode<M> {
     removeMember: async (name, options) => void await change(member, name, null, options),
     status: () => statusOf(member),
     metrics: () =>
-      processMetricFamilies(node.process).map((family) => prometheusText([{ labels: [], family }]))
+      [...processMetricFamilies(node.process), node.otherClusters.metricFamily()].map((family) =>
+        prometheusText([{ labels: [], family }])
+      )
         .join(""),
     stop: () => member.stop(),
   };

@@ -90,6 +90,8 @@ export class Member<M extends Machine> {
       throw thrown;
     }
     member.orFail(() => member.serve());
+    // The first calls would otherwise spend their timeouts on this wait.
+    while (member.node.isListening && member.failure === null) await sleep(member.clock, POLL_MS);
     const { replica } = member.node;
     const commitIndex = replica?.raft.commitIndex ?? 0;
     // A corrupt entry is repaired from other members, for which a start must not wait.

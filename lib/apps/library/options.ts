@@ -12,6 +12,7 @@ const NODE_OPTIONS: readonly (keyof NodeOptions<Machine>)[] = [
   "directory",
   "token",
   "machine",
+  "bootstrap",
   "listen",
   "tls",
   "electionTimeoutMs",
@@ -92,6 +93,9 @@ export function checkNodeOptions(options: NodeOptions<Machine>): void {
     if (!["undefined", "function"].includes(typeof options[callback])) {
       throw invalid(`option ${callback}`, "it must be a function");
     }
+  }
+  if (!["undefined", "boolean"].includes(typeof options.bootstrap)) {
+    throw invalid("option bootstrap", "it must be true or false");
   }
   if (listen !== undefined) requireAddress("option listen", listen);
   if (electionTimeoutMs !== undefined) {

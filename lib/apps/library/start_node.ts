@@ -47,6 +47,7 @@ export async function startOnSystem<M extends Machine>(
       name,
       listen,
       peers: Object.entries(peers).map(([name, address]) => ({ name, address })),
+      bootstrap: options.bootstrap,
       // A token that was read from a file ends with a line break, which trilog's commands ignore too.
       token: options.token!.trim(),
       disk: files.disk,

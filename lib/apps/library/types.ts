@@ -14,6 +14,12 @@ export interface NodeOptions<M extends Machine> {
   readonly token: string | undefined;
   /** Returns a new, empty machine at every call. */
   readonly machine: () => M;
+  /**
+   * Whether a member with an empty directory may start a new cluster. With `false`, it only joins an
+   * existing one, so a lost disk can never lead to a second cluster. By default, a member whose `peers`
+   * name only itself first waits 1.5 seconds for a recall by other members, which `true` skips.
+   */
+  readonly bootstrap?: boolean | undefined;
   /** The `host:port` to bind. The default is this member's address in `peers`. */
   readonly listen?: string | undefined;
   /** Encrypts the connections. All members need it, or none. */

@@ -115,6 +115,8 @@ export interface ProcessOptions extends Pick<HostOptions, EnvironmentKeys | Hook
    * Called once when the process must exit because its disk failed or peers refuse its identity.
    */
   readonly onFatal: (error: unknown) => void;
+  /** Called when a server with the token, but with another identity, answers at a peer's address. */
+  readonly onOtherIdentity?: (peer: ReplicaId, address: string) => void;
   /**
    * Returns the reason why an identity with this node name was superseded (removed or replaced), if
    * the reason is known.
@@ -148,6 +150,8 @@ export class ServerProcess {
   readonly directory: DataDirectory;
   readonly rpc: RpcServer;
   readonly caller: RpcClient;
+  /** It presents no cluster id, as an empty node does, so servers of other clusters admit it. */
+  readonly guestCaller: RpcClient;
   /**
    * The sockets of this process. They connect to the server's own advertised addresses through its
    * bound addresses.
@@ -202,6 +206,8 @@ export class ServerProcess {
     this.appends = options.neighbour?.appends ?? new AppendQueue(clock, this.loopDelay);
     this.rpc = new RpcServer({ clock, logger, stalls: this.stalls });
     this.caller = new RpcClient({ policy, clock, random, counters, sockets });
+    const guestPolicy = { ...policy, local: () => ({ ...policy.local(), clusterId: null }) };
+    this.guestCaller = new RpcClient({ policy: guestPolicy, clock, random, counters, sockets });
     const time = this.time = this.openTime();
     this.calendar = withWallTime(clock, () => time.wallMs());
     this.settledClock = withWallTime(clock, () => time.settledMs());
@@ -216,7 +222,10 @@ export class ServerProcess {
       logger,
       counters,
       sockets,
-      onRefused: (error) => {
+      onRefused: (error, peer, address) => {
+        if (error.code === "wrong_replica" || error.code === "wrong_cluster") {
+          options.onOtherIdentity?.(peer, address);
+        }
         if (FATAL_REFUSALS.includes(error.code)) options.onFatal(this.withAdvice(error));
       },
     });
@@ -368,6 +377,7 @@ export class ServerProcess {
     else this.mux.leave(this.portIdentity);
     this.peers.close();
     this.caller.close();
+    this.guestCaller.close();
     this.directory.close();
   }
 
@@ -379,6 +389,7 @@ export class ServerProcess {
     this.storeTimer?.cancel();
     this.peers.close();
     this.caller.close();
+    this.guestCaller.close();
     this.directory.close();
   }
 

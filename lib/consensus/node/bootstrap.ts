@@ -12,6 +12,9 @@
  * `member_plan.ts`). It starts with an empty membership, so it cannot campaign before it has
  * received the cluster's log.
  *
+ * An empty node that lists only itself may be a member that has lost its disk. It therefore listens
+ * for a recall (`recall.ts`) before it bootstraps. A node that has been recalled only joins.
+ *
  * With the `growth` option, the nodes are "interchangeable servers" that know their peers only by
  * address, and the leader chooses the voters. Such a server bootstraps alone if it was given no
  * peers. Otherwise it bootstraps only if its own address is among the peers. If exactly two servers
@@ -47,6 +50,7 @@ import {
   nodeStatusCodec,
   STATUS_METHOD,
 } from "./protocol.ts";
+import type { Recall } from "./recall.ts";
 
 export const HELLO_METHOD = "node.hello";
 export const PREPARE_METHOD = "node.prepare";
@@ -111,6 +115,8 @@ export interface BootstrapOptions extends Pick<NodeContext, "clock" | "logger" |
   readonly peers: readonly NodeInfo[];
   /** See `NodeOptions`. */
   readonly growth?: Growth | undefined;
+  /** See `NodeOptions`. */
+  readonly bootstrap?: boolean | undefined;
   readonly newClusterId: () => string;
   /** Returns the highest feature level that a node supports, or null if it is not known yet. */
   readonly levelOf: (replicaId: ReplicaId) => number | null;
@@ -130,6 +136,11 @@ export interface BootstrapOptions extends Pick<NodeContext, "clock" | "logger" |
 }
 
 const RETRY_MS = 100;
+/**
+ * The rounds for which a lone node listens for a recall. Members dial a lost one at least once a
+ * second. Rounds are counted instead of time, so that a pause of this process does not use them up.
+ */
+const LISTEN_ROUNDS = 15;
 const CALL_TIMEOUT_MS = 1_000;
 const ANNOUNCE_INTERVAL_MS = 500;
 /** The time after which a node assumes that its uncommitted membership entry may be lost. */
@@ -149,6 +160,8 @@ export class Bootstrap {
   private announcedMs = -Infinity;
   private commitDueMs: number | null = null;
   private locateAtMs: number | null = null;
+  private listenedRounds = 0;
+  private recall: Recall | null = null;
   /** The latest reason why the node is not in a cluster. */
   waitingFor: Text = "it is contacting its peers";
 
@@ -165,6 +178,35 @@ export class Bootstrap {
       role: this.options.role,
       peers: this.peerNames(),
     });
+  }
+
+  /** Makes this empty node join the cluster that has recalled it, and bootstrap no other. */
+  recalled(recall: Recall): void {
+    const { cluster, sender } = recall;
+    if (this.recall?.cluster !== cluster) {
+      this.options.logger.info("a member has recalled this node to its cluster", {
+        cluster,
+        sender,
+      });
+    }
+    this.recall = recall;
+  }
+
+  /** Whether the node still waits for a recall, after which it would bootstrap a cluster alone. */
+  get isListening(): boolean {
+    const { bootstrap, store } = this.options;
+    return bootstrap === undefined && this.listenedRounds < LISTEN_ROUNDS && this.recall === null &&
+      !store.isMember() && this.otherPeers().length === 0;
+  }
+
+  /** Returns why this node may only join a cluster, or null if it may also bootstrap one. */
+  private whyOnlyJoins(): string | null {
+    if (this.recall !== null) {
+      return `it is a member of cluster ${this.recall.cluster}, which has recalled it`;
+    }
+    return this.options.bootstrap === false
+      ? "it may not bootstrap a cluster, because its option bootstrap is false"
+      : null;
   }
 
   private peerNames(): readonly string[] {
@@ -189,6 +231,8 @@ export class Bootstrap {
         "Cannot prepare node: it already belongs to a cluster",
       );
     }
+    const reason = this.whyOnlyJoins();
+    if (reason !== null) throw new TrilogError("wrong_cluster", `Cannot prepare node: ${reason}`);
     const decoded = decodeMembership(membership);
     if (!decoded.voters.includes(store.replicaId)) {
       throw new TrilogError(
@@ -205,11 +249,12 @@ export class Bootstrap {
     const { clock, store, stopped } = this.options;
     while (!store.isMember() && !stopped()) {
       try {
-        await this.attempt();
+        if (!this.isListening) await this.attempt();
       } catch (thrown) {
         this.report(sentenceOf(toTrilogError(thrown)));
       }
       if (!store.isMember()) await sleep(clock, RETRY_MS);
+      this.listenedRounds += 1;
     }
   }
 
@@ -243,7 +288,9 @@ export class Bootstrap {
       if (join !== undefined) return void join(request);
       const members = Object.values(membership.nodes).filter((member) => member.name !== name);
       const responses = await Promise.all(
-        [...this.otherPeers(), ...members].map((peer) => this.sendHello(peer)),
+        [...this.otherPeers(), ...members.length > 0 ? members : this.recallers()].map((peer) =>
+          this.sendHello(peer)
+        ),
       );
       await this.requestToJoin(responses.filter(isReached));
     } catch (thrown) {
@@ -287,7 +334,13 @@ export class Bootstrap {
     return { ...this.options.self(), replicaId: this.options.store.replicaId };
   }
 
-  private otherPeers(): readonly NodeInfo[] {
+  /** Returns the members that a recall has named, apart from the listed peers. */
+  private recallers(): readonly NodeInfo[] {
+    const listed = new Set(this.otherPeers().map(({ address }) => address));
+    return this.recall?.members.filter(({ address }) => !listed.has(address)) ?? [];
+  }
+
+  otherPeers(): readonly NodeInfo[] {
     return this.options.peers.filter((peer) => !this.isSelf(peer));
   }
 
@@ -299,12 +352,16 @@ export class Bootstrap {
   private async attempt(): Promise<void> {
     const { store, peers, growth } = this.options;
     const otherPeers = this.otherPeers();
-    const responses = await Promise.all(otherPeers.map((peer) => this.sendHello(peer)));
+    const responses = await Promise.all(
+      [...otherPeers, ...this.recallers()].map((peer) => this.sendHello(peer)),
+    );
     const hellos = responses.filter(isReached);
     const member = hellos.find(({ state }) => state === "member");
     if (member !== undefined) return await this.enterClusterOf(member, hellos);
     const missing = responses.flatMap((response) => isReached(response) ? [] : [response.missing]);
     if (missing.length > 0) return this.report(sentence`waiting for ${joined(missing, ", ")}`);
+    const whyOnlyJoins = this.whyOnlyJoins();
+    if (whyOnlyJoins !== null) return this.report(`waiting for a member: ${whyOnlyJoins}`);
     const isListed = otherPeers.length < peers.length || peers.length === 0;
     const addresses = otherPeers.map(({ address }) => address).join(", ");
     if (!isListed) return this.report(`waiting: ${addresses} is not in a cluster either`);
@@ -485,7 +542,8 @@ export class Bootstrap {
   }
 
   /** Logs what the node is waiting for, at most once per minute for each reason. */
-  private report(state: Text): void {
+  private report(reason: Text): void {
+    const state = this.recall === null ? reason : sentence`${reason}. ${adviceAfter(this.recall)}`;
     this.waitingFor = state;
     const nowMs = this.options.clock.monotonicMs();
     const loggedMs = this.loggedMs.get(String(state));
@@ -495,6 +553,12 @@ export class Bootstrap {
     this.options.logger.info(sentence`not in a cluster yet: ${state}`);
     this.options.onWaiting?.(String(state));
   }
+}
+
+/** One survivor without a majority would otherwise keep an operator from restoring a backup. */
+function adviceAfter({ sender }: Recall): string {
+  return `Member ${sender} has recalled this node, so it bootstraps no cluster. If the majority of ` +
+    `that cluster is lost, either recover it from ${sender}, or stop ${sender} and restart this node`;
 }
 
 function isReached(response: Reached | Unreached): response is Reached {

@@ -15,6 +15,9 @@ export const MACHINE_COMMAND: Effect = deduplicatedBy("the request id or session
 export const NODE_EFFECTS: Readonly<Record<string, Effect>> = {
   "node.hello": harmlessBecause("it matters only until the cluster has formed"),
   "node.prepare": harmlessBecause("it matters only until the cluster has formed"),
+  "node.recall": harmlessBecause(
+    "it affects only a node that is empty, or alone in another cluster",
+  ),
   "node.join": fencedBy("the identity of the replica"),
   "node.member": administrative(unprotected("a copy repeats the change")),
   "group.propose": MACHINE_COMMAND,

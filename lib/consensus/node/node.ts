@@ -50,6 +50,16 @@ import type { Outcome } from "./turn_batches.ts";
 import type { StateMachine } from "../multiraft/state_machine.ts";
 import { EventLog, type RequestFormatter } from "./event_log.ts";
 import { NODE_EFFECTS } from "./method_effects.ts";
+import { isLoopbackHost, parseAddress } from "../net/addresses/address.ts";
+import { OtherClusters, requireNotRecalled } from "./other_clusters.ts";
+import { PeerListWarning } from "./peer_list_warning.ts";
+import {
+  type Recall,
+  RECALL_METHOD,
+  recallCodec,
+  type RecallResponse,
+  RecallSender,
+} from "./recall.ts";
 
 /** A state machine that may deduplicate its clients' requests. */
 export type DeduplicatingMachine = StateMachine & {
@@ -62,7 +72,8 @@ export type DeduplicatingMachine = StateMachine & {
   earlierRefusal?(command: Uint8Array): Packable;
 };
 
-export interface NodeOptions extends Omit<ProcessOptions, "addressesOf" | "onMembership"> {
+export interface NodeOptions
+  extends Omit<ProcessOptions, "addressesOf" | "onMembership" | "onOtherIdentity"> {
   /** The Raft group id, such as `atm`. It must be the same on all nodes. */
   readonly group: string;
   /**
@@ -76,6 +87,15 @@ export interface NodeOptions extends Omit<ProcessOptions, "addressesOf" | "onMem
    * All nodes in `--peers`, including this one, with the addresses at which this node reaches them.
    */
   readonly peers: readonly NodeInfo[];
+  /**
+   * With `false`, an empty node only joins. With `true`, a lone one bootstraps without listening for a
+   * recall first, which is also the default on port 0, and on a loopback address without a token.
+   */
+  readonly bootstrap?: boolean | undefined;
+  /** Returns whether a backup was restored into the state machine. A recall never stops such a node. */
+  readonly holdsRestoredBackup?: () => boolean;
+  /** The path of the file `recalled` in errors, if `disk` is only a part of the user's directory. */
+  readonly recalledFile?: string;
   /** The size at which a log segment is closed and a checkpoint is taken. */
   readonly segmentBytes: number;
   readonly spareBytes?: OpenOptions["spareBytes"];
@@ -106,7 +126,7 @@ export interface NodeOptions extends Omit<ProcessOptions, "addressesOf" | "onMem
    * The time without contact after which an empty node at another address may take over a member's
    * name. The default is one minute.
    */
-  readonly takeoverMs?: number;
+  readonly takeoverMs?: number | undefined;
   /** If it is set, an empty node fails with this error instead of taking over a member's name. */
   readonly takeoverError?: Error | undefined;
   /** See `LevelServiceOptions.afterMs`. */
@@ -131,6 +151,9 @@ export class Node {
   /** The application's state machine, without the session wrapper. */
   readonly machine: DeduplicatingMachine;
   private readonly bootstrap: Bootstrap;
+  private readonly recalls: RecallSender;
+  readonly otherClusters: OtherClusters;
+  private readonly peerListWarning: PeerListWarning | null;
   /** Manages the group's feature level. */
   readonly levels: LevelService;
   /** Adds and removes members through the leader. */
@@ -168,6 +191,7 @@ export class Node {
       supersededReason: (name) =>
         this.replica === null ? undefined : supersededReason(this.replica.raft.membership, name),
       onMembership: (_, membership, previous) => this.membershipCommitted(membership, previous),
+      onOtherIdentity: (id, address) => this.recalls.recall(id, address),
       onFatal: (error) => this.fatal(error),
       requireKnownState: (state) => this.replicated.requireKnown(state),
       targetLevel: () => this.bootstrapLevel,
@@ -196,6 +220,35 @@ export class Node {
     const afterMs = options.levelAfterMs;
     this.levels = new LevelService({ ...context, process: this.process, afterMs });
     this.bootstrap = this.newBootstrap(context, role);
+    this.otherClusters = this.newOtherClusters(context);
+    this.recalls = new RecallSender({
+      replica: context.replica,
+      guestCaller: this.process.guestCaller,
+      self: () => ({ cluster: this.process.directory.cluster!, role, sender: options.name }),
+      onConflict: (name, address) => this.otherClusters.foundAt(name, address),
+    });
+    this.peerListWarning = options.bootstrap === false ? null : new PeerListWarning({
+      name: options.name,
+      logger,
+      otherPeers: () => this.bootstrap.otherPeers(),
+      isJoinList: growth !== undefined,
+    });
+  }
+
+  private newOtherClusters({ clock, logger, caller, replica }: NodeContext): OtherClusters {
+    const { name, disk, holdsRestoredBackup, recalledFile } = this.options;
+    return new OtherClusters({
+      clock,
+      logger,
+      caller,
+      replica,
+      name,
+      disk,
+      directory: this.process.directory,
+      holdsRestoredBackup,
+      recalledFile,
+      onFatal: (error) => this.fatal(error),
+    });
   }
 
   private newBootstrap(context: NodeContext, role: string): Bootstrap {
@@ -209,6 +262,7 @@ export class Node {
       self: () => ({ name: options.name, address: this.process.address }),
       peers: options.peers,
       growth: options.growth,
+      bootstrap: options.bootstrap ?? (isThrowaway(options) || undefined),
       newClusterId: options.newIdentity,
       levelOf: (id) => this.process.levelOfPeer(id),
       stopped: () => this.stopping,
@@ -233,6 +287,7 @@ export class Node {
    * continues in the background. A corrupt log is set aside if peers can rebuild it.
    */
   static start(options: NodeOptions): Node {
+    requireNotRecalled(options.disk, options.name, options.recalledFile);
     const resources = options.isProcessShared
       ? null
       : new NodeResources(options.clock, options.sockets);
@@ -262,6 +317,11 @@ export class Node {
   /** The bound address. */
   get address(): string {
     return this.process.bound;
+  }
+
+  /** Whether this empty node still listens for a recall before it bootstraps a cluster alone. */
+  get isListening(): boolean {
+    return this.bootstrap.isListening;
   }
 
   /**
@@ -330,6 +390,11 @@ export class Node {
       (params) => this.membership.join(joinCodec.decode(params, "join request")),
       "peers",
     );
+    rpc.handle(
+      RECALL_METHOD,
+      (params) => this.serveRecall(recallCodec.decode(params, "recall")),
+      "peers",
+    );
     rpc.handle(PROPOSE_METHOD, (params) => this.service.servePropose(params), "peers");
     const { reach } = this.options;
     rpc.handle(COMMANDS_METHOD, (params) => this.serveCommands(params), reach);
@@ -338,9 +403,24 @@ export class Node {
     rpc.handle(LEVEL_METHOD, (params) => this.levels.serve(params), reach);
     rpc.handle(STATUS_METHOD, () => nodeStatusCodec.encode(this.status()));
     this.process.listen();
+    void this.otherClusters.checkListedPeers(
+      this.bootstrap.otherPeers(),
+      this.options.growth !== undefined,
+    );
     void this.enterCluster();
     const mayRaiseLevel = () => this.replica?.level !== this.process.maxLevel;
     this.tickTimer = this.process.host.idleMode.every(100, mayRaiseLevel, () => this.tick());
+  }
+
+  private async serveRecall(recall: Recall): Promise<RecallResponse> {
+    const { name, group, role = group } = this.options;
+    const { directory } = this.process;
+    if (recall.name !== name || recall.role !== role || recall.cluster === directory.cluster) {
+      return "ignored";
+    }
+    if (directory.isMember()) return await this.otherClusters.recalled(recall);
+    this.bootstrap.recalled(recall);
+    return "joining";
   }
 
   private async enterCluster(): Promise<void> {
@@ -542,6 +622,7 @@ export class Node {
     raiseBeforeCommand(replica, this.bootstrapLevel);
     this.membership.tick();
     this.levels.tick();
+    this.peerListWarning?.check(replica.raft.committedMembership);
     if (replica.raft.isRemoved) {
       const reason = "it was removed or replaced by another identity while it was down";
       return this.failAsSuperseded(reason);
@@ -571,6 +652,12 @@ export class Node {
     }
     this.options.onFatal(error);
   }
+}
+
+/** No cluster can know a random port, and a first trial on one machine should start at once. */
+function isThrowaway({ listen, token }: NodeOptions): boolean {
+  const { hostname, port } = parseAddress(listen);
+  return port === 0 || (token === "" && isLoopbackHost(hostname));
 }
 
 function ownAddress(options: NodeOptions): string | undefined {

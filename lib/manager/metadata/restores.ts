@@ -171,3 +171,9 @@ function dropStagedUsers({ stagedUsers }: MetadataState, id: string): void {
 function refusal(reason: string): TrilogError {
   return new TrilogError("invalid_argument", `Cannot finish the restore: ${reason}`);
 }
+
+/** Returns whether a restore has begun or ended in this cluster. */
+export function holdsRestoredBackup(state: MetadataView): boolean {
+  const { restoredTopics, restoredFrom, topicOrigins, offsetRange } = state;
+  return restoredTopics.size + topicOrigins.size + offsetRange > 0 || restoredFrom !== null;
+}

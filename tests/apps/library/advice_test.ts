@@ -14,6 +14,8 @@ const OTHER_TEXTS = [
   "lib/base/platform/deno_win32.ts: --allow-ffi",
   "lib/base/tls_rejection.ts: --tls-ca",
   "lib/consensus/node/member_commands.ts: --peers",
+  "lib/consensus/node/other_clusters.ts: --data",
+  "lib/consensus/node/peer_list_warning.ts: --join",
   "lib/consensus/storage/directory/identity.ts: --max-level",
 ];
 

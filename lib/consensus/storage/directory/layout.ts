@@ -10,6 +10,7 @@
  *     clock-jump                           a jump that is not trusted yet (clock_jump.ts)
  *     time-steps                           the jumps that logs follow late (time_step_file.ts)
  *     replay-mark                          a library node's confirmed history (replay_mark.ts)
+ *     recalled                             forbids the start of a second cluster (other_clusters.ts)
  *     spare                                a broker's space for cleanup (spare_disk.ts)
  *     margin                               the size of a broker's disk margin (margin_size.ts)
  *     journal/1, journal/2                 copies of unsynced segment writes (journal_batch.ts)
@@ -39,6 +40,7 @@ export const OPENED_FILE = "opened";
 export const CLOCK_JUMP_FILE = "clock-jump";
 export const TIME_STEPS_FILE = "time-steps";
 export const REPLAY_MARK_FILE = "replay-mark";
+export const RECALLED_FILE = "recalled";
 export const GROUPS_DIRECTORY = "groups";
 export const CREATIONS_DIRECTORY = "creations";
 export const JOURNAL_DIRECTORY = "journal";

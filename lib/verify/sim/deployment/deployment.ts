@@ -174,6 +174,7 @@ export class Deployment extends World<Machine> implements DeploymentContext {
     const join = founders.length === 1 ? [] : founders.map(({ address }) => address);
     for (const server of servers) {
       server.node = null;
+      server.isWipedFounder = false;
       server.join = founders.includes(server) ? join : null;
     }
     this.oracles.clear();

@@ -56,6 +56,7 @@ export interface DeploymentContext extends MachineWorld<Machine> {
   observeMessages(source: MessageSource): void;
   /** Returns the source that a new coordinator uses in place of its own. */
   wrapMessages(source: MessageSource, clock: Clock): MessageSource;
+  leader(group: string): { readonly replica: Replica } | null;
   /** The current managers, as an operator would list them on a command line. */
   readonly peers: readonly NodeInfo[];
   /**

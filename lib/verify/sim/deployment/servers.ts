@@ -14,10 +14,17 @@ import { SyncTimes, TimedDisk } from "../../../consensus/storage/disks/timed_dis
 import { startBroker } from "../../../server/broker.ts";
 import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
 import { type ManagerSettings, startManager } from "../../../server/manager.ts";
-import { startServer } from "../../../server/server.ts";
+import { type ServerOptions, startServer } from "../../../server/server.ts";
 import { subDisk } from "../disk/sub_disk.ts";
 import { SimHttpAdapter } from "./http.ts";
-import { type DeploymentContext, identityFrom, Machine, type Program } from "./machine.ts";
+import type { NodeInfo } from "../../../consensus/raft/types.ts";
+import {
+  type DeploymentContext,
+  identityFrom,
+  Machine,
+  METADATA_GROUP,
+  type Program,
+} from "./machine.ts";
 import { DEFAULT_LIMITS } from "../../../base/server_limits.ts";
 import type {
   WorkGroupCoordinator,
@@ -37,7 +44,9 @@ export class ManagerMachine extends Machine {
     const sizes = managerSizes(this.world);
     const settings = managerSettings(this.world);
     const access = new Access(true);
-    const started = startManager({ ...options, ...timed(options), peers }, settings, access, sizes);
+    // A lone manager has no other member that could recall it.
+    const node = { ...options, ...timed(options), peers, bootstrap: true };
+    const started = startManager(node, settings, access, sizes);
     this.node = started.node;
     this.metadata = started.machine;
     return { server: started.node.process, stop: started.stop };
@@ -118,6 +127,15 @@ export class ServerMachine extends BrokerMachine {
    * The value of `--join`. If it is null, the server joins the servers that exist when it starts.
    */
   join: readonly string[] | null = null;
+  /** Whether the server began alone, so that its first command line has no `--join`. */
+  private beganAlone = false;
+  /** Whether it has lost its disk since its cluster grew, and has not been a member again. */
+  isWipedFounder = false;
+  /**
+   * Whether a wiped founder may bootstrap if no recall reaches it in time. The writes that it then
+   * acknowledges are lost, so only a run that expects this may allow it.
+   */
+  mayFoundAgain = false;
   node: Node | null = null;
   api: ClusterApi | null = null;
   protected override readonly roots = ["broker", "manager"];
@@ -130,7 +148,7 @@ export class ServerMachine extends BrokerMachine {
     const started = startServer({
       ...options,
       disks: { manager, broker },
-      join: this.joinAddresses(),
+      ...this.commandLine(),
       manager: { ...managerSettings(this.world), recordsHistory: true },
       managerSizes: managerSizes(this.world),
       broker: this.brokerSettings(),
@@ -143,13 +161,44 @@ export class ServerMachine extends BrokerMachine {
     return { server: started.broker.process, manager: started.node.process, stop: started.stop };
   }
 
-  private joinAddresses(): readonly string[] {
-    const members = Object.keys(this.node?.replica?.raft.membership.nodes ?? {});
-    // The operator follows the advice in the server's log to set `--join` once the cluster has
-    // grown.
-    if (this.join?.length === 0 && members.length > 1) this.join = null;
+  override wipe(): void {
+    this.beganAlone ||= this.join?.length === 0;
+    this.isWipedFounder ||= this.beganAlone && this.hasGrown;
+    if (this.isWipedFounder) [this.join, this.node] = [null, null];
+    super.wipe();
+  }
+
+  override heal(): void {
+    super.heal();
+    if (this.isWipedFounder && !this.isMember && !this.isListed) this.stop("kill");
+  }
+
+  private get hasGrown(): boolean {
+    return Object.keys(this.node?.replica?.raft.membership.nodes ?? {}).length > 1;
+  }
+
+  private get isMember(): boolean {
+    return this.node?.process.directory.isMember() === true;
+  }
+
+  /** The members dial a server only while they list it, and only at the listed address. */
+  private get isListed(): boolean {
+    const lists = ({ name, address }: NodeInfo) => name === this.name && address === this.address;
+    const membership = this.world.leader(METADATA_GROUP)?.replica.raft.committedMembership;
+    return Object.values(membership?.nodes ?? {}).some(lists);
+  }
+
+  private commandLine(): Pick<ServerOptions, "join" | "bootstrap"> {
+    this.beganAlone ||= this.join?.length === 0;
+    if (this.isMember) this.isWipedFounder = false;
+    // A replaced machine starts with its first command line, and must be recalled.
+    if (this.isWipedFounder && (this.isListed || this.mayFoundAgain)) {
+      return { join: [], bootstrap: this.mayFoundAgain ? undefined : false };
+    }
+    // Otherwise the operator follows the log's advice, because a corrupt log is only rebuilt with `--join`.
+    if (this.join?.length === 0 && this.hasGrown) this.join = null;
     const others = this.world.peers.filter(({ name }) => name !== this.name);
-    return this.join ?? others.map(({ address }) => address);
+    return { join: this.join ?? others.map(({ address }) => address), bootstrap: true };
   }
 }
 

@@ -649,6 +649,7 @@ const internalRows: readonly Row[] = [
     "node.join",
     "node.member",
     "node.prepare",
+    "node.recall",
     "transactions.takes_part",
   ].map(internal),
 ];
