@@ -8,6 +8,11 @@ import type { Deployment } from "../deployment/deployment.ts";
 import type { Machine } from "../deployment/machine.ts";
 
 export class Clocks {
+  /**
+   * Whether a fault has made a server's clock wrong at any time. Correcting the clock does not end
+   * its effects, because stored timestamps keep the error and the time in a log never goes back.
+   */
+  hasBeenWrong = false;
   private readonly errorsMs = new Map<Machine, number>();
 
   /** The times at which the true date has jumped, as it does for machines that were suspended. */
@@ -36,6 +41,7 @@ export class Clocks {
 
   /** Sets a machine's clock to the true time plus an error. */
   setError(machine: Machine, errorMs: number): void {
+    this.hasBeenWrong ||= errorMs !== 0;
     if (errorMs === 0) this.errorsMs.delete(machine);
     else this.errorsMs.set(machine, errorMs);
     this.adjust(machine);

@@ -35,6 +35,9 @@ interface Addition {
 
 type ItemResult = Partial<Enqueued> & { readonly code?: string };
 
+/** A request with one job gets its result, and a request with several gets a list. */
+type HttpResponse = ItemResult & { readonly results?: readonly ItemResult[] };
+
 export class JobAdder {
   private readonly additions: Addition[] = [];
   /** The messages that an HTTP client has repeated without a send time, or too late. */
@@ -232,55 +235,49 @@ export class JobAdder {
     additions: readonly Addition[],
     repeats: boolean,
     address?: string,
-  ) {
-    const messages = additions.map(({ message, plan }) => ({
-      text: message.body,
-      id: plan.id,
-      key: plan.key,
-      priority: plan.priority,
-      delay_seconds: plan.delayMs && plan.delayMs / 1_000,
-      expires_in_seconds: plan.expiresInMs && plan.expiresInMs / 1_000,
-      unique_for_seconds: plan.id && plan.uniqueForMs && plan.uniqueForMs / 1_000,
-    }));
-    const fields = {
-      ...messages.length === 1 ? messages[0] : { messages },
-      ...repeats && { request_id: additions[0].message.id },
-    };
+  ): Promise<void> {
     const route = `POST /topics/${this.ledger.settings.topic}/messages`;
+    const fields = httpFieldsOf(additions, repeats);
     const send = () =>
-      session.http<ItemResult & { results?: ItemResult[] }>(
-        route,
-        fields,
-        address === undefined ? {} : { address },
-      );
+      session.http<HttpResponse>(route, fields, address === undefined ? {} : { address });
+    let failure: unknown;
     try {
-      const response = await send();
-      for (const [at, result] of (response.results ?? [response]).entries()) {
-        this.record(additions[at], result as Enqueued);
-      }
+      const results = resultsOf(await send());
+      return results.forEach((result, at) => this.record(additions[at], result as Enqueued));
     } catch (thrown) {
-      const results = thrown instanceof HttpFailure ? thrown.fields.results as ItemResult[] : [];
-      const isRepeated = repeats && toTrilogError(thrown).outcomeUnknown;
-      for (const [at, result] of (results ?? []).entries()) {
-        if (result.address !== undefined && !(isRepeated && result.duplicate)) {
-          this.record(additions[at], result as Enqueued);
-        } else if (isCertain(result.code) && !isRepeated) additions[at].outcome = "refused";
-      }
-      if (isRepeated) this.recordRetry(session, additions);
-      const response = isRepeated
-        ? await send().catch(ignoreBecause("the outcome stays unknown", null))
-        : null;
-      // The first request may still take effect, so the call as a whole stays unknown.
-      for (
-        const [at, result] of (response === null ? [] : response.results ?? [response]).entries()
-      ) {
-        const addition = additions[at];
-        if (result.duplicate && addition.plan.id !== undefined) continue;
-        if (addition.outcome === null) this.record(addition, result as Enqueued);
-        // A topic that was created again stores the job anew, and that copy then has the id.
-        else this.ledger.jobOf(addition.message.body, result.address!);
-      }
-      throw thrown;
+      failure = thrown;
+    }
+    const isRepeated = repeats && toTrilogError(failure).outcomeUnknown;
+    if (failure instanceof HttpFailure) this.recordPartialFailure(additions, failure, isRepeated);
+    if (isRepeated) {
+      this.recordRetry(session, additions);
+      const response = await send().catch(ignoreBecause("the outcome stays unknown", null));
+      if (response !== null) this.recordRetryResponse(additions, response);
+    }
+    // Even after a successful retry, the first request may still take effect, so the call fails.
+    throw failure;
+  }
+
+  /** Records the jobs whose outcomes a failed request reports, unless a retry may change them. */
+  private recordPartialFailure(
+    additions: readonly Addition[],
+    { fields }: HttpFailure,
+    isRepeated: boolean,
+  ): void {
+    for (const [at, result] of (fields.results as ItemResult[] | undefined ?? []).entries()) {
+      if (result.address !== undefined && !(isRepeated && result.duplicate)) {
+        this.record(additions[at], result as Enqueued);
+      } else if (isCertain(result.code) && !isRepeated) additions[at].outcome = "refused";
+    }
+  }
+
+  private recordRetryResponse(additions: readonly Addition[], response: HttpResponse): void {
+    for (const [at, result] of resultsOf(response).entries()) {
+      const addition = additions[at];
+      if (result.duplicate && addition.plan.id !== undefined) continue;
+      if (addition.outcome === null) this.record(addition, result as Enqueued);
+      // A topic that was created again stores the job anew, and that copy then has the id.
+      else this.ledger.jobOf(addition.message.body, result.address!);
     }
   }
 
@@ -318,6 +315,26 @@ export class JobAdder {
       cluster.close();
     }
   }
+}
+
+function httpFieldsOf(additions: readonly Addition[], hasRequestId: boolean) {
+  const messages = additions.map(({ message, plan }) => ({
+    text: message.body,
+    id: plan.id,
+    key: plan.key,
+    priority: plan.priority,
+    delay_seconds: plan.delayMs && plan.delayMs / 1_000,
+    expires_in_seconds: plan.expiresInMs && plan.expiresInMs / 1_000,
+    unique_for_seconds: plan.id && plan.uniqueForMs && plan.uniqueForMs / 1_000,
+  }));
+  return {
+    ...messages.length === 1 ? messages[0] : { messages },
+    ...hasRequestId && { request_id: additions[0].message.id },
+  };
+}
+
+function resultsOf(response: HttpResponse): readonly ItemResult[] {
+  return response.results ?? [response];
 }
 
 function isCertain(code: string | undefined): boolean {

@@ -159,32 +159,49 @@ class JobAudit {
   }
 
   private excuseForEviction({ message: { call } }: Job, atMs: number): ExcuseName | null {
-    const { plan, history } = this.ledger.world;
+    const { plan: { cluster: { limits, memory } }, history } = this.ledger.world;
     const isFull = history.periodsBetween(["disk_full"], call.startMs - 5_000, atMs).length > 0;
-    const isSmall = plan.cluster.limits?.resultsBytes !== undefined || plan.cluster.memory;
+    const isSmall = limits?.resultsBytes !== undefined || memory !== undefined;
     return isFull || isSmall ? "evicted_result" : null;
   }
 
   private judgeEnd(job: Job, isDead: boolean): void {
     const { ledger, deliveries } = this;
-    const { nowMs, history, messages, judge, plan } = ledger.world;
+    const { nowMs, judge } = ledger.world;
     const { message } = job;
     const hasEnded = isDead || job.deliveries.some(({ outcome }) => outcome === "done") ||
       deliveries.mayBeCancelled(job, nowMs) || deliveries.mayHaveExpired(job, nowMs);
     if (hasEnded || message.call.outcome !== "done") return;
-    const resets = history.possibleCalls(["reset_group"], ledger.settings.group);
-    const isDiscarded = resets.some(({ details }) => details!.kind === "latest");
-    // A share group that a Kafka consumer creates begins at the end of its topics.
-    const isSkipped = ledger.settings.workers.includes("kafka") && ledger.groupLosses().length > 0;
-    // The list of dead jobs drops those that have a letter, which may itself be gone.
-    const isDropped = this.attempts.mayBeDead(job, nowMs) &&
-      (ledger.excuseOf(message) ?? (plan.cluster.limits?.copiedJobs ? this.lostLetter(job) : null));
     judge.requireExcuse(
-      messages.excuseForLoss(message) ?? (isDropped || null) ??
-        (isDiscarded ? ledger.excuseOf(message) : null) ?? (isSkipped ? "new_share_group" : null),
+      this.excuseForAbsence(job),
       "A job stays until it is done, dead, cancelled or expired",
       () => `job ${message.id} at ${job.address} is gone after ${job.deliveries.length} deliveries`,
     );
+  }
+
+  /** Returns the reason why an acknowledged job may be gone although no client has seen it end. */
+  private excuseForAbsence(job: Job): ExcuseName | null {
+    return this.ledger.world.messages.excuseForLoss(job.message) ??
+      this.excuseForUnlistedDeath(job) ?? this.excuseForSkipping(job);
+  }
+
+  /** The list of dead jobs drops those that have a letter, and the letter may itself be gone. */
+  private excuseForUnlistedDeath(job: Job): ExcuseName | null {
+    const { nowMs, plan } = this.ledger.world;
+    if (!this.attempts.mayBeDead(job, nowMs)) return null;
+    const hasShortList = plan.cluster.limits?.copiedJobs !== undefined;
+    return this.ledger.excuseOf(job.message) ?? (hasShortList ? this.lostLetter(job) : null);
+  }
+
+  /** Returns the reason why the group may have moved to the end of its topic, past a job. */
+  private excuseForSkipping({ message }: Job): ExcuseName | null {
+    const { ledger, ledger: { settings: { group, workers } } } = this;
+    const resets = ledger.world.history.possibleCalls(["reset_group"], group);
+    const isDiscarded = resets.some(({ details }) => details!.kind === "latest");
+    const excuse = isDiscarded ? ledger.excuseOf(message) : null;
+    // A share group that a Kafka consumer creates begins at the end of its topics.
+    const mayBeNewShareGroup = workers.includes("kafka") && ledger.groupLosses().length > 0;
+    return excuse ?? (mayBeNewShareGroup ? "new_share_group" : null);
   }
 
   private lostLetter({ message: { call: { startMs } } }: Job): ExcuseName | null {

@@ -2,6 +2,7 @@
 
 import { KEY_CLAIMS_LEVEL } from "../../../../../base/levels.ts";
 import { parseJobAddress } from "../../../../../protocol/jobs/job_address.ts";
+import type { Period } from "../../history.ts";
 import { firstLevelOf } from "../../plan.ts";
 import type { Attempts } from "./attempts.ts";
 import type { Command, Delivery, Job, JobLedger } from "./ledger.ts";
@@ -10,6 +11,8 @@ import type { Command, Delivery, Job, JobLedger } from "./ledger.ts";
 export const TOLERANCE_MS = 150;
 /** A due time may be rounded up by about this much. */
 const ROUNDING_MS = 1_500;
+/** The time after a fault for which servers may still have outdated readings of each other's clocks. */
+const RECOVERY_MS = 10_000;
 
 export class DeliveryJudge {
   /** The deliveries that were valid when they arrived, in that order. */
@@ -63,13 +66,19 @@ export class DeliveryJudge {
       this.ledger.world.judge.accepts(this.hasDoubtfulTime(call.startMs, atMs) && "wrong_clocks");
   }
 
-  /** A minority of wrong clocks changes nothing only while the other servers hear each other. */
+  /**
+   * A minority of wrong clocks changes nothing while the other servers hear each other, so another
+   * fault must have met the wrong clock. The cluster time can then stay wrong after both have ended.
+   */
   private hasDoubtfulTime(fromMs: number, toMs: number): boolean {
     const { history, plan } = this.ledger.world;
-    const kinds = this.ledger.faultsBetween(0, toMs).map(({ kind }) => kind);
-    const hasLasting = plan.events.some(({ kind }) => kind === "lasting_clock");
-    const clocks = kinds.filter((kind) => kind.startsWith("clock")).length + Number(hasLasting);
-    return clocks > 0 && kinds.length > 1 ||
+    const hasLastingClock = plan.events.some(({ kind }) => kind === "lasting_clock");
+    const isClockFault = ({ kind }: Period) =>
+      kind.startsWith("clock") || (kind === "lasting" && hasLastingClock);
+    const meetsOtherFault = (clock: Period) =>
+      history.faultsBetween(clock.fromMs - RECOVERY_MS, Math.min(clock.toMs + RECOVERY_MS, toMs))
+        .some((other) => other !== clock);
+    return history.faultsBetween(0, toMs).filter(isClockFault).some(meetsOtherFault) ||
       history.periodsBetween(["sleep"], 0, fromMs).length > 0;
   }
 

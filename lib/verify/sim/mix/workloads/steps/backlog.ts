@@ -49,6 +49,18 @@ export function promotedOffsets(deployment: Deployment, queue: string): [number,
   ]) ?? [];
 }
 
+/** Returns the term of a queue's coordinator and its number of leased jobs, or null without a leader. */
+export function dispatchStateOf(
+  deployment: Deployment,
+  queue: string,
+): { readonly term: number; readonly leased: number } | null {
+  const leader = deployment.coordinatorsOf(queue).find(({ replica }) => replica.isLeader);
+  if (leader === undefined) return null;
+  const leased = leader.machine.sharePartitionsOf(queue)
+    .reduce((sum, { table }) => sum + table.count("leased"), 0);
+  return { term: leader.replica.raft.term, leased };
+}
+
 export function machineOf(deployment: Deployment, queue: string): GroupMachine | undefined {
   return deployment.coordinatorsOf(queue).find(({ replica }) => replica.isLeader)?.machine;
 }

@@ -305,9 +305,7 @@ export class StepLedger {
 
   /** Returns the time from which a wait may time out, which is infinite before it has been called. */
   private earliestTimeoutOf(job: JobLife, at: number): number {
-    const { history, nowMs } = this.world;
-    const hasWrongClock = history.periodsBetween(["clock", "lasting"], 0, nowMs).length > 0;
-    const toleranceMs = TOLERANCE_MS[hasWrongClock ? "wrongClock" : "rightClocks"];
+    const toleranceMs = TOLERANCE_MS[this.world.clocks.hasBeenWrong ? "wrongClock" : "rightClocks"];
     const forMs = (timeoutOf(job.plan.parts[at]) ?? Infinity) * (1 - MAX_CLOCK_DRIFT) - toleranceMs;
     const mayBeWoken = forMs < Infinity && this.signalsTo(job, [WAKE_SIGNAL]).length > 0;
     return (job.calledAtMs.get(at) ?? Infinity) + (mayBeWoken ? 0 : Math.max(0, forMs));

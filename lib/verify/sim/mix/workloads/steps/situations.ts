@@ -9,7 +9,7 @@ import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import { EXTRA_PROMOTIONS } from "../../../../../coordinator/jobs/dispatch/child_promotion.ts";
 import { actionsOf } from "../../workload.ts";
-import { promotedOffsets } from "./backlog.ts";
+import { dispatchStateOf, promotedOffsets } from "./backlog.ts";
 import type { JobLife } from "./ledger.ts";
 import type { RunningSteps } from "./running.ts";
 import type { Settings } from "./settings.ts";
@@ -24,6 +24,8 @@ const BY_ADDRESS = { via: "library", by: "address" } as const;
 const PATIENCE = { polls: 30, pauseMs: 100 };
 /** The time within which a healthy cluster stores and scans children. */
 const SCAN_MS = 1_500;
+/** The time after a fault within which a delayed request of a worker may still arrive. */
+const RECOVERY_MS = 2_000;
 const HELD_CHILDREN = 6;
 
 export function drawQueue(random: Prng, { queues }: Settings): string {
@@ -106,15 +108,14 @@ export const SITUATIONS = {
       const get = (job: string | { id: string }) =>
         operator.queue(queue).get(job).catch(ignoreBecause("faults make requests fail"));
       const byId = await get({ id: first.name });
-      // Between partitions, the timestamps of two machines decide which job is the newest.
-      const hasWrongClock =
-        world.history.periodsBetween(["clock", "lasting"], 0, Infinity).length > 0;
       const isUnread = byId === undefined || !await get(child.address!);
       if (world.judge.accepts(isUnread && "failed_read")) return true;
       const evidence = () => `is unfinished, but its id has named ${byId?.address ?? "no job"}`;
+      // Between partitions, the timestamps of two machines decide which job is the newest.
       ledger.require(
         child,
-        byId?.address === child.address || world.judge.accepts(hasWrongClock && "wrong_clocks"),
+        byId?.address === child.address ||
+          world.judge.accepts(world.clocks.hasBeenWrong && "wrong_clocks"),
         "An id names its newest job",
         evidence,
       );
@@ -168,26 +169,37 @@ export const SITUATIONS = {
   }),
 };
 
-/** Without deliveries, only the first promotion can have put children ahead of returning jobs. */
+/**
+ * Without deliveries, only the first promotion can have put children ahead of returning jobs. A new
+ * coordinator promotes again, and a fault can deliver the delayed request of a stopped worker, so
+ * the check is skipped if either may have happened while the children waited.
+ */
 async function checkHeldChildren(running: RunningSteps, queue: string): Promise<void> {
   const { ledger, world, ledger: { settings: { queues, limits } } } = running;
   const length = Math.min(HELD_CHILDREN, limits.messagesPerStep);
   const children = Array.from({ length }, () => simpleJob(queue));
-  const parent = await add(running, parentOf(queues[0].name, children));
   const startMs = world.nowMs;
+  const before = dispatchStateOf(world.deployment, queue);
+  const parent = await add(running, parentOf(queues[0].name, children));
   await world.sleep(SCAN_MS);
-  const timeline = parent && await running.operator.application.timeline(parent);
-  const isDisturbed = running.hasWorkers(queue) || world.history.periodsBetween(null, 0, Infinity)
-    .some(({ kind, subject, fromMs }) =>
-      kind !== "stop_program" || (subject === queue && fromMs > startMs)
-    );
   if (parent === null) return;
+  const timeline = await running.operator.application.timeline(parent);
   if (timeline === null) return world.judge.excuse("failed_read");
-  if (isDisturbed) return world.judge.excuse("fault_nearby");
+  const after = dispatchStateOf(world.deployment, queue);
+  const mayHaveDelivered = running.hasWorkers(queue) ||
+    world.history.periodsBetween(null, startMs - RECOVERY_MS, world.nowMs)
+      .some(({ kind, subject, fromMs }) =>
+        kind !== "stop_program" || (subject === queue && fromMs > startMs)
+      );
+  if (before === null || after?.term !== before.term || mayHaveDelivered) {
+    return world.judge.excuse("fault_nearby");
+  }
+  // A promotion takes one more child for each job that is still leased to an earlier worker.
+  const limit = EXTRA_PROMOTIONS + before.leased;
   const own = new Set(timeline.steps[0]?.children.map(({ address }) => address));
   for (const [partition, offsets] of promotedOffsets(world.deployment, queue)) {
     const count = offsets.filter((offset) => own.has(`${queue}/${partition}/${offset}`)).length;
     const promise = "Only a few children wait ahead of retries and woken jobs";
-    ledger.require(parent, count <= EXTRA_PROMOTIONS, promise, () => `has ${count} such children`);
+    ledger.require(parent, count <= limit, promise, () => `has ${count} such children`);
   }
 }
