@@ -16,6 +16,7 @@ import type {
 import { COORDINATOR_TOPIC, type ProducerIdentity } from "../../../lib/protocol/mod.ts";
 import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import type { Machine } from "../../../lib/verify/sim/deployment/machine.ts";
+import type { DeploymentOptions } from "../../../lib/verify/sim/deployment/options.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { produceRequest, RawKafkaClient } from "../../gateways/kafka/client.ts";
 import { commitOf, NO_MEMBER } from "../../gateways/kafka/groups/fixture.ts";
@@ -30,8 +31,8 @@ export interface Producer extends ProducerIdentity {
 export class KafkaCluster {
   private constructor(readonly time: VirtualCluster) {}
 
-  static async start(): Promise<KafkaCluster> {
-    const time = await VirtualCluster.start(1);
+  static async start(options: Partial<DeploymentOptions> = {}): Promise<KafkaCluster> {
+    const time = await VirtualCluster.start(1, options);
     await time.settle(time.createTopic(TOPIC, 2));
     await time.run(2_000);
     return new KafkaCluster(time);

@@ -25,8 +25,8 @@ const RENEW = 4;
 const RENEWAL = { isRenewAck: true, maxWaitMs: 0, minBytes: 0, maxBytes: 0, maxRecords: 0 };
 const topicId = "id";
 
-/** Sets up one message in the topic `jobs`, and a share group `g` that starts before it. */
-async function shareWorld(level: number = THIRD_LEVEL) {
+/** Sets up one message in the topic `jobs`, and a share group `g` that by default starts before it. */
+async function shareWorld(level: number = THIRD_LEVEL, startsAtEarliest = true) {
   const world = new WorkWorld();
   world.level = level;
   world.newLeader();
@@ -54,7 +54,7 @@ async function shareWorld(level: number = THIRD_LEVEL) {
     (await Promise.all([response, world.run(500)]))[0];
   const set = (name: string, value: string) =>
     settle(changeShareGroup(host, "g", [{ name, value }]));
-  await set("share.auto.offset.reset", "earliest");
+  if (startsAtEarliest) await set("share.auto.offset.reset", "earliest");
   const { ShareFetch } = shareHandlers(host);
   const member = (memberId: string, peer = PEER) => {
     const connection = new AbortController();
@@ -120,6 +120,14 @@ async function shareWorld(level: number = THIRD_LEVEL) {
   };
   return { world, host, topics, set, settle, member };
 }
+
+Deno.test("a new share group begins at the end of its topic", async () => {
+  const { world, member, settle } = await shareWorld(THIRD_LEVEL, false);
+  const { poll } = member("a");
+  assertEquals(await settle(poll([])), []);
+  world.produce(0);
+  assertEquals(await settle(poll([])), [1]);
+});
 
 Deno.test("a share group delivers a message five times, or as often as is configured", async () => {
   const { member, set, settle, host } = await shareWorld();

@@ -73,6 +73,8 @@ export interface Loss {
   readonly offsets?: readonly LostRange[];
   /** Whether the ids of the jobs from before `fromMs` are safe. */
   keepsIds?: boolean;
+  /** The call that has deleted the topic. Its old partitions may accept writes after it has ended. */
+  readonly deletion?: Pick<Call, "effectUntilMs">;
   /** The call that causes the loss. Later writes are safe, and so are all if it is refused. */
   readonly cause: Pick<Call, "startMs" | "effectUntilMs" | "outcome">;
 }

@@ -272,7 +272,8 @@ export class MessageLedger {
     const { history } = this.world;
     const { partition = null, offset = null } = address ?? {};
     const loss = history.lossOf(topic, partition, [startMs, effectUntilMs], Infinity, offset);
-    return message.mayBeMissing ?? loss?.excuse ??
+    const followsDeletion = startMs > (loss?.deletion?.effectUntilMs ?? Infinity);
+    return message.mayBeMissing ?? (followsDeletion ? "write_after_deletion" : loss?.excuse) ??
       (this.mayHaveExpired(topic, startMs) ? "retention" : null);
   }
 

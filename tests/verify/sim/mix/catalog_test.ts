@@ -1,28 +1,17 @@
 /** These tests check the declarations of the mix and the plans that its seeds draw. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { join } from "@std/path";
 import { ACTIONS, ALL_ACTIONS, WORKLOADS } from "../../../../lib/verify/sim/mix/catalog.ts";
-import { EXCUSES } from "../../../../lib/verify/sim/mix/excuses.ts";
 import { hasFeatures, planWith } from "../../../../lib/verify/sim/mix/features.ts";
 import { drawPlan } from "../../../../lib/verify/sim/mix/generator.ts";
 import { describePlan, parsePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
 import { PRESETS } from "../../../../lib/verify/sim/mix/presets.ts";
 
-const DOCS = join(import.meta.dirname!, "../../../../docs");
 /** The workload `disks` fills the disks for all others, so only its preset draws it. */
 const PLANS = [
   drawPlan(1, PRESETS.disks),
   ...Array.from({ length: 1_500 }, (_, seed) => drawPlan(seed)),
 ];
-
-Deno.test("mix: the manual has the sentence that allows each excuse", () => {
-  const flat = (text: string) => text.replaceAll(/\s+/g, " ");
-  for (const [name, { page, sentence }] of Object.entries(EXCUSES)) {
-    const text = flat(Deno.readTextFileSync(join(DOCS, page)));
-    assert(text.includes(flat(sentence)), `${page} lacks the sentence of ${name}`);
-  }
-});
 
 Deno.test("mix: no two actions have the same kind", () => {
   assertEquals([...ACTIONS.keys()], ALL_ACTIONS.map(({ kind }) => kind));

@@ -14,13 +14,13 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { join } from "@std/path";
 import type { Plan } from "../../../../lib/verify/sim/mix/plan.ts";
-import { describePlan, planJson } from "../../../../lib/verify/sim/mix/plan_text.ts";
+import { describePlan } from "../../../../lib/verify/sim/mix/plan_text.ts";
 import type { SystemName } from "../../../../lib/verify/sim/options.ts";
 import { simulate } from "../../../../lib/verify/sim/simulate.ts";
 import { KNOWN_FAULTS, RELEASED_FAULTS } from "./acceptance.ts";
 import { mutantNamed, runMutated } from "./mutated_run.ts";
+import { storePlan } from "./stored_plans.ts";
 
 const SHRINKING_RUNS = 25;
 
@@ -70,7 +70,7 @@ async function savePlan({ mutant, options }: Hunt, seed: number): Promise<Plan> 
   const plan = await runMutated<Plan>(mutantNamed(mutant), "shrunk_plan.ts", words);
   const { outcome, detail } = await simulate(seed, { plan });
   if (outcome !== "ok") throw new Error(`The shrunk plan also fails without ${mutant}: ${detail}`);
-  Deno.writeTextFileSync(join(import.meta.dirname!, "plans", `${mutant}.json`), planJson(plan));
+  storePlan(mutant, plan);
   return plan;
 }
 

@@ -1,7 +1,11 @@
 /** These tests search the source of the mix for the ways in which a check weakens unnoticed. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { BLIND_SPOTS, EXCUSES } from "../../../../lib/verify/sim/mix/excuses.ts";
+import {
+  BLIND_SPOTS,
+  EXCEPTIONS,
+  REQUESTED_EFFECTS,
+} from "../../../../lib/verify/sim/mix/excuses.ts";
 
 const MIX = new URL("../../../../lib/verify/sim/mix/", import.meta.url);
 
@@ -19,9 +23,10 @@ function filesWith(pattern: RegExp): string[] {
   return SOURCES.filter(({ text }) => pattern.test(text)).map(({ path }) => path);
 }
 
-Deno.test("mix: a judge uses each excuse and each blind spot", () => {
+Deno.test("mix: a judge uses each requested effect, each exception and each blind spot", () => {
   const isUnused = (name: string) => !SOURCES.some(({ text }) => text.includes(`"${name}"`));
-  assertEquals(Object.keys({ ...EXCUSES, ...BLIND_SPOTS }).filter(isUnused), []);
+  const names = Object.keys({ ...REQUESTED_EFFECTS, ...EXCEPTIONS, ...BLIND_SPOTS });
+  assertEquals(names.filter(isUnused), []);
 });
 
 Deno.test("mix: no judge tests for an excuse without counting it", () => {

@@ -99,7 +99,6 @@ async function changeManagers(
     );
     if (value === (action === "remove" ? "removed" : "voter")) return;
     if (outcome === "done") onAccepted();
-    // A retry can be refused although the change has happened, if a manager has lost its disk.
     const status = await managers
       .request(clusterStatusMethod, { consistency: "linearizable" }, MANAGER_CHANGE_MS)
       .catch(ignoreBecause("faults make requests fail", null));
@@ -109,7 +108,11 @@ async function changeManagers(
     const hasHappened = action === "remove"
       ? role === undefined
       : role === "leader" || role === "follower";
-    if (hasHappened && outcome === "refused") judge.excuse("refused_manager_change");
+    judge.require(
+      !hasHappened || outcome !== "refused",
+      "A refused call has no effect",
+      () => `the request to ${action} the manager ${name} was refused, but the change has happened`,
+    );
     if (hasHappened) return;
   }
 }

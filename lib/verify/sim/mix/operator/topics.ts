@@ -60,7 +60,8 @@ export function recordDeletion(world: MixWorld, topic: string, call: Call): void
       return Math.max(call.effectUntilMs, acceptsUntilMs);
     },
   };
-  history.losses.push({ excuse: "deleted_topic", topic, partition: null, fromMs: 0, cause });
+  const scope = { topic, partition: null, fromMs: 0 };
+  history.losses.push({ excuse: "deleted_topic", ...scope, deletion: call, cause });
 }
 
 export function setRetention(

@@ -26,12 +26,11 @@ interface FencedWrite {
 
 /** The reasons why a promise about locks may not hold now. */
 export interface LockExcuses {
-  forRepeatedRevision(): ExcuseName | null;
   /** `sinceMs` is the time at which the earlier holder requested its lock. */
   forOverlap(sinceMs: number): ExcuseName | null;
 }
 
-const NO_EXCUSES: LockExcuses = { forRepeatedRevision: () => null, forOverlap: () => null };
+const NO_EXCUSES: LockExcuses = { forOverlap: () => null };
 
 export class LockLedger {
   readonly grants: Grant[] = [];
@@ -82,9 +81,8 @@ export class LockLedger {
       const successor = this.grants.find(({ lock }) =>
         lock.name === name && lock.token > token && lock.token < revision
       );
-      if (successor === undefined && revision > token) continue;
-      this.judge.requireExcuse(
-        this.excuses.forRepeatedRevision(),
+      this.judge.require(
+        successor === undefined && revision > token,
         "A fenced write takes effect only while its holder has the lock",
         () =>
           `token ${token} of ${name} made a write at revision ${revision}` +
@@ -94,7 +92,6 @@ export class LockLedger {
   }
 
   private misordered(evidence: string): void {
-    const promise = "Each token or revision is greater than all earlier ones";
-    this.judge.requireExcuse(this.excuses.forRepeatedRevision(), promise, () => evidence);
+    this.judge.fail("Each token or revision is greater than all earlier ones", evidence);
   }
 }

@@ -66,15 +66,6 @@ class Locks implements RunningWorkload, LockExcuses {
     this.ledger.audit();
   }
 
-  /** A new cluster with slow clocks continues from the revision in the backup. */
-  forRepeatedRevision(): ExcuseName | null {
-    const { history, nowMs } = this.world;
-    if (lossOfKeys(history, [0, nowMs], nowMs) === null) return null;
-    const hasRecovered = history.periodsBetween(["recovery"], 0, nowMs).length > 0;
-    const wrong = history.periodsBetween(["clock", "clock_step"], 0, nowMs);
-    return wrong.some(({ subject }) => subject !== "" || hasRecovered) ? "revision_clocks" : null;
-  }
-
   forOverlap(sinceMs: number): ExcuseName | null {
     const { history, nowMs, clocks } = this.world;
     if (lossOfKeys(history, [sinceMs, nowMs], nowMs) !== null) return "lost_lock";

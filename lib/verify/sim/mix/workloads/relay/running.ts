@@ -5,7 +5,7 @@ import type { ExcuseName } from "../../excuses.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Session } from "../../session.ts";
-import type { ProbeAllowance, RunningWorkload } from "../../workload.ts";
+import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { type Row, TableInMemory } from "./table.ts";
 
@@ -14,7 +14,6 @@ export const QUEUE = "invoices";
 export const MIN_UNIQUE_FOR_MS = 60_000;
 /** The manual's limit on the age of a read whose rows are sent. */
 const MAX_READ_AGE_MS = 30_000;
-const LONGEST_BACKOFF_MS = 15_000;
 /** The time after a fault for which a connection may still deliver an earlier request. */
 const RECOVERY_MS = 10_000;
 const TOLERANCE_MS = 1_000;
@@ -56,10 +55,6 @@ export class RunningRelays implements RunningWorkload {
   async probe(): Promise<void> {
     const { sending } = this.table.insert(null);
     while (sending.outcome !== "done") await this.world.sleep(200);
-  }
-
-  probeAllowance(): ProbeAllowance {
-    return { excuse: "relay_backoff", ms: LONGEST_BACKOFF_MS };
   }
 
   pending(): string[] {

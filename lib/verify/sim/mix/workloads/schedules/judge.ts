@@ -164,11 +164,9 @@ export class TimeJudge {
         this.require(!seen.has(dateMs), promise, () => `${name} repeats the tick ${dateMs}`);
         seen.add(dateMs);
         const atMs = dateMs - clocks.dateAt(0);
-        const isScheduled = (sinceMs: number) =>
-          this.definitionsOf(name, sinceMs, Infinity)
-            .some((one) => one !== null && dateMs % one.everyMs === 0);
-        if (isScheduled(atMs)) continue;
-        if (judge.accepts(isScheduled(atMs - TOLERANCE_MS) && "late_tick")) continue;
+        const isScheduled = this.definitionsOf(name, atMs, Infinity)
+          .some((one) => one !== null && dateMs % one.everyMs === 0);
+        if (isScheduled) continue;
         judge.requireExcuse(
           this.excuseOfLosses() ?? this.excuseOfClocks(0) ?? this.excuseOfSleep(),
           "A schedule ticks only as its definition says",
@@ -205,8 +203,9 @@ export class TimeJudge {
       const untilChangeMs = isDisturbed ? untilMs : atMs + TOLERANCE_MS;
       const isSame = (one: Definition | null) => one?.everyMs === everyMs && one.missed === missed;
       if (!this.definitionsOf(name, call.endMs + 1, untilChangeMs).every(isSame)) continue;
+      const excuseOfOutage = isKept ? this.excuseOfSleep() : "missed_ticks";
       this.require(
-        judge.accepts(excuse ?? (isDisturbed && (isKept ? this.excuseOfSleep() : "missed_ticks"))),
+        judge.accepts(excuse ?? (isDisturbed ? excuseOfOutage : null)),
         "Ticks are missed only while the cluster is unavailable",
         () => `${name}, with ${missed} missed ticks, has none at ${atMs} ms`,
       );

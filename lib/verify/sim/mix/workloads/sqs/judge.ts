@@ -111,7 +111,7 @@ export class SqsJudge {
       `${nameOf(delivery)} has the receive count ${receiveCount} at ${endMs} ms`;
     if (receiveCount > this.possibleReceives(delivery.message, ofCopy, endMs)) {
       judge.requireExcuse(
-        this.rollbackBetween(0, endMs) ?? this.excuseForLostReceive(delivery.message, endMs),
+        this.rollbackBetween(0, endMs) ?? this.excuseForRefusedReceive(delivery.message, endMs),
         "Only a receive that may have succeeded is counted",
         counted,
       );
@@ -137,7 +137,7 @@ export class SqsJudge {
     const possible = this.possibleReceives(message, before, seenMs);
     const counted = letter.receiveCount - 1;
     const isCredible = counted <= possible ||
-      judge.accepts(this.excuseForLostReceive(message, seenMs));
+      judge.accepts(this.excuseForRefusedReceive(message, seenMs));
     const receives = isCredible ? counted : possible;
     // Only a visible message can become a dead letter.
     const sinceMs = (toleranceMs: number) =>
@@ -209,7 +209,9 @@ export class SqsJudge {
     return this.mayBeDeleted(message, atMs) ||
       limits.some((limit) => limit > 0 && receives >= limit) ||
       judge.accepts(this.excuseForAbsence(message, atMs)) ||
-      judge.accepts(limits.some((limit) => limit > 0) && this.excuseForLostReceive(message, atMs));
+      judge.accepts(
+        limits.some((limit) => limit > 0) && this.excuseForRefusedReceive(message, atMs),
+      );
   }
 
   private mayBeDeleted(message: Message, atMs: number): boolean {
@@ -265,10 +267,10 @@ export class SqsJudge {
     return unknown.length + deliveries.filter(({ receive }) => receive.startMs <= untilMs).length;
   }
 
-  private excuseForLostReceive(message: Message | null, untilMs: number): ExcuseName | null {
+  /** A revocation can refuse a waiting receive after the coordinator has given it a message. */
+  private excuseForRefusedReceive(message: Message | null, untilMs: number): ExcuseName | null {
     const { history } = this.world;
     const sentMs = message?.call.startMs ?? 0;
-    if (mayBeCutOff(history, sentMs, untilMs)) return "sqs_lost_receive";
     const isOvertaken = history.periodsBetween(["account"], sentMs, untilMs).some(({ fromMs }) =>
       history.calls.some(({ kind, outcome, startMs, endMs }) =>
         kind === "receive" && outcome === "refused" && endMs >= Math.max(sentMs, fromMs) &&
