@@ -4,6 +4,8 @@ import { ignoreBecause } from "../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../base/errors.ts";
 import { errorReason } from "../base/async/failures.ts";
 import { isUnsupportedVersion } from "../base/levels.ts";
+import { sentence } from "../base/text/sentence.ts";
+import { topicNoun } from "../protocol/nouns.ts";
 import {
   AUTO_CREATE,
   type ClusterMetadata,
@@ -187,8 +189,9 @@ export class TopicAdmin {
     return await this.altered(name).catch((cause) => {
       if (!isChanged) throw cause;
       // The code of the failed read would tell the caller that nothing has changed.
-      const reason = `it was changed, but reading it failed: ${errorReason(toTrilogError(cause))}`;
-      const message = `Cannot return the settings of topic ${name}: ${reason}`;
+      const failure = errorReason(toTrilogError(cause));
+      const reason = sentence`it was changed, but reading it failed: ${failure}`;
+      const message = sentence`Cannot return the settings of ${topicNoun(name)}: ${reason}`;
       throw new TrilogError("outcome_unknown", message, { cause });
     });
   }
@@ -246,7 +249,8 @@ export class TopicAdmin {
   private async altered(name: string): Promise<TopicDetails> {
     const [topic] = await this.list([name]);
     if (topic !== undefined) return topic;
-    throw new TrilogError("no_such_topic", `Cannot alter topic ${name}: there is no such topic`);
+    const message = sentence`Cannot alter ${topicNoun(name)}: there is no such topic`;
+    throw new TrilogError("no_such_topic", message);
   }
 
   private async exists(

@@ -1,8 +1,10 @@
 /** This module sends the requests that alter a topic, for the library and the command line. */
 
-import { toTrilogError, TrilogError } from "../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../base/errors.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { errorReason } from "../base/async/failures.ts";
+import { sentence } from "../base/text/sentence.ts";
+import { topicNoun } from "../protocol/nouns.ts";
 import {
   alterTopicMethod,
   configureTopicMethod,
@@ -35,9 +37,9 @@ export async function changeTopic(
   await alter();
   const { name } = settings;
   await configure({ name, retentionBytes: null, retentionMs: null }).catch((cause) => {
-    const reason = "its partitions and retention are set, but its other settings may not be: " +
-      errorReason(toTrilogError(cause));
-    const message = `Cannot finish altering topic ${name}: ${reason}`;
+    const state = "its partitions and retention are set, but its other settings may not be";
+    const reason = sentence`${state}: ${errorReason(toTrilogError(cause))}`;
+    const message = sentence`Cannot finish altering ${topicNoun(name)}: ${reason}`;
     throw new TrilogError("outcome_unknown", message, { cause });
   });
 }
@@ -53,9 +55,9 @@ export async function repeatAfterConflict<T>(
     try {
       return await change();
     } catch (thrown) {
-      const { code, message } = toTrilogError(thrown);
-      if (code !== "value_differs") throw thrown;
-      if (clock.monotonicMs() >= endMs) throw new TrilogError("unavailable", message);
+      const error = toTrilogError(thrown);
+      if (error.code !== "value_differs") throw thrown;
+      if (clock.monotonicMs() >= endMs) throw new TrilogError("unavailable", sentenceOf(error));
     }
   }
 }

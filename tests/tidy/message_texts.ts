@@ -1,56 +1,74 @@
 /**
- * This rule finds code that decides by the text of an error. It goes by the usual names of such
- * texts, so it misses one in a variable of another name.
+ * These rules find code that decides by the text of an error, or that rewords one. They go by the
+ * usual names of such texts, so they miss one in a variable of another name.
  */
 
 import type { SourceFile } from "./imports.ts";
 
 const TEXT = String
-  .raw`(\b(message|reason|failure|warning|sentence|reported|lastResponse)|\b(String|str|errorReason)\((error|thrown|cause)\))`;
+  .raw`(\b(message|reason|failure|refusal|warning|advice|sentence|reported|lastResponse)|\b(String|str|errorReason|sentenceOf)\((error|thrown|cause)\))`;
 
-const MATCHES = [
-  String.raw`${TEXT}[?!]?\.(includes|starts[wW]ith|ends[wW]ith|match|search)\(`,
+const DECISIONS = [
+  String.raw`${TEXT}[?!]?\.(includes|starts[wW]ith|ends[wW]ith|match|search)\((?!"\\n")`,
   String.raw`\.(test|exec|search|match|fullmatch)\((r?".*", )?([\w.?!]+\.)?${TEXT}\)`,
   String.raw`${TEXT} [!=]==? ["\x60]\w+ `,
   String.raw`\b(error|thrown|cause)\.message [!=]== [A-Z]`,
   String.raw` in (?<!for \w+ in )(str\(\w+\)|\w+\["message"\])`,
 ].map((source) => new RegExp(source));
 
+const REWORDINGS = [
+  String.raw`${TEXT}[?!]?\s*\.replace(All)?\(`,
+  String.raw`\.subn?\(.*, ([\w.]+\.)?${TEXT}\)`,
+  // A row of a table pairs a pattern for words with their replacement.
+  String.raw`\[\s*/.*[a-z] [a-z-].*/[a-z]*,\s*["'\x60]`,
+  String.raw`\(\s*(re\.compile\()?r".*[a-z] [a-z-].*"\)?,\s*[rf]?"`,
+].map((source) => new RegExp(source, "g"));
+
 const EXEMPT = [
-  // These read the texts of earlier releases.
+  // These read the texts of earlier releases and of released formats.
   "/compat/",
   "python/src/trilog/_compat.py",
-  // These read texts of a runtime or the operating system, which come without a code.
+  // These read texts of a runtime, the operating system or another program, which have no code.
   "lib/base/platform/deno_file_system.ts",
   "lib/base/tls_rejection.ts",
   "lib/cli/work/deno_endpoint.ts",
+  "lib/consensus/diagnosis/member_contacts.ts",
+  "lib/course/grade/results.ts",
+  "lib/course/languages/",
   "lib/course/scenarios/exceptions.ts",
   "lib/monitor/explain/findings/outage.ts",
   "lib/terminal/system_errors.ts",
-  "python/src/trilog/_worker/wrappers.py",
-  // These read what another process has printed.
-  "lib/cli/up/up.ts",
   "lib/verify/check/history_forms.ts",
-  // These only shorten a message, or avoid saying a thing twice in it.
+  "python/src/trilog/_worker/wrappers.py",
+  // These add an address or a name to a message unless it has that value already.
   "lib/apps/replicated_app/repl.ts",
-  "lib/consensus/node/member_service.ts",
-  "lib/consensus/diagnosis/member_contacts.ts",
   "lib/client/connection/partition_errors.ts",
-  "lib/coordinator/workflows/service/sent_messages.ts",
-  "lib/verify/chaos/picture.ts",
-  "lib/verify/failure/view.ts",
-  // Like tests, the workloads check what users are told.
+  // These only adjust a capital letter or a full stop where they quote a text.
+  "lib/client/search/find_job.ts",
+  "lib/monitor/explain/cluster.ts",
+  // Like tests, the simulator checks what users are told, and its reports quote its own checks.
+  "lib/verify/failure/",
   "lib/verify/sim/mix/",
 ];
 
-export function decisionsByText(files: readonly SourceFile[]): string[] {
+function checked(files: readonly SourceFile[]): SourceFile[] {
   return files.filter(({ path }) =>
     /^(lib|cmd|python\/src)\/(?!.*\/vendor\/).*\.(ts|js|py)$/.test(path) &&
     !EXEMPT.some((part) => path.includes(part))
-  )
-    .flatMap(({ path, text }) =>
-      text.split("\n")
-        .filter((line) => MATCHES.some((pattern) => pattern.test(line)))
-        .map((line) => `${path} needs a code, a subcode or a field instead of: ${line.trim()}`)
-    );
+  );
+}
+
+export function decisionsByText(files: readonly SourceFile[]): string[] {
+  return checked(files).flatMap(({ path, text }) =>
+    text.split("\n")
+      .filter((line) => DECISIONS.some((pattern) => pattern.test(line)))
+      .map((line) => `${path} needs a code, a subcode or a field instead of: ${line.trim()}`)
+  );
+}
+
+export function rewordingsByPattern(files: readonly SourceFile[]): string[] {
+  return checked(files).flatMap(({ path, text }) =>
+    REWORDINGS.flatMap((pattern) => [...text.matchAll(pattern)])
+      .map(([code]) => `${path} needs a phrase and a wording instead of: ${code}`)
+  );
 }

@@ -25,7 +25,7 @@ import {
   withoutProse,
 } from "./imports.ts";
 import { suppressedWithoutReason } from "./discarded_errors.ts";
-import { decisionsByText } from "./message_texts.ts";
+import { decisionsByText, rewordingsByPattern } from "./message_texts.ts";
 import { unprotectedNames } from "./printed_commands.ts";
 import { repositoryPath } from "../../tools/harness/repository.ts";
 
@@ -396,6 +396,21 @@ const RULES: readonly {
     good: {
       "lib/a.ts": `if (error.subcode === "isolated" && typeof message === "string") retry();`,
       "lib/base/compat/a.ts": `message.includes("gone")`,
+    },
+  },
+  {
+    description: "no finished message is reworded",
+    rule: rewordingsByPattern,
+    bad: {
+      "lib/a.ts": `const text = error.message\n  .replace(/group/, "queue");`,
+      "lib/b.ts": `const WORDS = [\n  [\n    /remove --tls-ca/,\n    "remove tlsCa",\n  ],\n];`,
+      "python/src/a.py": `text = _TERMS.sub(replace, message)`,
+      "python/src/b.py": `text = str(error).replace("group", "queue")`,
+      "python/src/c.py": `WORDS = ((r"the group", "the queue"),)`,
+    },
+    good: {
+      "lib/a.ts": `throw inWords(error, { this_group: () => "queue" });`,
+      "lib/base/compat/a.ts": `message.replace(/the group/, "the queue")`,
     },
   },
   {

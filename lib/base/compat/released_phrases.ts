@@ -25,6 +25,8 @@ const PHRASES: readonly (readonly [kind: PhraseKind | null, pattern: RegExp])[] 
   ["lift_level_limit", /, or restart them without --max-level/g],
   ["add_member_first", /(?<=; )add (\S+)=(\S+) first/g],
   ["replace_member", /replace (\S+) with \1=([\w.:[\]-]+)/g],
+  ["address_in_use", /the address is in use/g],
+  ["end_suspended_process", /\. A suspended process \(Ctrl-Z\) .*`kill -9`/g],
   ["lift_retention", /run trilog topic alter (?:-- )?(\S+) --retention-time 0$/g],
   ["raise_message_limit", /`trilog topic alter (?:-- )?(\S+) --max-message-bytes SIZE`/g],
   ["drop_dead_jobs", /`trilog group dead (?:-- )?(\S+) --drop`$/g],

@@ -4,6 +4,8 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { THIS_GROUP } from "../../protocol/nouns.ts";
 import { defaultLongestWait } from "../../client/jobs/feature_options.ts";
 import type { JobGroup } from "../../client/jobs/job_group.ts";
 import type { JobFeatureOptions, JobGroupSettings } from "../../client/jobs/job_types.ts";
@@ -112,7 +114,7 @@ function debounceOf(flags: Flags, { debounce }: Current): JobFeatureOptions["deb
   if (!changingFlag(flags, "noDebounce")) return flags.noDebounce ? null : undefined;
   const quietMs = flags.debounce ?? debounce?.quietMs;
   if (quietMs === undefined) {
-    throw unusable("--longest-wait", "the group is not debounced. Add --debounce");
+    throw unusable("--longest-wait", sentence`the ${THIS_GROUP} is not debounced. Add --debounce`);
   }
   // A default that stayed behind would refuse a longer quiet time, or leave a burst no room.
   const isDefault = !debounce || debounce.longestMs === defaultLongestWait(debounce.quietMs);
@@ -123,7 +125,7 @@ function historyOf(flags: Flags, { history }: Current): JobFeatureOptions["histo
   if (!changingFlag(flags, "clearHistory")) return flags.clearHistory ? null : undefined;
   const topic = flags.history ?? history?.topic;
   if (topic === undefined) {
-    throw unusable("the flags of a history", "the group has none. Add --history");
+    throw unusable("the flags of a history", sentence`the ${THIS_GROUP} has none. Add --history`);
   }
   if (flags.keepHistory === 0) throw unusable("--keep-history 0", "it must be longer than 0");
   const { historyInputs } = flags;
@@ -136,6 +138,6 @@ function historyOf(flags: Flags, { history }: Current): JobFeatureOptions["histo
   };
 }
 
-function unusable(what: string, reason: string): TrilogError {
-  return new TrilogError("usage", `Cannot use ${what}: ${reason}`);
+function unusable(what: string, reason: Text): TrilogError {
+  return new TrilogError("usage", sentence`Cannot use ${what}: ${reason}`);
 }

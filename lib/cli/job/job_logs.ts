@@ -16,6 +16,8 @@ import { printError, printLines } from "../../terminal/terminal.ts";
 import { withGroupClient } from "./group_client.ts";
 import { idFlag, type JobArgs, referenceOf } from "./job_arguments.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { groupNoun } from "../../protocol/nouns.ts";
 
 export const logsFlags = { ...idFlag, ...queueFlags } as const;
 
@@ -27,9 +29,11 @@ export function showJobLogs(
   return withGroupClient(flags, args.group, async (client) => {
     const logTopic = (await client.jobs(group).describe()).settings.history?.logTopic;
     if (!logTopic) {
-      const reason = `work group ${group} stores no log lines. ` +
-        `Run trilog group set ${argumentWord(group)} ${flagWord("history", `${group}.history`)}`;
-      throw new TrilogError("invalid_argument", `Cannot show the log of a job: ${reason}`);
+      const advice = `Run trilog group set ${argumentWord(group)} ${
+        flagWord("history", `${group}.history`)
+      }`;
+      const reason = sentence`${groupNoun(group, "work group")} stores no log lines. ${advice}`;
+      throw new TrilogError("invalid_argument", sentence`Cannot show the log of a job: ${reason}`);
     }
     const job = await findJob(client, group, target);
     const address = formatJobAddress(job);

@@ -44,6 +44,9 @@ import { timelineLines, timelineObject } from "./job_timeline.ts";
 import { jobLines, jobObject, jobRow, jobTable, resultLines, statusObject } from "./job_view.ts";
 import { conditionFlags, filterOf as searchFilterOf } from "./job_search.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { keepingPhrases } from "../../client/jobs/warnings.ts";
+import { groupNoun } from "../../protocol/nouns.ts";
 
 const filterFlags = {
   state: { type: "choice", choices: JOB_STATES, help: "only jobs in this state" },
@@ -122,8 +125,8 @@ export function listJobs(
   >,
 ): Promise<number> {
   const filter = filterOf(flags);
-  const received: string[] = [];
-  const onWarning = (warning: string) => received.push(warning);
+  const received: Text[] = [];
+  const onWarning = keepingPhrases((warning) => received.push(warning));
   return withGroupClient(flags, group, async (client) => {
     const rows = [];
     let { after, limit: remaining } = flags;
@@ -147,7 +150,7 @@ export function listJobs(
     await terminal.flush();
     if (after !== undefined) printError(terminal, `more jobs follow; add --after ${after}`);
     if (!isIncomplete) return 0;
-    throw new TrilogError("unavailable", `Cannot list all jobs: ${UNSCANNED_REASON}`);
+    throw new TrilogError("unavailable", sentence`Cannot list all jobs: ${UNSCANNED_REASON}`);
   });
 }
 
@@ -182,9 +185,10 @@ async function printFinishedJob(
   }
   const status = await statusOf(client, group, reference);
   if (status?.state === "unscanned") {
-    const reason = `group ${group} has not read it yet. It waits behind a backlog or an open ` +
-      "transaction";
-    throw new TrilogError("no_such_job", `Cannot show job ${formatJobAddress(status)}: ${reason}`);
+    const state = "It waits behind a backlog or an open transaction";
+    const reason = sentence`${groupNoun(group)} has not read it yet. ${state}`;
+    const message = sentence`Cannot show job ${formatJobAddress(status)}: ${reason}`;
+    throw new TrilogError("no_such_job", message);
   }
   if (status === null || !RESULT_OUTCOMES.some((outcome) => outcome === status.state)) {
     throw failure;
@@ -300,7 +304,7 @@ function changeJobs(
   }
   const reference = address ?? (id === undefined ? null : { id });
   return withGroupClient(flags, group, async (client) => {
-    const received: string[] = [];
+    const received: Text[] = [];
     let missingErrorsIndex = -1;
     const filter = { ...filterOf(flags), ...times && periodOf(times, client.clock.wallMs()) };
     const result = await client.jobs(group).change(
@@ -309,7 +313,7 @@ function changeJobs(
       {
         ...options,
         includeMissingErrors: flags.includeMissingErrors,
-        onWarning: (warning) => received.push(warning),
+        onWarning: keepingPhrases((warning) => received.push(warning)),
       },
       {
         skipReportedName: "--skip-reported",
@@ -386,6 +390,6 @@ function noSuchJob(action: string, group: string, job: JobReference): TrilogErro
     : action === "cancel" && typeof job !== "string"
     ? ". The id of a finished job stays in use, unless you add --free-finished-id"
     : "";
-  const message = `Cannot ${action} job ${name} of group ${group}: ${hint}${advice}`;
+  const message = sentence`Cannot ${action} job ${name} of ${groupNoun(group)}: ${hint}${advice}`;
   return new TrilogError("no_such_job", message);
 }

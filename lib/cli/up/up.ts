@@ -5,8 +5,9 @@
 
 import { join } from "@std/path";
 import { unlessAborted } from "../../base/async/abort.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
+import { phrase, sentence } from "../../base/text/sentence.ts";
 import { DenoDisk } from "../../consensus/storage/disks/deno_disk.ts";
 import { LOCK_FILE } from "../../consensus/storage/directory/layout.ts";
 import { ManagerChanges } from "../cluster/managers.ts";
@@ -97,25 +98,22 @@ async function startOnFreePorts(
   const servers = [...managers, ...brokers];
   const blocked = servers.find(({ address }) => isAddressInUse(address));
   if (blocked !== undefined) {
-    const reason = `cannot listen on ${blocked.address}: the address is in use`;
-    throw new TrilogError("address_in_use", `Cannot start ${blocked.id}: ${reason}`);
+    const inUse = phrase("address_in_use", "the address is in use");
+    const reason = sentence`cannot listen on ${blocked.address}: ${inUse}`;
+    throw new TrilogError("address_in_use", sentence`Cannot start ${blocked.id}: ${reason}`);
   }
   await cluster.start(servers, report);
 }
 
 /** Rethrows an error, and adds a hint about `--base-port` if a port is in use. */
 function rethrowWithPortHint(thrown: unknown): never {
-  const { code, message } = toTrilogError(thrown);
-  if (!message.includes("the address is in use")) throw thrown;
+  const error = toTrilogError(thrown);
+  // A taken port of the HTTP API has another code than `address_in_use`.
+  if (!sentenceOf(error).has("address_in_use")) throw thrown;
   // The error of a server that has lost a race for its port has the advice already.
-  const reason = message.replace(SUSPENSION_ADVICE, "");
-  throw new TrilogError(
-    code,
-    `${reason}; use --base-port to choose other ports${SUSPENSION_ADVICE}`,
-    {
-      cause: thrown,
-    },
-  );
+  const reason = sentenceOf(error).in({ end_suspended_process: () => "" });
+  const message = `${reason}; use --base-port to choose other ports${SUSPENSION_ADVICE}`;
+  throw new TrilogError(error.code, message, { cause: thrown });
 }
 
 async function showReady(plan: Plan, cluster: LocalCluster, output: ResultOutput): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { Retry } from "../../base/async/retry.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { COORDINATOR_LEVEL, isUnsupportedVersion } from "../../base/levels.ts";
 import { callEncoded } from "../../protocol/calls.ts";
 import type { Method } from "../../protocol/method.ts";
@@ -146,7 +146,7 @@ function lossAfter(client: LinkedClient, failure: TrilogError): TrilogError | nu
  */
 function lossError(client: LinkedClient, error: TrilogError): TrilogError {
   if (client.pinned === client || !(error instanceof ClusterRestoredError)) return error;
-  return new TrilogError("unavailable", error.message, { cause: error });
+  return new TrilogError("unavailable", sentenceOf(error), { cause: error });
 }
 
 /** See `PartitionAccess`. */
@@ -165,6 +165,6 @@ export function noteFailure(client: LinkedClient, route: Route, error: TrilogErr
  */
 function coordinatorError(error: TrilogError): TrilogError {
   if (!isUnsupportedVersion(error)) return error;
-  const { message } = error;
+  const message = sentenceOf(error);
   return new TrilogError("unavailable", message, { retryable: true, answered: true, cause: error });
 }

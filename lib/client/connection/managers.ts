@@ -3,7 +3,7 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
@@ -127,7 +127,7 @@ export class Managers {
         shortestDelayMs = Math.min(shortestDelayMs, decision.delayMs);
         if (unusableAddresses.size === this.tracker.candidates.length) {
           const code = error.code === "unknown_method" ? "invalid_argument" : error.code;
-          throw new TrilogError(code, error.message, { cause: error });
+          throw new TrilogError(code, sentenceOf(error), { cause: error });
         }
       }
       delayMs = shortestDelayMs;

@@ -12,6 +12,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../base/limits.ts";
 import type { Random } from "../../base/prng.ts";
 import { sentence } from "../../base/text/sentence.ts";
+import { topicNoun } from "../../protocol/nouns.ts";
 import { type Audience, inWordsOf } from "../application_wording.ts";
 import type { Managers } from "./managers.ts";
 import {
@@ -143,7 +144,7 @@ export class MetadataCache {
     }
     const topic = this.cached(name);
     if (topic !== undefined) return topic;
-    const message = sentence`Cannot use topic ${name}: ${missingTopicReason(name)}`;
+    const message = sentence`Cannot use ${topicNoun(name)}: ${missingTopicReason(name)}`;
     const subcode = name === COORDINATOR_TOPIC ? "no_coordinator_topic" : undefined;
     throw inWordsOf(this.audience, new TrilogError("no_such_topic", message, { subcode }));
   }

@@ -7,6 +7,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { ServerFailures } from "../../base/async/failures.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/jobs/work.ts";
 
 interface PartitionError {
@@ -40,7 +41,8 @@ export class PartitionErrors {
       { label, failures: new ServerFailures() };
     this.byGroup.set(raftGroupId, partitionError);
     partitionError.failures.record(broker.address, broker.name, error);
-    return new TrilogError(error.code, `Cannot use ${label}: ${describeError(partitionError)}`, {
+    const message = sentence`Cannot use ${partitionNoun(label)}: ${describeError(partitionError)}`;
+    return new TrilogError(error.code, message, {
       retryable: error.retryable,
       leader: error.leader,
       answered: error.answered,

@@ -1,7 +1,7 @@
 /** This module decides what accompanies each attempt of a request, and whether it may still be sent. */
 
 import { MAX_OVERDUE_MS, type Retry } from "../../base/async/retry.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Effect } from "../../base/requests/effects.ts";
 import type { Attempt, ReceivedRequest } from "../../base/requests/received_request.ts";
 
@@ -51,5 +51,5 @@ export class RequestAttempts {
 
 /** Only the gateway's own caller may send such a request again. */
 function finalError(thrown: unknown): TrilogError {
-  return new TrilogError("unavailable", toTrilogError(thrown).message, { retryable: false });
+  return new TrilogError("unavailable", sentenceOf(toTrilogError(thrown)), { retryable: false });
 }

@@ -5,6 +5,7 @@
 import { withTimeout } from "../../base/async/retry.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 import type { PartitionPin } from "./access.ts";
 import { type LinkedClient, REQUEST_TIMEOUT_MS } from "./cluster_link.ts";
 import { noSuchPartition, type Route } from "./routing.ts";
@@ -29,7 +30,8 @@ export async function findRoute(
   }
   client.link.metadata.requestRefresh();
   const reason = "none of its brokers is in the cluster at the moment";
-  throw new TrilogError("unavailable", `Cannot use ${topic}/${partition}: ${reason}`);
+  const label = partitionNoun(`${topic}/${partition}`);
+  throw new TrilogError("unavailable", sentence`Cannot use ${label}: ${reason}`);
 }
 
 /**
@@ -49,7 +51,8 @@ export async function pinnedRoute(
   const latest = await client.route(topic, partition);
   if (matchesPin(latest, pin)) return latest;
   const reason = "its topic was deleted and created again";
-  throw new TrilogError("topic_replaced", `Cannot keep using ${topic}/${partition}: ${reason}`);
+  const label = partitionNoun(`${topic}/${partition}`);
+  throw new TrilogError("topic_replaced", sentence`Cannot keep using ${label}: ${reason}`);
 }
 
 /** Like {@link pinnedRoute}, but with a timeout. A cached route needs no timer. */

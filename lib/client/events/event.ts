@@ -1,7 +1,8 @@
 /** This module defines the event, which is a topic that has a work group for each of its handlers. */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { unwrapDiskFull } from "../../base/async/retry.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import { eventOfGroup, groupOfSubscription } from "../../protocol/groups/subscriptions.ts";
 import { type Deadline, setUpWithin } from "../connection/deadline.ts";
 import { repeatedAfterRestore } from "../connection/succession.ts";
@@ -217,7 +218,7 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
       this.topicCreation = null;
       if (error.code !== "outcome_unknown") throw thrown;
       // The event has not been sent, so the caller may safely publish it again.
-      const text = `Cannot create event ${this.name}: ${error.message}`;
+      const text = sentence`Cannot create event ${this.name}: ${sentenceOf(error)}`;
       throw new TrilogError("unavailable", text, { cause: thrown });
     }
   }

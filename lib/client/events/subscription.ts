@@ -1,6 +1,7 @@
 /** This module defines the subscription, which is one work group on the topic of an event. */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import { ownHistoryTopics } from "../jobs/group_configuration.ts";
 import { BaseQueue } from "../queues/base_queue.ts";
 import type { QueueAccess } from "../queues/queue_access.ts";
@@ -67,9 +68,10 @@ export class Subscription<
     for (const [at, topic] of topics.entries()) {
       await client.deleteTopic(topic).catch((cause) => {
         // A repeated call would find no group, and so no history.
-        const reason = `its history may remain. Delete ${topics.slice(at).join(" and ")} with ` +
-          `trilog topic delete. ${toTrilogError(cause).message}`;
-        const message = `Cannot finish the deletion of subscription ${name}: ${reason}`;
+        const advice = `Delete ${topics.slice(at).join(" and ")} with trilog topic delete`;
+        const failure = sentenceOf(toTrilogError(cause));
+        const reason = sentence`its history may remain. ${advice}. ${failure}`;
+        const message = sentence`Cannot finish the deletion of subscription ${name}: ${reason}`;
         throw new TrilogError("outcome_unknown", message, { cause });
       });
     }

@@ -1,6 +1,6 @@
 /** This module retries and cancels the jobs of a work group, and frees their ids. */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
 import { counted } from "../../base/text/units.ts";
 import {
@@ -43,6 +43,9 @@ import { flagOption, requireKnownOptions } from "../options.ts";
 import { type RetryPeriod, withoutTimes } from "./retry_period.ts";
 import { reportedWarning, unsupportedSkipError } from "./reported_children.ts";
 import { visible } from "../../base/text/visible.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { type Warn, warnOf } from "./warnings.ts";
+import { THIS_GROUP } from "../../protocol/nouns.ts";
 
 export type JobAction = "retry" | "cancel";
 type Query = Omit<JobQuery, "after">;
@@ -56,7 +59,7 @@ interface Conditions {
 /** One work group, as its `JobGroup` reaches it. */
 export interface GroupAccess extends GroupCalls {
   /** Receives the warnings that must not be lost if a call has no `onWarning`. */
-  readonly warn: (line: string) => void;
+  readonly warn: Warn;
   positionsOf(job: JobReference): Promise<NamedJob[]>;
 }
 
@@ -133,8 +136,8 @@ export class JobChange {
     private readonly internal: InternalChangeOptions = {},
   ) {}
 
-  private get warn(): (warning: string) => void {
-    return this.options.onWarning ?? this.access.warn;
+  private get warn(): Warn {
+    return warnOf(this.options.onWarning) ?? this.access.warn;
   }
 
   async run(jobs: JobReference | JobRetryFilter): Promise<JobChangeResult> {
@@ -202,9 +205,13 @@ export class JobChange {
   /** Adds to an error how many jobs were changed before it. */
   private withCount(thrown: unknown): TrilogError {
     const { count } = this.result;
-    const { code, message, retryable } = toTrilogError(thrown);
+    const error = toTrilogError(thrown);
+    const { code, retryable } = error;
     const done = `At least ${counted(count, "job")} had been ${VERBS[this.action]} before that`;
-    return new TrilogError(code, `${message}. ${done}`, { cause: thrown, retryable });
+    return new TrilogError(code, sentence`${sentenceOf(error)}. ${done}`, {
+      cause: thrown,
+      retryable,
+    });
   }
 
   private conditionsOf(given: JobRetryFilter): Conditions {
@@ -287,7 +294,7 @@ export class JobChange {
     const isComplete = (key === null && await this.changePages(query, null, false)) ||
       await this.changeAlongScan({ query, key });
     if (!isComplete || !hasAllTimes) {
-      const message = `Cannot ${action} all matching jobs: ${UNSCANNED_REASON}`;
+      const message = sentence`Cannot ${action} all matching jobs: ${UNSCANNED_REASON}`;
       // A client that repeated the call by itself would use up the attempts of delayed jobs.
       throw new TrilogError("outcome_unknown", message, { retryable: false });
     }
@@ -356,10 +363,10 @@ export class JobChange {
     const { action, refused, warn } = this;
     for (const warning of byKey.warnings(VERBS[action])) warn(warning);
     if (refused === 0) return;
-    warn(
-      `${counted(refused, "running job")} with this key ${refused === 1 ? "was" : "were"} not ` +
-        "cancelled, because the group is ordered",
-    );
+    const jobs = `${counted(refused, "running job")} with this key ${
+      refused === 1 ? "was" : "were"
+    }`;
+    warn(sentence`${jobs} not cancelled, because the ${THIS_GROUP} is ordered`);
   }
 
   /** Cancels each job with its own request, because an id is freed only if that has succeeded. */
@@ -578,18 +585,18 @@ function skippedOriginalsWarning(count: number): string {
 }
 
 function notFreedError(address: string, cause: TrilogError): TrilogError {
-  const message =
-    `Cannot free the id of job ${address}, which is now finished: ${cause.message}. ` +
-    "Cancel it again by its id, with the option that frees the id of a finished job";
+  const action = `free the id of job ${address}, which is now finished`;
+  const advice = "Cancel it again by its id, with the option that frees the id of a finished job";
+  const message = sentence`Cannot ${action}: ${sentenceOf(cause)}. ${advice}`;
   return new TrilogError(cause.code, message, { cause });
 }
 
 function runningInOrder(action: string): TrilogError {
-  const reason = "the group is ordered, so the next job with the same key would start while " +
-    "a cancelled one still runs. Wait until the attempt has ended";
-  return invalid(action, reason);
+  const risk = "the next job with the same key would start while a cancelled one still runs";
+  const advice = "Wait until the attempt has ended";
+  return invalid(action, sentence`the ${THIS_GROUP} is ordered, so ${risk}. ${advice}`);
 }
 
-function invalid(action: string, reason: string): TrilogError {
-  return new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+function invalid(action: string, reason: Text): TrilogError {
+  return new TrilogError("invalid_argument", sentence`Cannot ${action}: ${reason}`);
 }

@@ -2,6 +2,8 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { warnOf } from "./warnings.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
@@ -99,19 +101,19 @@ export class JobGroup {
     private readonly client: ConfigurationAccess & JobIdAccess,
     readonly group: string,
     private readonly read: JsonReader = parsedJson,
-    private readonly reword: (warning: string) => string = (warning) => warning,
+    private readonly wordsOf: (warning: Text) => string = String,
   ) {
     nameOption("group", group);
   }
 
   /**
    * Returns the same group, whose lists convert progress and results with `read`, and whose printed
-   * warnings pass through `reword`.
+   * warnings are written by `wordsOf`.
    *
    * @internal
    */
-  reading(read: JsonReader, reword?: (warning: string) => string): JobGroup {
-    return new JobGroup(this.client, this.group, read, reword);
+  reading(read: JsonReader, wordsOf?: (warning: Text) => string): JobGroup {
+    return new JobGroup(this.client, this.group, read, wordsOf);
   }
 
   /** Returns the group's topics, settings, counts and workers. */
@@ -147,15 +149,15 @@ export class JobGroup {
    */
   async list(options: JobListOptions = {}): Promise<JobPage> {
     const { isIncomplete, ...page } = await this.listPage(options);
-    const warn = options.onWarning ?? this.access.warn;
-    if (isIncomplete) warn(`Further jobs may match: ${UNSCANNED_REASON}`);
+    const warn = warnOf(options.onWarning) ?? this.access.warn;
+    if (isIncomplete) warn(sentence`Further jobs may match: ${UNSCANNED_REASON}`);
     return page;
   }
 
   /** @internal */
   async listPage(options: JobListOptions): Promise<JobPage & { readonly isIncomplete: boolean }> {
     const { after = null, limit = DEFAULT_PAGE_JOBS, onWarning, ...filter } = options;
-    const warn = onWarning ?? this.access.warn;
+    const warn = warnOf(onWarning) ?? this.access.warn;
     if (integerOption("limit", limit, 1) > MAX_LISTED_JOBS) {
       throw invalid("list jobs", `a page holds at most ${MAX_LISTED_JOBS} jobs, not ${limit}`);
     }
@@ -350,7 +352,7 @@ export class JobGroup {
     return {
       client: this.client,
       group: this.group,
-      warn: (warning) => (this.client.warn ?? printWarning)(this.reword(warning)),
+      warn: (warning) => (this.client.warn ?? printWarning)(this.wordsOf(warning)),
       call: (method, fields, onUnknownOutcome) => this.call(method, fields, onUnknownOutcome),
       positionsOf: (job) => this.positionsOf(job),
     };

@@ -5,6 +5,8 @@ import { TrilogError } from "../../base/errors.ts";
 import { unwrapDiskFull } from "../../base/async/retry.ts";
 import { counted } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { groupNoun } from "../../protocol/nouns.ts";
 import { hasEnded, MAX_RESULT_BYTES, type WireJobStatus } from "../../protocol/mod.ts";
 import { eventOfGroup } from "../../protocol/groups/subscriptions.ts";
 import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
@@ -83,8 +85,8 @@ export function resultTextOf(
   if (hasEnded(state) && state !== "forgotten") throw new JobFailedError(job);
   const action = `Cannot get the result of job ${formatJobAddress(job)}`;
   if (!keepsResults) {
-    const reason = `group ${group} keeps no results. ${howToKeepResults}`;
-    throw new TrilogError("results_not_kept", `${action}: ${reason}`);
+    const reason = sentence`${groupNoun(group)} keeps no results. ${howToKeepResults}`;
+    throw new TrilogError("results_not_kept", sentence`${action}: ${reason}`);
   }
   if (state !== "forgotten") throw timeoutError(job, timeoutMs);
   const reason = eventOfGroup(group) === job.topic

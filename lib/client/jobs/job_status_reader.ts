@@ -4,10 +4,17 @@
  */
 
 import { sleep } from "../../base/time/clock.ts";
-import { isCausedByClosedClient, toTrilogError, TrilogError } from "../../base/errors.ts";
+import {
+  isCausedByClosedClient,
+  sentenceOf,
+  toTrilogError,
+  TrilogError,
+} from "../../base/errors.ts";
 import { withTimeout } from "../../base/async/retry.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import { printable, visible } from "../../base/text/visible.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { groupNoun } from "../../protocol/nouns.ts";
 import {
   hasEnded,
   jobStatusMethod,
@@ -201,7 +208,9 @@ export class JobStatusReader {
         if (signal?.aborted || isCausedByClosedClient(error) || !isTransient) throw thrown;
         await sleep(this.access.clock, Math.min(RETRY_DELAY_MS, this.msUntil(endMs)));
         if (this.msUntil(endMs) > 0) continue;
-        const message = `Cannot wait for job ${this.label} any longer: ${error.message}`;
+        const message = sentence`Cannot wait for job ${this.label} any longer: ${
+          sentenceOf(error)
+        }`;
         throw new TrilogError("deadline_exceeded", message, { cause: error });
       }
     }
@@ -279,11 +288,11 @@ export class JobStatusReader {
   }
 
   private missingError(address: PinnedAddress | null): TrilogError {
-    const { group } = this;
+    const group = groupNoun(this.group);
     const reason = address === null
-      ? `group ${group} knows no job with this id. It was never added, or is no longer remembered`
-      : `group ${group} has no job at this address. It never existed, or its topic was deleted`;
-    return new TrilogError("no_such_job", `Cannot find job ${this.label}: ${reason}`);
+      ? sentence`${group} knows no job with this id. It was never added, or is no longer remembered`
+      : sentence`${group} has no job at this address. It never existed, or its topic was deleted`;
+    return new TrilogError("no_such_job", sentence`Cannot find job ${this.label}: ${reason}`);
   }
 
   private untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {

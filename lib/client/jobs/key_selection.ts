@@ -4,6 +4,8 @@
  */
 
 import { counted } from "../../base/text/units.ts";
+import { joined, type Sentence, sentence } from "../../base/text/sentence.ts";
+import { THIS_GROUP } from "../../protocol/nouns.ts";
 import {
   type ExpectedJobs,
   type JobPosition,
@@ -22,8 +24,11 @@ import type { GroupCalls } from "./group_calls.ts";
 /** A list ends with a short page after this time, so that an HTTP request gets its response. */
 const MAX_LIST_MS = 30_000;
 
-export const UNSCANNED_REASON = "the group cannot read all its jobs at present, because a " +
-  "partition is unavailable or the backlog is too large. Try again later, or see trilog explain";
+export const UNSCANNED_REASON: Sentence = joined([
+  sentence`the ${THIS_GROUP} cannot read all its jobs at present,`,
+  "because a partition is unavailable or the backlog is too large.",
+  "Try again later, or see trilog explain",
+], " ");
 
 /** The conditions of one call with a filter. */
 export class KeySelection {

@@ -2,6 +2,8 @@
 
 import type { WireJobStatus } from "../../protocol/mod.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import { type Sentence, sentence } from "../../base/text/sentence.ts";
+import { groupNoun } from "../../protocol/nouns.ts";
 
 export type EndedJob = Pick<WireJobStatus, "topic" | "partition" | "successor">;
 
@@ -16,7 +18,7 @@ export function supersededFields(job: EndedJob): { superseded?: true; successor?
   return successor === null ? {} : { superseded: true, successor };
 }
 
-export function staleRetryWarning(group: string): string {
-  return `Group ${group} is debounced, so a retried dead job may overwrite the work of newer ` +
-    "jobs with its key";
+export function staleRetryWarning(group: string): Sentence {
+  const risk = "a retried dead job may overwrite the work of newer jobs with its key";
+  return sentence`${groupNoun(group, "Group")} is debounced, so ${risk}`;
 }

@@ -22,6 +22,8 @@ import { limits } from "../../base/limits.ts";
 import { oncePerTurn } from "../../base/async/periodic.ts";
 import type { Random } from "../../base/prng.ts";
 import { retriesExhaustedError, unwrapDiskFull } from "../../base/async/retry.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 import { renumberBatch } from "../../protocol/batch/batch_header.ts";
 import { recordsOf } from "../../protocol/batch/batch_reader.ts";
 import { BatchBuilder } from "../../protocol/batch/batch_writer.ts";
@@ -499,7 +501,8 @@ export class PartitionAccumulator {
     const reason = this.lastError === null
       ? "the message timed out while earlier messages were being sent"
       : errorReason(this.lastError);
-    const text = `Cannot send to ${this.topic}/${this.partition}: ${reason}`;
+    const label = partitionNoun(`${this.topic}/${this.partition}`);
+    const text = sentence`Cannot send to ${label}: ${reason}`;
     const cause = this.lastError === null ? undefined : unwrapDiskFull(this.lastError);
     return new TrilogError("unavailable", text, cause?.code === "disk_full" ? { cause } : {});
   }
@@ -534,7 +537,7 @@ export class PartitionAccumulator {
     const label = `${this.topic}/${this.partition}`;
     throw new TrilogError(
       "unavailable",
-      `Cannot send to ${label}: the topic was deleted and created again`,
+      sentence`Cannot send to ${partitionNoun(label)}: the topic was deleted and created again`,
     );
   }
 

@@ -3,6 +3,7 @@
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { unwrapDiskFull } from "../../base/async/retry.ts";
+import type { Text } from "../../base/text/sentence.ts";
 import { validDelayMs } from "../../protocol/jobs/delays.ts";
 import type { TopicMetadata } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
@@ -306,9 +307,9 @@ export class BaseQueue<
     jobs?: JobReference | JobFilter,
   ): Promise<T> {
     const read = (text: string | null) => parsedJson(text, this.options);
-    const reword = (warning: string) => this.setup.ownWarning(warning);
+    const ownWords = (warning: Text) => this.setup.ownWarning(warning);
     const client = typeof jobs === "string" ? pinnedOf(this.client) : this.client;
-    const call = (pinned: QueueAccess) => run(pinned.jobs(this.name).reading(read, reword));
+    const call = (pinned: QueueAccess) => run(pinned.jobs(this.name).reading(read, ownWords));
     return this.withQueue(call, { client });
   }
 

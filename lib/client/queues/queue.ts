@@ -1,6 +1,7 @@
 /** This module defines the queue, which joins a topic and its work group under one name. */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import { recordDeclaration } from "./child_queues.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { ChildJob } from "../workflows/child_job.ts";
@@ -250,10 +251,9 @@ export class Queue<
       if (!hadTopic) throw thrown;
       if (isGroupGone(thrown)) return true;
       const rest = settings?.history ? "settings and its history" : "settings";
-      const reason = `its jobs are deleted, but its ${rest} may remain. ${
-        toTrilogError(thrown).message
-      }`;
-      const message = `Cannot finish the deletion of queue ${name}: ${reason}`;
+      const failure = sentenceOf(toTrilogError(thrown));
+      const reason = sentence`its jobs are deleted, but its ${rest} may remain. ${failure}`;
+      const message = sentence`Cannot finish the deletion of queue ${name}: ${reason}`;
       throw new TrilogError("outcome_unknown", message, { cause: thrown });
     });
     return hadGroup || hadTopic;

@@ -1,12 +1,12 @@
 /**
- * PURE. This module makes the errors of a queue object name their queue. The layers below know only
- * topics, partitions, groups and requests. The Python package has the same rules in `_terms.py`.
+ * PURE. The errors of a queue object name their queue, although the layers below know only topics,
+ * partitions, groups and requests. The Python package has the same words in `_terms.py`.
  */
 
-import { TrilogError, withMessage } from "../../base/errors.ts";
-import { inQueueTerms, type QueueKind } from "../../protocol/jobs/queue_terms.ts";
-
-const PARTITION_SUBJECT = /^Cannot [^:"]* [\w.-]+\/\d+(?=: )/;
+import { errorAction } from "../../base/async/failures.ts";
+import { sentenceOf, TrilogError, withMessage } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { type QueueKind, queueWording } from "../../protocol/jobs/queue_terms.ts";
 
 /** `verb` is what the call does to the queue, such as `add a job to`. Only the message changes. */
 export function queueError<Thrown>(
@@ -17,12 +17,13 @@ export function queueError<Thrown>(
 ): Thrown | TrilogError {
   if (!(thrown instanceof TrilogError)) return thrown;
   const action = `${verb} ${kind} ${name}`;
-  const message = inQueueTerms(kind, name, thrown.message)
-    .replace(/^Cannot complete request in time(?=: )/, () => `Cannot ${action} in time`)
-    .replace(
-      /^Cannot determine the outcome of request(?=: )/,
-      () => `Cannot determine the outcome of the request to ${action}`,
-    )
-    .replace(PARTITION_SUBJECT, () => `Cannot ${action}`);
-  return withMessage(thrown, message);
+  const nouns = queueWording(kind, name);
+  const failed = errorAction(thrown);
+  const start = failed.has("partition") ? `Cannot ${action}` : failed.in({
+    ...nouns,
+    complete_in_time: () => `${action} in time`,
+    this_request: () => `the request to ${action}`,
+  });
+  const rest = sentenceOf(thrown).slice(String(failed).length);
+  return withMessage(thrown, sentence`${start}${rest.in(nouns)}`);
 }

@@ -4,9 +4,10 @@
  */
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
-import { TrilogError, withMessage } from "../../base/errors.ts";
+import { inWords, sentenceOf, TrilogError } from "../../base/errors.ts";
+import { Sentence, type Text } from "../../base/text/sentence.ts";
 import { describeWorkMethod } from "../../protocol/mod.ts";
-import { inQueueTerms, type QueueKind, queueKindOf } from "../../protocol/jobs/queue_terms.ts";
+import { type QueueKind, queueKindOf, queueWording } from "../../protocol/jobs/queue_terms.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
 
@@ -31,12 +32,14 @@ export function lookUpQueueKind(
 export async function warningsInQueueTerms(
   client: Access,
   name: string,
-  warnings: readonly string[],
+  warnings: readonly Text[],
   deadlineMs?: number,
 ): Promise<readonly string[]> {
-  if (warnings.every((text) => inQueueTerms("queue", name, text) === text)) return warnings;
+  const sentences = warnings.map(Sentence.of);
+  if (!sentences.some((warning) => isAbout(name, warning))) return warnings.map(String);
   const kind = await lookUpQueueKind(client, name, deadlineMs);
-  return kind === null ? warnings : warnings.map((text) => inQueueTerms(kind, name, text));
+  const wording = kind === null ? {} : queueWording(kind, name);
+  return sentences.map((warning) => String(warning.in(wording)));
 }
 
 /**
@@ -50,8 +53,12 @@ export async function refusalInQueueTerms(
   deadlineMs?: number,
 ): Promise<unknown> {
   if (!(thrown instanceof TrilogError) || thrown.retryable) return thrown;
-  const { code, message } = thrown;
-  if (code === "no_such_group" || inQueueTerms("queue", name, message) === message) return thrown;
+  if (thrown.code === "no_such_group" || !isAbout(name, sentenceOf(thrown))) return thrown;
   const kind = await lookUpQueueKind(client, name, deadlineMs);
-  return kind === null ? thrown : withMessage(thrown, inQueueTerms(kind, name, message));
+  return kind === null ? thrown : inWords(thrown, queueWording(kind, name));
+}
+
+/** Whether a message would change if `name` were a queue. */
+function isAbout(name: string, message: Sentence): boolean {
+  return message.in(queueWording("queue", name)) !== message;
 }

@@ -4,6 +4,7 @@ import { errorReason } from "../../base/async/failures.ts";
 import { sleep } from "../../base/time/clock.ts";
 import {
   isCausedByClosedClient,
+  sentenceOf,
   toTrilogError,
   TrilogError,
   withMessage,
@@ -22,13 +23,15 @@ import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_op
 import { omissionLines, omittedSettings, withResets } from "../jobs/omitted_settings.ts";
 import type { QueueSettings } from "./queue_types.ts";
 import { queueError } from "./queue_errors.ts";
-import { inQueueTerms, type QueueKind } from "../../protocol/jobs/queue_terms.ts";
+import { type QueueKind, queueWording } from "../../protocol/jobs/queue_terms.ts";
 import type { JobRetryOptions } from "../jobs/job_types.ts";
 import { type CreateTopicOptions, TopicAdmin } from "../topic_admin.ts";
 import { warnOnce } from "../warnings.ts";
 import { workerNeeds } from "./worker_needs.ts";
 import { storedWorkflowDefaults } from "./workflow_defaults.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
+import { Sentence, sentence, type Text } from "../../base/text/sentence.ts";
+import { keepingPhrases } from "../jobs/warnings.ts";
 
 export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
 /** The timeout allows for the creation of the coordinator partitions in a new cluster. */
@@ -120,15 +123,15 @@ export class QueueSetup {
   }
 
   /** Returns a warning in the terms of this queue. */
-  ownWarning(text: string): string {
-    return inQueueTerms(this.kind, this.name, text);
+  ownWarning(text: Text): string {
+    return String(Sentence.of(text).in(queueWording(this.kind, this.name)));
   }
 
   /** Returns options whose callback `onWarning`, if they have one, gets warnings about this queue. */
   withOwnWarnings<Options extends Pick<JobRetryOptions, "onWarning">>(options: Options): Options {
     const onWarning = options?.onWarning;
     if (typeof onWarning !== "function") return options;
-    return { ...options, onWarning: (text) => onWarning(this.ownWarning(text)) };
+    return { ...options, onWarning: keepingPhrases((text) => onWarning(this.ownWarning(text))) };
   }
 
   /**
@@ -211,7 +214,7 @@ export class QueueSetup {
         const needs = workerNeeds(this.topic, this.partitions, this.request);
         if (!mayNotCreate && !isOutage) {
           const isRefused = error.code === "not_authorized";
-          throw isRefused ? withMessage(error, `${error.message}. ${needs}`) : error;
+          throw isRefused ? withMessage(error, sentence`${sentenceOf(error)}. ${needs}`) : error;
         }
         // The messages of one outage vary, whereas each missing topic needs its own remedy.
         const obstacle = mayNotCreate ? error.message : "outage";
@@ -243,7 +246,7 @@ export class QueueSetup {
       if (isUnsupportedVersion(error) && this.source === null && !hasFeature) return;
       if (error.code !== "outcome_unknown") throw thrown;
       // The caller's own request has not been sent, so the caller may safely repeat it.
-      const text = `Cannot create ${this.label}: ${error.message}`;
+      const text = sentence`Cannot create ${this.label}: ${sentenceOf(error)}`;
       throw new TrilogError("unavailable", text, { cause: thrown });
     }
   }
@@ -327,8 +330,9 @@ export class QueueSetup {
 
   /** Running as a plain queue would bring back the faults that a workflow promises to prevent. */
   private unsupportedWorkflow(cause: unknown): TrilogError {
-    const message = `Cannot use workflow ${this.name}: ${errorReason(toTrilogError(cause))}. ` +
-      `Until then, declare a ${this.kind} with steps: true`;
+    const reason = errorReason(toTrilogError(cause));
+    const advice = `Until then, declare a ${this.kind} with steps: true`;
+    const message = sentence`Cannot use workflow ${this.name}: ${reason}. ${advice}`;
     return new TrilogError("unsupported_version", message, { cause });
   }
 

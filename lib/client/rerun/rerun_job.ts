@@ -1,6 +1,7 @@
 /** This module runs one job again. The library, the HTTP API and the command line share it. */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import { hasEnded } from "../../protocol/mod.ts";
 import { formatJobAddress, type JobAddress } from "../../protocol/jobs/job_address.ts";
 import { findJobIdHolders } from "../jobs/job_ids.ts";
@@ -126,7 +127,7 @@ async function jobToRepeat(
 function requireNoObstacle(job: SearchedJob, topics: GroupTopics): void {
   const obstacle = obstacleOf(job, topics);
   if (obstacle === null) return;
-  const message = `Cannot run job ${formatJobAddress(job)} again: ${obstacle.text}`;
+  const message = sentence`Cannot run job ${formatJobAddress(job)} again: ${obstacle.text}`;
   throw new TrilogError("invalid_argument", message);
 }
 
@@ -172,7 +173,7 @@ async function addRerun(
 
 /** Names the tag, because the caller may not have chosen it. */
 export function withTagAdvice(error: TrilogError, tag: string, action: string): TrilogError {
-  const message = `Cannot ${action}: ${error.message}. ` +
-    `To add no job twice, repeat the call with the tag ${tag}`;
+  const advice = `To add no job twice, repeat the call with the tag ${tag}`;
+  const message = sentence`Cannot ${action}: ${sentenceOf(error)}. ${advice}`;
   return new TrilogError(error.code, message, { cause: error, retryable: false });
 }

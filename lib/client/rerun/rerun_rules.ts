@@ -1,6 +1,8 @@
 /** This module decides which groups and which jobs can be run again, and words the refusals. */
 
 import { TrilogError } from "../../base/errors.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { THIS_GROUP, topicNoun } from "../../protocol/nouns.ts";
 import { describeWorkMethod, hasEnded } from "../../protocol/mod.ts";
 import { childHeaderIn, isRepairable } from "../../protocol/jobs/parent_link.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
@@ -64,7 +66,7 @@ export function isReportedChild(
 export function obstacleOf(
   job: SearchedJob,
   topics: GroupTopics,
-): { readonly reason: Obstacle; readonly text: string } | null {
+): { readonly reason: Obstacle; readonly text: Text } | null {
   const { state, input, topic, queue, headers } = job;
   if (!hasEnded(state)) {
     return { reason: "unfinished", text: `it is still ${state}. Wait for its end, or cancel it` };
@@ -84,5 +86,6 @@ export function obstacleOf(
     return { reason, text: INPUT_PROBLEMS[input] };
   }
   if (topics.has(topic)) return null;
-  return { reason: "other_topic", text: `its group no longer reads topic ${topic}` };
+  const text = sentence`its ${THIS_GROUP} no longer reads ${topicNoun(topic)}`;
+  return { reason: "other_topic", text };
 }

@@ -2,6 +2,8 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { groupNoun } from "../../protocol/nouns.ts";
 import {
   COORDINATOR_TOPIC,
   jobTimelineMethod,
@@ -75,9 +77,10 @@ export async function sendSignal(
     const reason = "it has a signal of that name, but a delayed attempt may still be stored";
     throw new TrilogError("outcome_unknown", `${action}: ${reason}`);
   }
-  const reason = `group ${group} knows no such job. It was never added, or is no longer remembered`;
+  const causes = "It was never added, or is no longer remembered";
+  const reason = sentence`${groupNoun(group)} knows no such job. ${causes}`;
   const refusal = job === null
-    ? new TrilogError("no_such_job", `${action}: ${reason}`)
+    ? new TrilogError("no_such_job", sentence`${action}: ${reason}`)
     : new TrilogError("job_finished", `${action}: it is finished`);
   // A delayed attempt may still reach a job that is added under this id.
   throw isLost && address === null ? refusalAfterLostAttempt(refusal) : refusal;

@@ -8,7 +8,7 @@ import {
   deadRecordsAdvice,
   deadRecordsText,
 } from "../../protocol/jobs/dead_records.ts";
-import { inQueueTerms, queueKindOf } from "../../protocol/jobs/queue_terms.ts";
+import { groupLabel } from "../../protocol/jobs/queue_terms.ts";
 import type { GroupMachine } from "../machine.ts";
 import type { WorkGroup } from "../jobs/table/work_group.ts";
 import { type StepLimits, THRESHOLD } from "./step_limits.ts";
@@ -68,8 +68,6 @@ export class DeadRecordWarnings {
     }
     const ratio = this.measured.groups.get(group)?.ratio ?? 0;
     if (ratio < DEAD_RECORDS_WARNING_RATIO) return null;
-    const line = `${deadRecordsText(group, ratio)}. ${deadRecordsAdvice(group)}`;
-    const kind = queueKindOf(group, topics);
-    return kind === null ? line : inQueueTerms(kind, group, line);
+    return `${deadRecordsText(groupLabel(group, topics), ratio)}. ${deadRecordsAdvice(group)}`;
   }
 }

@@ -8,9 +8,10 @@ import { argumentWord } from "../../base/text/shell_words.ts";
 /** The warning begins when dead jobs hold this part of the room in which new jobs start. */
 export const DEAD_RECORDS_WARNING_RATIO = 0.5;
 
-export function deadRecordsText(group: string, ratio: number): string {
+/** `label` names the group, such as `queue mail`. */
+export function deadRecordsText(label: string, ratio: number): string {
   const percent = Math.min(100, Math.floor(100 * ratio));
-  return `Dead jobs hold ${percent} % of the room that group ${group} has for steps, and no new jobs ` +
+  return `Dead jobs hold ${percent} % of the room that ${label} has for steps, and no new jobs ` +
     "start when it is full";
 }
 

@@ -7,6 +7,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 import { phrase, type Sentence, sentence } from "../../base/text/sentence.ts";
+import { topicNoun } from "../nouns.ts";
 
 /**
  * The limit of 100 years. It applies to a job's initial delay, to the delay before a redelivery, to
@@ -50,7 +51,9 @@ export function retentionConflict(
 ): Sentence | null {
   const { name, settings: { retentionMs } } = topic;
   if (retentionMs === 0 || delayMs < retentionMs) return null;
-  const state = sentence`the retention time of topic ${name} is ${formatDuration(retentionMs)}`;
+  const state = sentence`the retention time of ${topicNoun(name)} is ${
+    formatDuration(retentionMs)
+  }`;
   const risk = `a job that is delayed by ${
     formatDuration(delayMs)
   } may be deleted before it is due`;

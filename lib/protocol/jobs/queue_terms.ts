@@ -1,10 +1,11 @@
 /**
  * PURE. This module names a work group as its user has declared it. The servers know only topics and
  * groups, but a group that reads only the topic with its own name is a queue, and one that is named
- * after an event is a subscription. The Python package has the same rules in `_terms.py`.
+ * after an event is a subscription. The Python package has the same words in `_terms.py`.
  */
 
 import { eventOfGroup } from "../groups/subscriptions.ts";
+import type { Wording } from "../../base/text/phrases.ts";
 
 export type QueueKind = "queue" | "subscription";
 
@@ -20,22 +21,35 @@ export function groupLabel(group: string, topics: readonly string[], otherwise =
   return `${queueKindOf(group, topics) ?? otherwise} ${group}`;
 }
 
-/** A quoted text and the error of a handler come from the user, and stay as they are. */
-const USERS_TEXT = /"(?:[^"\\]|\\.)*"|last error was: [^]*/;
-/** A flag, a command or a dead-letter topic needs its noun. */
-const NAMED = /(?<!-|trilog |letter )\b((?:queue or )?(?:work )?[Gg]roup|topic) ([\w.-]*[\w-])/;
-const UNNAMED = /\b((?:the|its|a|an ordered|a debounced) )group\b/;
-const TERMS = new RegExp([USERS_TEXT, NAMED, UNNAMED].map(({ source }) => source).join("|"), "g");
+/** The words for a work group, for a text that is written by code that knows the group's topics. */
+export interface GroupTerms {
+  readonly noun: QueueKind | "group";
+  /** The noun and the name, such as `queue mail`. */
+  readonly label: string;
+  /** The label at the start of a sentence. */
+  readonly leading: string;
+}
+
+export function groupTerms(group: string, topics: readonly string[]): GroupTerms {
+  const label = groupLabel(group, topics);
+  return { noun: queueKindOf(group, topics) ?? "group", label, leading: capitalized(label) };
+}
 
 /**
- * Rewords a message about the topic and the group of a queue, the group of a subscription, or the
- * topic of an event.
+ * Returns the words for the topic and the group of a queue, the group of a subscription, or the
+ * topic of an event. Other topics and groups keep their nouns.
  */
-export function inQueueTerms(kind: QueueKind | "event", name: string, message: string): string {
-  return message.replace(TERMS, (text, noun?: string, named?: string, article?: string) => {
-    if (kind === (noun === "topic" ? "subscription" : "event")) return text;
-    if (article !== undefined) return article + kind;
-    if (named !== name) return text;
-    return `${noun === "Group" ? kind[0].toUpperCase() + kind.slice(1) : kind} ${name}`;
-  });
+export function queueWording(kind: QueueKind | "event", name: string): Wording {
+  const ifOwn = (words: string) => (named: { readonly name: string }) =>
+    named.name === name ? words : null;
+  const label = `${kind} ${name}`;
+  return {
+    ...kind !== "subscription" && { topic: ifOwn(label) },
+    ...kind !== "event" &&
+      { group: ifOwn(label), leading_group: ifOwn(capitalized(label)), this_group: () => kind },
+  };
+}
+
+function capitalized(text: string): string {
+  return text[0].toUpperCase() + text.slice(1);
 }

@@ -15,6 +15,8 @@ import { PRIORITIES, PRIORITY_HEADER } from "./work.ts";
 import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 import { COORDINATOR_CHANGE } from "../../base/requests/effects.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { topicNoun } from "../nouns.ts";
 
 /** The header that holds the name of the schedule that sent a message. */
 export const SCHEDULE_HEADER = "trilog-schedule";
@@ -151,7 +153,10 @@ export const deleteScheduleMethod = method(
 );
 
 export function noSuchSchedule(action: string, topic: string, name: string): TrilogError {
-  const reason = `topic ${topic} has no schedule of that name; see trilog schedule list ` +
-    `${argumentWord(topic)}`;
-  return new TrilogError("no_such_schedule", `Cannot ${action} schedule ${name}: ${reason}`);
+  const advice = `see trilog schedule list ${argumentWord(topic)}`;
+  const reason = sentence`${topicNoun(topic)} has no schedule of that name; ${advice}`;
+  return new TrilogError(
+    "no_such_schedule",
+    sentence`Cannot ${action} schedule ${name}: ${reason}`,
+  );
 }

@@ -37,6 +37,8 @@ import {
 import { receiver } from "../topics/partitions.ts";
 import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
 import { COORDINATOR_CHANGE, harmlessBecause, unprotected } from "../../base/requests/effects.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { groupNoun, topicNoun } from "../nouns.ts";
 import { versionedJob } from "./job_versions.ts";
 
 /**
@@ -70,7 +72,8 @@ const WORK = { since: COORDINATOR_LEVEL, act: "use work groups" } as const;
 
 export function noSuchWorkGroup(group: string): TrilogError {
   const reason = "it does not exist; see trilog group list";
-  return new TrilogError("no_such_group", `Cannot find queue or work group ${group}: ${reason}`);
+  const label = groupNoun(group, "queue or work group");
+  return new TrilogError("no_such_group", sentence`Cannot find ${label}: ${reason}`);
 }
 
 /**
@@ -764,6 +767,6 @@ export const listJobCountsMethod = readMethod("groups.list_job_counts", partitio
 export type JobCountsSummary = ResponseOf<typeof listJobCountsMethod>["groups"][number];
 
 export function internalTopicError(): TrilogError {
-  const message = `Cannot use topic ${COORDINATOR_TOPIC}: it is an internal topic`;
+  const message = sentence`Cannot use ${topicNoun(COORDINATOR_TOPIC)}: it is an internal topic`;
   return new TrilogError("invalid_topic", message);
 }

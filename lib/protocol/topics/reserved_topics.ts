@@ -5,6 +5,8 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { topicNoun } from "../nouns.ts";
 
 /** The name under which Kafka's tools request the state of the controllers' log. */
 export const KAFKA_METADATA_TOPIC = "__cluster_metadata";
@@ -22,5 +24,5 @@ export function isReservedTopic(name: string): boolean {
 
 export function reservedTopicError(name: string): TrilogError {
   const reason = "the name is reserved for an internal topic of Kafka, which trilog does not have";
-  return new TrilogError("invalid_topic", `Cannot create topic ${name}: ${reason}`);
+  return new TrilogError("invalid_topic", sentence`Cannot create ${topicNoun(name)}: ${reason}`);
 }

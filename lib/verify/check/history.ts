@@ -5,6 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { withNewlines } from "../../base/text/text_encoding.ts";
+import { errorReason } from "../../base/async/failures.ts";
 import type { HistoryEvent, Operation } from "../../apps/history/history_event.ts";
 import { detectForm, formReaders, type HistoryForm } from "./history_forms.ts";
 import { canonicalText, isList, malformed, type Value } from "../../apps/history/values.ts";
@@ -31,8 +32,7 @@ export function readHistory(input: string): History {
       if (event !== null) builder.add(event);
     } catch (thrown) {
       if (!(thrown instanceof TrilogError)) throw thrown;
-      const state = thrown.message.replace(/^Cannot [^:]*: /, "");
-      throw malformed(`line ${line}: ${state}`);
+      throw malformed(`line ${line}: ${errorReason(thrown)}`);
     }
   }
   const { operations } = builder;

@@ -1,6 +1,40 @@
-"""Recognizes the refusals of earlier servers, which differ from others only in their text."""
+"""Reads what servers say only in text: the phrases of a message, and earlier servers' refusals."""
+
+import re
 
 from ._errors import TrilogError
+from ._sentences import Phrase, PhraseKind, Sentence, sentence
+
+#: A pattern's group is the name in its phrase. Of two matches that overlap, the earlier row wins.
+_PHRASES: tuple[tuple[PhraseKind | None, str], ...] = (
+    # A quoted text and the error of a handler come from the user, and are fixed text.
+    (None, r'(?s)"(?:[^"\\]|\\.)*"|last error was: .*'),
+    ("partition_action", r'^Cannot (?:(?!: )[^"])* [\w.-]+/\d+(?=: |\Z)'),
+    (
+        "this_group",
+        r"(?:(?<=\bthe )|(?<=\bits )|(?<=\ba )|(?<=\ban ordered )|(?<=\ba debounced ))group\b",
+    ),
+    # The noun in a flag, in a command or in "dead-letter topic" is fixed text.
+    ("group", r"(?<!-)(?<!trilog )(?<!letter )\b(?:queue or )?(?:work )?group ([\w.-]*[\w-])"),
+    ("leading_group", r"\bGroup ([\w.-]*[\w-])"),
+    ("topic", r"(?<!-)(?<!trilog )(?<!letter )\btopic ([\w.-]*[\w-])"),
+)
+
+
+def released_sentence(text: str) -> Sentence:
+    """Finds the phrases of a message, because the released HTTP API sends only its text."""
+    found: list[tuple[int, int, str | Phrase]] = []
+    for kind, pattern in _PHRASES:
+        for match in re.finditer(pattern, text):
+            if all(end <= match.start() or match.end() <= start for start, end, _ in found):
+                part = Phrase(kind, match[0], *match.groups()) if kind else match[0]
+                found.append((match.start(), match.end(), part))
+    parts: list[str | Phrase] = []
+    position = 0
+    for start, end, part in sorted(found):
+        parts += (text[position:start], part)
+        position = end
+    return sentence(*parts, text[position:])
 
 
 def refuses_request_ids(error: TrilogError) -> bool:

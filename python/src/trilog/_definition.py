@@ -11,11 +11,12 @@ from . import _redirection, _workflow
 from ._changes import Values
 from ._cluster import ClusterRestoredError
 from ._connection import Connection
-from ._errors import TrilogError, invalid
+from ._errors import TrilogError, invalid, sentence_of, set_message
 from ._invalid_input import InvalidInputGrace
 from ._middleware import Middleware
 from ._options import Duration, Fields
 from ._requests import Operation, Request, change, is_outage, path_of
+from ._sentences import sentence
 from ._shell_words import argument_word, flag_word
 from ._terms import in_queue_terms
 
@@ -117,7 +118,7 @@ class Definition:
     def encode(self, data: object, action: str) -> str:
         return self.values.input_text(data, self.input, action)
 
-    def reworded(self, message: str, verb: str = "use") -> str:
+    def in_own_terms(self, message: str, verb: str = "use") -> str:
         return in_queue_terms("subscription" if self.event else "queue", self.name, message, verb)
 
     @contextlib.contextmanager
@@ -126,7 +127,7 @@ class Definition:
         try:
             yield
         except TrilogError as error:
-            error.args = (self.reworded(str(error), verb),)
+            set_message(error, self.in_own_terms(sentence_of(error), verb))
             raise
 
     def send(
@@ -185,7 +186,7 @@ class Definition:
         except TrilogError as error:
             if is_outage(error) and error.code != "disk_full":
                 # The caller's own request has not been sent, so the caller may safely repeat it.
-                message = f"Cannot create {self.label}: {error}"
+                message = sentence(f"Cannot create {self.label}: ", sentence_of(error))
                 raise TrilogError("unavailable", message) from error
             if error.code != "not_authorized" and not self.lacks_history_topic(error):
                 raise

@@ -5,15 +5,20 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any
 
+from ._sentences import Phrase, Sentence, parts_of, sentence
+
 
 class TrilogError(Exception):
     """A failed call. `code` is stable, and the manual's reference of errors lists all codes."""
 
     #: Whether an earlier attempt of the failed request may have taken effect.
     _follows_lost_response = False
+    #: The message with its phrases, or nothing if it has none.
+    _parts: tuple[str | Phrase, ...] = ()
 
     def __init__(self, code: str, message: str, response: dict[str, Any] | None = None) -> None:
-        super().__init__(message)
+        super().__init__()
+        set_message(self, message)
         #: The error code, such as `unavailable`.
         self.code = code
         #: The body of the server's response, which is empty if there was none.
@@ -22,6 +27,16 @@ class TrilogError(Exception):
     def __reduce__(self) -> tuple[Any, ...]:
         # By default, pickle calls the constructor with the message alone.
         return Exception.__new__, (type(self), *self.args), self.__dict__
+
+
+def sentence_of(error: TrilogError) -> Sentence:
+    """Returns the message of an error with its phrases."""
+    return sentence(*error._parts or (str(error),))
+
+
+def set_message(error: TrilogError, message: str) -> None:
+    error.args = (str(message),)
+    error._parts = parts_of(message) if isinstance(message, Sentence) else ()
 
 
 class PermanentError(Exception):

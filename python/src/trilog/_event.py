@@ -10,11 +10,12 @@ from typing_extensions import TypeForm, Unpack
 from ._async_transport import AsyncTransport
 from ._deadline import within
 from ._definition import Definition, require_no_queue, topics_of_group
-from ._errors import TrilogError, invalid
+from ._errors import TrilogError, invalid, sentence_of
 from ._options import AddOptions, Duration, Fields, Settings, fields_of, message_of
 from ._queue import AsyncManagedQueue, BaseQueue, ManagedQueue, ensure_deleted, own_history_topics
 from ._records import Input, Output
 from ._requests import Operation, Request, addition, change
+from ._sentences import sentence
 from ._terms import in_queue_terms
 from ._transport import Transport
 from ._workflow import as_workflow, checked_version, require_no_version
@@ -104,7 +105,7 @@ class EventDefinition(Definition):
     def label(self) -> str:
         return f"event {self.name}"
 
-    def reworded(self, message: str, verb: str = "use") -> str:
+    def in_own_terms(self, message: str, verb: str = "use") -> str:
         return in_queue_terms("event", self.name, message, verb)
 
     def create(self) -> Operation[None]:
@@ -239,8 +240,8 @@ def _delete_parts(subscription: Definition, event: EventDefinition) -> Operation
         except TrilogError as error:
             # A repeated call would find no group, and so no history.
             advice = f"Delete {' and '.join(history[at:])} with trilog topic delete"
-            reason = f"its history may remain. {advice}. {error}"
-            message = f"Cannot finish the deletion of {subscription.label}: {reason}"
+            reason = sentence(f"its history may remain. {advice}. ", sentence_of(error))
+            message = sentence(f"Cannot finish the deletion of {subscription.label}: ", reason)
             raise TrilogError("outcome_unknown", message) from error
     return existed
 

@@ -11,10 +11,10 @@ from typing_extensions import TypedDict, Unpack
 from ._async_transport import AsyncTransport
 from ._batches import batches
 from ._cluster import cluster_of
-from ._compat import level_8_refusal
+from ._compat import level_8_refusal, released_sentence
 from ._deadline import within
 from ._definition import Definition, topic_exists
-from ._errors import TrilogError, invalid
+from ._errors import TrilogError, invalid, sentence_of
 from ._handle import PIN_HEADERS, AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle, reference_of
 from ._job import AsyncJob, Job
 from ._json import convert
@@ -34,6 +34,7 @@ from ._requests import RESPONSE_TIMEOUT, Operation, Request, addition, change
 from ._rerun import RerunReport, report_of, rerun_fields, switches
 from ._schedules import AsyncSchedules, Schedules
 from ._search import SearchFilter, SearchPage, filter_fields, page_of, search_request
+from ._sentences import sentence
 from ._transport import Transport
 
 log = logging.getLogger("trilog")
@@ -316,7 +317,7 @@ class BaseQueue(Generic[Input, Output]):
 
     def _log_warnings(self, response: Fields) -> None:
         for warning in response.get("warnings", []):
-            log.warning("%s", self._definition.reworded(warning))
+            log.warning("%s", self._definition.in_own_terms(released_sentence(warning)))
 
 
 class AddableQueue(BaseQueue[Input, Output]):
@@ -417,8 +418,9 @@ class AddableQueue(BaseQueue[Input, Output]):
                 if not has_topic:
                     raise
                 rest = "settings and its history" if history else "settings"
-                reason = f"its jobs are deleted, but its {rest} may remain. {error}"
-                message = f"Cannot finish the deletion of queue {self.name}: {reason}"
+                action = f"Cannot finish the deletion of queue {self.name}"
+                state = f"its jobs are deleted, but its {rest} may remain"
+                message = sentence(f"{action}: {state}. ", sentence_of(error))
                 raise TrilogError("outcome_unknown", message) from error
         return has_topic or bool(group)
 

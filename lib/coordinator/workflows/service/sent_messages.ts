@@ -206,7 +206,7 @@ function isOwnHeader({ key }: { readonly key: string }): boolean {
 
 /** Returns the message of an error with `action` in place of its own. */
 export function messageWith(action: string, error: TrilogError): string {
-  return error.message.startsWith(action) ? error.message : `${action}: ${errorReason(error)}`;
+  return `${action}: ${errorReason(error)}`;
 }
 
 export function stepsDisabledError(action: string, group: string): TrilogError {

@@ -8,6 +8,7 @@ import {
   WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../../base/levels.ts";
+import { releasedSentence } from "../../../base/compat/released_phrases.ts";
 import { stepKeyOf } from "../../../protocol/jobs/idempotency_key.ts";
 import {
   bytesOfAllSent,
@@ -31,7 +32,7 @@ import {
   type StepResponse,
   storeStepsMethod,
 } from "../../../protocol/mod.ts";
-import { inQueueTerms, queueKindOf } from "../../../protocol/jobs/queue_terms.ts";
+import { queueKindOf, queueWording } from "../../../protocol/jobs/queue_terms.ts";
 import type { GroupMachine } from "../../machine.ts";
 import type { SharePartition } from "../../jobs/table/work_group.ts";
 import { bytesOfEnding, bytesOfEndMessages, stepNamed } from "../job_record.ts";
@@ -216,12 +217,13 @@ async function acceptedEndMessages(
 /** Names the queues of a job and its children, because workers pass a refusal on as it is. */
 function inTermsOfJobs(owner: SharePartition, { messages }: StepRequest, refusal: string): string {
   const topicsByGroup = new Map(messages.map(({ childGroup, topic }) => [childGroup, topic]));
-  let text = refusal;
+  // The refusals of the state machine are frozen texts.
+  let text = releasedSentence(refusal);
   for (const [group, topic] of topicsByGroup.set(owner.group, owner.topic)) {
     const kind = group === null ? null : queueKindOf(group, [topic]);
-    if (kind !== null) text = inQueueTerms(kind, group!, text);
+    if (kind !== null) text = text.in(queueWording(kind, group!));
   }
-  return text;
+  return String(text);
 }
 
 /** Returns a request without the fields that its kind does not use. Throws `invalid_argument`. */

@@ -3,6 +3,9 @@
 import { equalBytes } from "../../../base/encoding/bytes.ts";
 import { optionalJsonText, serializeJson } from "../../../base/encoding/json_text.ts";
 import { TrilogError } from "../../../base/errors.ts";
+import { sentence, type Text } from "../../../base/text/sentence.ts";
+import { keepingPhrases } from "../../../client/jobs/warnings.ts";
+import { groupNoun } from "../../../protocol/nouns.ts";
 import { formatJobAddress, parseJobAddress } from "../../../protocol/jobs/job_address.ts";
 import type { JobAction } from "../../../client/jobs/job_changes.ts";
 import { JobGroup, listJobGroups } from "../../../client/jobs/job_group.ts";
@@ -34,7 +37,7 @@ import { millisecondsOf, optionalMs } from "../schema/schema.ts";
 import { timesOf } from "./search_routes.ts";
 
 type Input<Name extends keyof typeof GROUP_ROUTES> = InputOf<typeof GROUP_ROUTES[Name]>;
-type WarningFields = (warnings: readonly string[]) => Promise<JsonFields>;
+type WarningFields = (warnings: readonly Text[]) => Promise<JsonFields>;
 
 /**
  * A page ends once its JSON has this length. Escapes make a message up to six times as long, and
@@ -61,7 +64,7 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
     },
     async "PUT /groups/{group}"(exchange, input) {
       const jobs = jobsOf(exchange, input.group);
-      const warnings: string[] = [];
+      const warnings: Text[] = [];
       const { created, omitted } = await jobs.register(optionsOf(input), {
         ifMissing: input.if_missing ?? false,
         defaultKeepResultsMs: optionalMs(input.default_keep_results_seconds) ?? 0,
@@ -98,8 +101,8 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
       const address = formatJobAddress(input);
       const job = await jobsOf(exchange, input.group).get(address);
       if (job !== null) return success({ job: jobFields(job) });
-      const reason = `it is finished, or group ${input.group} has no such job`;
-      throw new TrilogError("no_such_job", `Cannot find job ${address}: ${reason}`);
+      const reason = sentence`it is finished, or ${groupNoun(input.group)} has no such job`;
+      throw new TrilogError("no_such_job", sentence`Cannot find job ${address}: ${reason}`);
     },
     "POST /groups/{group}/jobs/retry": (exchange, input) =>
       changeJobs(client, exchange, "retry", input, timesOf(client, exchange, input)),
@@ -116,8 +119,11 @@ async function listJobs(
   const jobs = jobGroupOf(client, exchange, group);
   const fieldsOf = idempotency_keys ? keyedJobFields.bind(null, group) : jobFields;
   if (id === undefined) {
-    const warnings: string[] = [];
-    const page = await jobs.list({ ...options, onWarning: (text) => warnings.push(text) });
+    const warnings: Text[] = [];
+    const page = await jobs.list({
+      ...options,
+      onWarning: keepingPhrases((text) => warnings.push(text)),
+    });
     return pageResponse(page, fieldsOf, await warningsFor(client, exchange)(warnings));
   }
   const job = await jobs.get({ id });
@@ -133,10 +139,10 @@ async function changeJobs(
   times: JobRetryFilter = {},
 ): Promise<HttpResponse> {
   const jobs = jobGroupOf(client, exchange, input.group);
-  const warnings: string[] = [];
+  const warnings: Text[] = [];
   const result = await jobs.change(action, selectionOf(input, times), {
     includeMissingErrors: input.include_missing_errors,
-    onWarning: (warning) => warnings.push(warning),
+    onWarning: keepingPhrases((warning) => warnings.push(warning)),
     ...action === "cancel" &&
       { freeId: input.free_id, freeFinishedId: input.free_finished_id, force: input.force },
     ...action === "retry" && { skipReported: input.skip_reported },

@@ -6,6 +6,8 @@
 import { batched } from "../../../base/collections/batched.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { TurnBudget } from "../../../base/load/turn_budget.ts";
+import { sentence } from "../../../base/text/sentence.ts";
+import { topicNoun } from "../../../protocol/nouns.ts";
 import { principalName } from "../../../protocol/access/access.ts";
 import { callCoordinatorOf } from "../../../client/connection/coordinators.ts";
 import { parseJobAddress } from "../../../protocol/jobs/job_address.ts";
@@ -62,7 +64,8 @@ export function jobLogHandlers(client: ApiClient): Handlers<typeof JOB_LOG_ROUTE
         const job = parseJobAddress(item.address);
         const raftGroupId = job.topic === topic && partitions[job.partition]?.raftGroupId;
         if (!raftGroupId) {
-          const message = `Cannot log lines of job ${item.address}: it is not in topic ${topic}`;
+          const reason = sentence`it is not in ${topicNoun(topic)}`;
+          const message = sentence`Cannot log lines of job ${item.address}: ${reason}`;
           throw new TrilogError("invalid_argument", message);
         }
         return logKeyOf({ ...job, group, raftGroupId });

@@ -4,7 +4,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import { refusalInQueueTerms } from "../../../client/queues/queue_lookup.ts";
 import type { ApiClient, Exchange, Route } from "../exchange.ts";
 
-/** Returns a route about a group or about schedules with reworded refusals, and any other as it is. */
+/** Returns a route about a group or about schedules whose refusals name the queue. */
 export function withQueueRefusals(client: ApiClient, route: Route): Route {
   const subject = route.path.includes("{group}") ? "group" : "topic";
   if (subject === "topic" && !route.path.includes("/schedules")) return route;

@@ -6,6 +6,9 @@ import { codeAndLevel } from "../catalog/mod.ts";
 import type { Finding } from "../evidence.ts";
 import type { HistoryReport } from "../reports/history_reports.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
+import type { GroupTerms } from "../../../protocol/jobs/queue_terms.ts";
+
+type Report = HistoryReport & { readonly terms: GroupTerms };
 
 type Statement = Pick<Finding, "text" | "fact" | "advice"> & {
   readonly code: keyof typeof HISTORY_FINDINGS;
@@ -14,7 +17,7 @@ type Statement = Pick<Finding, "text" | "fact" | "advice"> & {
 };
 
 /** The cause and the advice for each reason of a gap. */
-const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
+const causesOf = (noun: string): Readonly<Record<string, readonly [string, string]>> => ({
   evicted: [
     "their results were evicted before they could be copied",
     "Give the servers more memory, or return smaller results",
@@ -25,14 +28,14 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ],
   stalled: ["they could not be copied for ten minutes", "Keep the history's topic available"],
   deleted: [
-    "a topic was deleted or the group was reset",
-    "Remove a group's history before you delete its topic",
+    `a topic was deleted or the ${noun} was reset`,
+    `Remove a ${noun}'s history before you delete its topic`,
   ],
-};
+});
 
 /** `command` returns a complete command for its arguments, and `ageMs` is the age of the report. */
 export function explainHistory(
-  report: HistoryReport,
+  report: Report,
   command: (args: string) => string,
   ageMs: number,
 ): Finding[] {
@@ -50,31 +53,32 @@ export function explainHistory(
     }));
 }
 
-function stalled({ group, failing }: HistoryReport): Statement | null {
+function stalled({ group, terms, failing }: Report): Statement | null {
   if (failing === null) return null;
   const { topic, code, forMs } = failing;
   if (forMs < HISTORY_FINDINGS.history_stalled.threshold * 1_000) return null;
   const isMissing = code === "no_such_topic";
   return {
     code: "history_stalled",
-    text: `Finished jobs of group ${group} have not been copied to ${topic} for ` +
+    text: `Finished jobs of ${terms.label} have not been copied to ${topic} for ` +
       `${roundedDuration(forMs)}${isMissing ? ": the topic does not exist" : ""}`,
     fact: `has last failed with ${code}`,
     advice: isMissing
-      ? "Jobs still run. Remove the group's history, or create the topic again"
+      ? `Jobs still run. Remove the ${terms.noun}'s history, or create the topic again`
       : "Jobs still run, but the history gets a gap after ten minutes. To check the cluster",
     args: isMissing ? `group set ${argumentWord(group)} ${flagWord("history", topic)}` : "explain",
   };
 }
 
-function recentGap({ group, lastGap, skippedJobs }: HistoryReport): Statement | null {
+function recentGap({ terms, lastGap, skippedJobs }: Report): Statement | null {
   if (lastGap === null || lastGap.ageMs >= HISTORY_FINDINGS.history_gap.threshold * 1_000) {
     return null;
   }
-  const [cause, advice] = CAUSES[lastGap.reason] ?? CAUSES.stalled;
+  const causes = causesOf(terms.noun);
+  const [cause, advice] = causes[lastGap.reason] ?? causes.stalled;
   return {
     code: "history_gap",
-    text: `The history of group ${group} lacks jobs that finished until ` +
+    text: `The history of ${terms.label} lacks jobs that finished until ` +
       `${roundedDuration(lastGap.ageMs)} ago: ${cause}`,
     fact: `has left out ${counted(skippedJobs, "job")} so far`,
     advice,

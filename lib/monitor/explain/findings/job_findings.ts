@@ -22,7 +22,7 @@ import type {
 } from "../reports/job_reports.ts";
 import { explainHistory } from "./history_findings.ts";
 import { explainSteps } from "./step_findings.ts";
-import { inQueueTerms, queueKindOf } from "../../../protocol/jobs/queue_terms.ts";
+import { type GroupTerms, groupTerms } from "../../../protocol/jobs/queue_terms.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
 
 /** Restricts a diagnosis to one topic or one group. */
@@ -65,7 +65,13 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
     ...recentEvictions(evidence, scope).map((report) => evictedResults(report, evidence, command)),
     ...stepFindings(evidence, scope, command),
     ...(evidence.jobs?.histories ?? []).filter(coversGroup(evidence, scope))
-      .flatMap((report) => explainHistory(report, command, ageOf(report.server, evidence))),
+      .flatMap((report) =>
+        explainHistory(
+          { ...report, terms: termsOfGroup(report, evidence) },
+          command,
+          ageOf(report.server, evidence),
+        )
+      ),
   ];
   return [
     ...queues.filter(isIn(scope)).flatMap((queue) =>
@@ -75,20 +81,25 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
     ...[...byTopic.values()].flatMap((reports) => withoutGroup(reports, evidence, command)),
     ...[...byQueue.values()].map(([worst]) => nearRetention(worst, evidence, command)),
     ...longTransactions(evidence, scope).map((report) => behindTransaction(report, evidence)),
-    ...ofGroups.map((finding) => groupFinding(finding, evidence)),
+    ...ofGroups,
   ];
 }
 
 /** Returns the advance warnings about dead jobs that will stop their queues. */
 export function explainDeadRecords(evidence: Evidence): Finding[] {
   return stepFindings(evidence, {}, (args) => clientCommand(evidence.status, args))
-    .filter(({ code }) => code === "dead_records_large")
-    .map((finding) => groupFinding(finding, evidence));
+    .filter(({ code }) => code === "dead_records_large");
 }
 
 function stepFindings(evidence: Evidence, scope: JobScope, command: CommandLine): Finding[] {
   return (evidence.jobs?.steps ?? []).filter(coversGroup(evidence, scope))
-    .flatMap((report) => explainSteps(report, command, ageOf(report.server, evidence)));
+    .flatMap((report) =>
+      explainSteps(
+        { ...report, terms: termsOfGroup(report, evidence) },
+        command,
+        ageOf(report.server, evidence),
+      )
+    );
 }
 
 /** Returns a test for reports about whole groups. The scope of a topic covers all its groups. */
@@ -116,8 +127,8 @@ export function describeQueues(evidence: Evidence, scope: JobScope): Finding[] {
       )
     )
     .map((queue) => {
-      const { group, workers, isPaused } = queue;
-      const text = `Group ${group} ${isPaused ? "is paused and " : ""}has ` +
+      const { workers, isPaused } = queue;
+      const text = `${termsOf(queue).leading} ${isPaused ? "is paused and " : ""}has ` +
         `${counted(workers, "worker")}, and no job${inTopic(queue)} is overdue`;
       return queueFinding(
         { ...codeAndLevel("healthy"), text, advice: null, command: null },
@@ -142,28 +153,23 @@ function queueFinding(statement: Statement, queue: QueueReport, evidence: Eviden
   const fact = `its coordinator, ${server}, counts ${states.join(", ")} and ` +
     `${counted(failedAttempts, "failed attempt")}${age}`;
   const { label }: FindingDefinition = FINDINGS[statement.code];
-  return inOwnTerms(queue.group, [topic], {
+  return {
     ...statement,
     ...label !== undefined && { queue: { group: queue.group, label } },
     subject: topic,
     fact,
     ageMs: ageOf(server, evidence),
-  });
+  };
 }
 
-/** Rewords a finding about a group with these topics, if that is a queue or a subscription. */
-function inOwnTerms(group: string, topics: readonly string[], finding: Finding): Finding {
-  const kind = queueKindOf(group, topics);
-  if (kind === null) return finding;
-  const reworded = (text: string) => inQueueTerms(kind, group, text);
-  const { text, advice } = finding;
-  return { ...finding, text: reworded(text), advice: advice && reworded(advice) };
+function termsOf({ group, topic }: Pick<QueueReport, "group" | "topic">): GroupTerms {
+  return groupTerms(group, [topic]);
 }
 
-/** Like {@link inOwnTerms}, for a finding whose subject is a whole group. */
-function groupFinding(finding: Finding, { jobs }: Evidence): Finding {
-  const queues = jobs?.queues.filter(({ group }) => group === finding.subject) ?? [];
-  return inOwnTerms(finding.subject, queues.map(({ topic }) => topic), finding);
+/** Like {@link termsOf}, for a report about a whole group. */
+function termsOfGroup({ group }: { readonly group: string }, { jobs }: Evidence): GroupTerms {
+  const queues = jobs?.queues.filter((queue) => queue.group === group) ?? [];
+  return groupTerms(group, queues.map(({ topic }) => topic));
 }
 
 /** Names the topic of some jobs, unless the name of their queue already does. */
@@ -182,7 +188,7 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
     if (oldestReadyMs < FINDINGS.jobs_paused.threshold * 1_000) return null;
     return {
       ...codeAndLevel("jobs_paused"),
-      text: `Group ${group} is paused, and ${jobs}${inTopic(queue)}`,
+      text: `${termsOf(queue).leading} is paused, and ${jobs}${inTopic(queue)}`,
       advice: "To resume it",
       command: command(`group resume ${argumentWord(group)}`),
     };
@@ -213,7 +219,7 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
     }
     return {
       ...codeAndLevel("jobs_no_worker"),
-      text: `Group ${group} has no worker, and ${jobs}${inTopic(queue)}`,
+      text: `${termsOf(queue).leading} has no worker, and ${jobs}${inTopic(queue)}`,
       ...workerAdvice(queue, command),
     };
   }
@@ -223,8 +229,13 @@ function waitingJobs(queue: QueueReport, command: CommandLine): Statement | null
   if (behindMs < FINDINGS.jobs_behind.threshold * 1_000) return null;
   return {
     ...codeAndLevel("jobs_behind"),
-    text: `Group ${group} is ${roundedDuration(behindMs)} behind, and ${jobs}${inTopic(queue)}`,
-    advice: `Add workers${group === topic ? "" : " for this topic"}, or check the group's ` +
+    text: `${termsOf(queue).leading} is ${roundedDuration(behindMs)} behind, and ${jobs}${
+      inTopic(queue)
+    }`,
+    advice:
+      `Add workers${group === topic ? "" : " for this topic"}, or check the ${
+        termsOf(queue).noun
+      }'s ` +
       "rate and concurrency limits",
     command: command(`group describe ${argumentWord(group)}`),
   };
@@ -248,9 +259,10 @@ function lostJobs(
   command: CommandLine,
   { status, jobs }: Evidence,
 ): Statement | null {
-  const { group, topic, lost, sinceLossMs } = queue;
+  const { topic, lost, sinceLossMs } = queue;
   if (sinceLossMs >= FINDINGS.jobs_lost.threshold * 1_000) return null;
-  const loss = `Group ${group} has lost ${counted(lost, "job")}${inTopic(queue)}, most recently ` +
+  const loss =
+    `${termsOf(queue).leading} has lost ${counted(lost, "job")}${inTopic(queue)}, most recently ` +
     `${roundedDuration(sinceLossMs)} ago`;
   const wasRecovered = status.partitions.some((one) => one.topic === topic && one.epoch > 1);
   if (wasRecovered && !jobs?.retention.some((limit) => limit.topic === topic)) {
@@ -277,7 +289,10 @@ function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
     : "";
   return {
     ...codeAndLevel("jobs_died"),
-    text: `Group ${group} has ${counted(dead, "dead job")}${inTopic(queue)}, and the newest died ` +
+    text:
+      `${termsOf(queue).leading} has ${counted(dead, "dead job")}${
+        inTopic(queue)
+      }, and the newest died ` +
       `${roundedDuration(sinceDeathMs)} ago`,
     advice: "Fix or roll back the cause, and then run " +
       `\`${
@@ -296,7 +311,7 @@ function failingJobs(queue: QueueReport, command: CommandLine): Statement | null
   return {
     ...codeAndLevel("jobs_failing"),
     text:
-      `Most attempts of group ${group}${inTopic(queue)} fail: ${
+      `Most attempts of ${termsOf(queue).label}${inTopic(queue)} fail: ${
         groupedNumber(failed)
       } of the last ` +
       groupedNumber(failed + succeeded),
@@ -310,7 +325,7 @@ function unsentLetters(queue: QueueReport, command: CommandLine): Statement | nu
   if (refusedLetters > 0) {
     return {
       ...codeAndLevel("dead_letters_refused"),
-      text: `The dead-letter topic of group ${group} refuses ` +
+      text: `The dead-letter topic of ${termsOf(queue).label} refuses ` +
         `${counted(refusedLetters, "dead job")}${inTopic(queue, "from")}`,
       advice: "Change that topic's settings, or retry or cancel the jobs. To see the reason",
       command: command(`group describe ${argumentWord(group)}`),
@@ -320,7 +335,7 @@ function unsentLetters(queue: QueueReport, command: CommandLine): Statement | nu
   return {
     ...codeAndLevel("dead_letters_behind"),
     text:
-      `Group ${group} has not copied ${counted(unsentLetters, "dead job")}${
+      `${termsOf(queue).leading} has not copied ${counted(unsentLetters, "dead job")}${
         inTopic(queue, "from")
       } to ` +
       `its dead-letter topic, and the oldest has waited ${roundedDuration(letterLagMs)}`,
@@ -334,7 +349,8 @@ function fullTable(queue: QueueReport, command: CommandLine): Statement | null {
   if (fullPartitions === 0) return null;
   return {
     ...codeAndLevel("jobs_table_full"),
-    text: `Group ${group} accepts no new jobs from ${counted(fullPartitions, "partition")}` +
+    text:
+      `${termsOf(queue).leading} accepts no new jobs from ${counted(fullPartitions, "partition")}` +
       `${
         inTopic(queue, "of")
       }: it tracks a million ranges of unfinished jobs in each, which is the limit`,
@@ -356,7 +372,8 @@ function fullLines(queue: QueueReport, command: CommandLine): Statement | null {
       `least ${counted(longestLine.waiting, "job")}`;
   return {
     ...codeAndLevel("jobs_lines_full"),
-    text: `Group ${group} has no room for more jobs in the lines of its keys, so some jobs` +
+    text:
+      `${termsOf(queue).leading} has no room for more jobs in the lines of its keys, so some jobs` +
       `${inTopic(queue)} wait in offset order${longest}`,
     advice: "Add workers, raise the limits for each key, or cancel jobs. To see the keys",
     command: command(`group keys ${argumentWord(group)}`),
@@ -370,7 +387,7 @@ function stuckKey(queue: QueueReport, command: CommandLine): Statement | null {
   if (stuckKeyMs < maxWaitMs || oldestReadyMs >= maxWaitMs || queue.isPaused) return null;
   return {
     ...codeAndLevel("jobs_key_stuck"),
-    text: `A key of group ${group} has been stuck for ${roundedDuration(stuckKeyMs)}` +
+    text: `A key of ${termsOf(queue).label} has been stuck for ${roundedDuration(stuckKeyMs)}` +
       `${inTopic(queue)}, and ${counted(blocked, "job")} ${blocked === 1 ? "is" : "are"} blocked`,
     advice: "An earlier job with that key keeps failing or is still running. To find it",
     command: command(`job list ${argumentWord(group)} ${flagWord("topic", topic)}`),
@@ -383,10 +400,10 @@ function heldKey(queue: QueueReport, command: CommandLine): Statement | null {
   if (!isLong) return null;
   return {
     ...codeAndLevel("jobs_key_held"),
-    text: `The same running jobs have kept a key of group ${group} at its limit for ` +
+    text: `The same running jobs have kept a key of ${termsOf(queue).label} at its limit for ` +
       `${roundedDuration(keyHeldMs)}${inTopic(queue)}`,
-    advice: "They may hang. Give the group a timeout that its longest job does not reach, which " +
-      "also ends this report. To see the jobs",
+    advice: `They may hang. Give the ${termsOf(queue).noun} a timeout that its longest job does ` +
+      "not reach, which also ends this report. To see the jobs",
     command: command(`job list ${argumentWord(group)} --state running`),
   };
 }
@@ -433,17 +450,19 @@ function behindTransaction(
   { server, group, topic, partition, openMs }: TransactionReport,
   evidence: Evidence,
 ): Finding {
-  return inOwnTerms(group, [topic], {
+  return {
     ...codeAndLevel("jobs_behind_transaction"),
     subject: topic,
     queue: { group, label: FINDINGS.jobs_behind_transaction.label },
-    text: `Group ${group} gets no new jobs from ${topic}/${partition} until a transaction ends`,
+    text: `${
+      termsOf({ group, topic }).leading
+    } gets no new jobs from ${topic}/${partition} until a transaction ends`,
     fact: `${server} reports that it has been open for ${roundedDuration(openMs)}`,
     ageMs: ageOf(server, evidence),
     advice: "If its producer has died, restart it with the same transactional id, or wait for " +
       "the transaction's timeout",
     command: null,
-  });
+  };
 }
 
 function nearRetention(
@@ -452,11 +471,14 @@ function nearRetention(
   command: CommandLine,
 ): Finding {
   const percent = Math.floor(100 * Math.min(1, ratio));
-  return inOwnTerms(group, [topic], {
+  return {
     ...codeAndLevel("jobs_near_retention"),
     subject: topic,
     queue: { group, label: FINDINGS.jobs_near_retention.label },
-    text: `Retention may delete jobs${inTopic({ group, topic })} before group ${group} has ` +
+    text:
+      `Retention may delete jobs${inTopic({ group, topic })} before ${
+        termsOf({ group, topic }).label
+      } has ` +
       "finished them",
     fact: limit === "time"
       ? `${server} reports that the oldest open job has reached ${percent}% of the retention time`
@@ -469,7 +491,7 @@ function nearRetention(
         limit === "time" ? "DURATION" : "SIZE"
       }`,
     ),
-  });
+  };
 }
 
 /** Returns one report for each group in the scope that has had results evicted. */
@@ -523,7 +545,8 @@ function evictedResults(
     ...codeAndLevel("results_evicted"),
     subject: group,
     queue: { group, label: FINDINGS.results_evicted.label },
-    text: `Results of group ${group} were evicted early, most recently ` +
+    text:
+      `Results of ${termsOfGroup({ group }, evidence).label} were evicted early, most recently ` +
       `${roundedDuration(sinceEvictionMs)} ago: ${reason}`,
     fact: `its coordinator, ${server}, has evicted ${counted(evicted, "result")}, and ${rest}`,
     ageMs: ageOf(server, evidence),

@@ -8,6 +8,9 @@ import type { Finding } from "../evidence.ts";
 import { printable } from "../../../base/text/visible.ts";
 import type { ObstructedJobs, StepReport } from "../reports/step_reports.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
+import type { GroupTerms } from "../../../protocol/jobs/queue_terms.ts";
+
+type Report = StepReport & { readonly terms: GroupTerms };
 
 type Statement = Pick<Finding, "text" | "fact" | "advice"> & {
   readonly code: keyof typeof STEP_FINDINGS;
@@ -17,7 +20,7 @@ type Statement = Pick<Finding, "text" | "fact" | "advice"> & {
 
 /** `command` returns a complete command for its arguments, and `ageMs` is the age of the report. */
 export function explainSteps(
-  report: StepReport,
+  report: Report,
   command: (args: string) => string,
   ageMs: number,
 ): Finding[] {
@@ -37,17 +40,18 @@ export function explainSteps(
     }));
 }
 
-function largeRecords(report: StepReport): Statement | null {
-  const { group, heldBackBy, recordsBytes, deadRecordsBytes, limitBytes, usedRatio } = report;
+function largeRecords(report: Report): Statement | null {
+  const { group, terms, heldBackBy, recordsBytes, deadRecordsBytes, limitBytes, usedRatio } =
+    report;
   if (heldBackBy !== "records_large" && heldBackBy !== "records_full") return null;
   const isFull = heldBackBy === "records_full";
   const state = 2 * deadRecordsBytes > recordsBytes ? "dead" : "suspended";
   return {
     code: isFull ? "job_records_full" : "job_records_large",
     text: isFull
-      ? `Group ${group} refuses early signals and runs one job at a time: the records of jobs have ` +
+      ? `${terms.leading} refuses early signals and runs one job at a time: the records of jobs have ` +
         "reached their limit"
-      : `Group ${group} starts no new jobs: the records of jobs are near their limit`,
+      : `${terms.leading} starts no new jobs: the records of jobs are near their limit`,
     fact: `has used ${Math.floor(100 * usedRatio)}% of ${roundedSize(limitBytes)} for the groups ` +
       `of one internal partition; this group holds ${roundedSize(recordsBytes)}, of which dead ` +
       `jobs hold ${roundedSize(deadRecordsBytes)}`,
@@ -58,22 +62,22 @@ function largeRecords(report: StepReport): Statement | null {
   };
 }
 
-function deadRecords({ group, deadRatio, deadRecordsBytes }: StepReport): Statement | null {
+function deadRecords({ group, terms, deadRatio, deadRecordsBytes }: Report): Statement | null {
   if (deadRatio < FINDINGS.dead_records_large.threshold) return null;
   return {
     code: "dead_records_large",
-    text: deadRecordsText(group, deadRatio),
+    text: deadRecordsText(terms.label, deadRatio),
     fact: `keeps ${roundedSize(deadRecordsBytes)} for the dead jobs of ${group}`,
     advice: `${deadRecordsAdvice(group)}. To see them`,
     args: `job list ${argumentWord(group)} --state dead`,
   };
 }
 
-function olderWorkers({ group, postponedJobs }: StepReport): Statement | null {
+function olderWorkers({ group, terms, postponedJobs }: Report): Statement | null {
   if (postponedJobs === 0) return null;
   return {
     code: "jobs_need_newer_worker",
-    text: `Group ${group} has ${counted(postponedJobs, "job")} with a failed step, which its ` +
+    text: `${terms.leading} has ${counted(postponedJobs, "job")} with a failed step, which its ` +
       "workers are too old to run",
     fact: "delivers such jobs only to workers that declare support for stored failures",
     advice:
@@ -83,10 +87,10 @@ function olderWorkers({ group, postponedJobs }: StepReport): Statement | null {
   };
 }
 
-function heldJobs({ group, held }: StepReport): Statement | null {
+function heldJobs({ group, terms, held }: Report): Statement | null {
   return held && {
     code: "jobs_held",
-    text: `Group ${group} holds ${
+    text: `${terms.leading} holds ${
       counted(held.count, "job")
     } whose stored steps do not match its handler`,
     fact: "has stored that verdict of a worker, and delivers each job again after a minute",
@@ -94,10 +98,10 @@ function heldJobs({ group, held }: StepReport): Statement | null {
   };
 }
 
-function stoppedJobs({ group, stopped }: StepReport): Statement | null {
+function stoppedJobs({ group, terms, stopped }: Report): Statement | null {
   return stopped && {
     code: "jobs_stopped",
-    text: `Group ${group} has stopped ${
+    text: `${terms.leading} has stopped ${
       counted(stopped.count, "job")
     } whose stored steps do not match its handler`,
     fact: "has stored that verdict of a worker, and counts each stop as a failed attempt",
@@ -105,10 +109,10 @@ function stoppedJobs({ group, stopped }: StepReport): Statement | null {
   };
 }
 
-function lowerVersions({ group, needHigherVersion: jobs }: StepReport): Statement | null {
+function lowerVersions({ group, terms, needHigherVersion: jobs }: Report): Statement | null {
   return jobs && {
     code: "jobs_need_higher_version",
-    text: `Group ${group} postpones ${
+    text: `${terms.leading} postpones ${
       counted(jobs.count, "job")
     }: the version of its workers is too low`,
     fact: "delivers no job to a lower version than has run it",
@@ -124,11 +128,11 @@ function remedyFor(group: string, { reason }: ObstructedJobs): Pick<Statement, "
   };
 }
 
-function fullOutbox({ group, heldBackBy, outboxBytes, failing }: StepReport): Statement | null {
+function fullOutbox({ terms, heldBackBy, outboxBytes, failing }: Report): Statement | null {
   if (heldBackBy !== "outbox_full") return null;
   return {
     code: "outbox_full",
-    text: `Group ${group} gets no deliveries: the unsent messages of its jobs fill the ` +
+    text: `${terms.leading} gets no deliveries: the unsent messages of its jobs fill the ` +
       "coordinator's outbox",
     fact: `holds ${roundedSize(outboxBytes)} of them` +
       (failing === null ? "" : `, and cannot send to ${failing.receiver}`),
@@ -137,11 +141,11 @@ function fullOutbox({ group, heldBackBy, outboxBytes, failing }: StepReport): St
   };
 }
 
-function failingOutbox({ group, outboxBytes, failing }: StepReport): Statement | null {
+function failingOutbox({ terms, outboxBytes, failing }: Report): Statement | null {
   if (failing === null || failing.ageMs < FINDINGS.outbox_failing.threshold * 1_000) return null;
   return {
     code: "outbox_failing",
-    text: `Jobs of group ${group} have been unable to send to ${failing.receiver} for ` +
+    text: `Jobs of ${terms.label} have been unable to send to ${failing.receiver} for ` +
       roundedDuration(failing.ageMs),
     fact: `holds ${roundedSize(outboxBytes)} that they have sent`,
     advice: "Nothing is lost, and the coordinator keeps trying. Its log has the error. To check " +
@@ -150,13 +154,15 @@ function failingOutbox({ group, outboxBytes, failing }: StepReport): Statement |
   };
 }
 
-function droppedMessages({ group, droppedMessages, lastDrop }: StepReport): Statement | null {
+function droppedMessages({ group, terms, droppedMessages, lastDrop }: Report): Statement | null {
   const maxAgeMs = FINDINGS.job_messages_dropped.threshold * 1_000;
   if (lastDrop === null || lastDrop.ageMs >= maxAgeMs) return null;
+  const isOwnTopic = terms.noun === "queue" && lastDrop.receiver === group;
+  const receiver = isOwnTopic ? terms.label : `topic ${lastDrop.receiver}`;
   return {
     code: "job_messages_dropped",
-    text: `Messages from jobs of group ${group} were dropped, most recently ` +
-      `${roundedDuration(lastDrop.ageMs)} ago: topic ${lastDrop.receiver} was deleted`,
+    text: `Messages from jobs of ${terms.label} were dropped, most recently ` +
+      `${roundedDuration(lastDrop.ageMs)} ago: ${receiver} was deleted`,
     fact: `has dropped ${counted(droppedMessages, "message")}`,
     advice: "If it was deleted by mistake, restore it before a new topic takes its name. " +
       `Without a backup, run \`trilog topic create --until-done ${

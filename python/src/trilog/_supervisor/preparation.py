@@ -3,9 +3,10 @@
 import asyncio
 
 from .._cluster import ClusterRestoredError
-from .._errors import TrilogError
+from .._errors import TrilogError, sentence_of, set_message
 from .._needs import worker_needs
 from .._requests import is_outage
+from .._sentences import sentence
 from .leases import Leases
 
 _RETRY_SECONDS = 1
@@ -32,7 +33,7 @@ async def prepare(leases: Leases) -> None:
             needs = worker_needs(queue)
             if not may_not_create and not is_outage(error):
                 if error.code == "not_authorized":
-                    error.args = (f"{error}. {needs}",)
+                    set_message(error, sentence(sentence_of(error), f". {needs}"))
                 raise
             # The messages of one outage vary, whereas each missing topic needs its own remedy.
             obstacle = str(error) if may_not_create else "outage"

@@ -1,9 +1,10 @@
 /** These tests check that the user of a queue reads "queue", and the user of a stream does not. */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { releasedSentence } from "../../../../lib/base/compat/released_phrases.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { queueError } from "../../../../lib/client/queues/queue_errors.ts";
-import { inQueueTerms } from "../../../../lib/protocol/jobs/queue_terms.ts";
+import { queueWording } from "../../../../lib/protocol/jobs/queue_terms.ts";
 import { SecuredCluster } from "../../../protocol/access/secured_cluster.ts";
 import { run } from "./command_line.ts";
 import { failure, smallScenario } from "./scenario.ts";
@@ -117,6 +118,8 @@ Deno.test("warnings, and the errors of an event, use the names that the program 
   }));
 
 Deno.test("commands, other names and the texts of users keep their words", () => {
+  const inQueueTerms = (kind, name, text) =>
+    String(releasedSentence(text).in(queueWording(kind, name)));
   const texts = [
     "Run trilog group set set --topic set, or trilog topic set",
     "group set2 reads topic set.history and the dead-letter topic set",
@@ -131,7 +134,8 @@ Deno.test("commands, other names and the texts of users keep their words", () =>
 
 Deno.test("a reworded error keeps its fields, and the original stays as it is", () => {
   const details = { leader: "b1", retryable: false, answered: true, cause: new Error() };
-  const original = new TrilogError("unavailable", "Cannot use mail/0: it has no leader", details);
+  const message = releasedSentence("Cannot use mail/0: it has no leader");
+  const original = new TrilogError("unavailable", message, details);
   const reworded = queueError("queue", "mail", original);
   assertEquals(reworded.message, "Cannot use queue mail: it has no leader");
   assertEquals([{ ...reworded }, reworded.cause], [{ ...original }, original.cause]);
