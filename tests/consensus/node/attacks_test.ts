@@ -83,7 +83,7 @@ Deno.test("attack: a client, with or without the client token, calls methods tha
     "group.status",
     "node.member",
   ]);
-  const forPeers = [PROPOSE_METHOD, "node.hello", "node.join", "node.prepare"];
+  const forPeers = [PROPOSE_METHOD, "node.hello", "node.join", "node.prepare", "node.recall"];
   assertEquals(served("peers"), forPeers);
   for (const token of ["", clientToken(TOKEN)]) {
     using client = newClient({ credential: tokenCredential(token) });

@@ -114,6 +114,7 @@ const NOT_REPLAYED: Readonly<Record<string, string>> = {
   "broker.restore": "only the restores of earlier releases send it",
   "group.commands": "only the clients of a bank or a separate store send it",
   "node.join": "it is sent only when a manager is added",
+  "node.recall": "it is sent only when another identity answers at a member's address",
   "manager.change_managers": "tests/manager/late_changes_test.ts has its case",
   "manager.rebalance": "tests/manager/late_changes_test.ts has its case",
   "POST /session": "it changes only the browser",
