@@ -311,7 +311,9 @@ for (const when of ["when a call times out", "before a later call"]) {
     assertEquals(await callAndAdvance(50), "deadline_exceeded (unknown)");
     if (when === "before a later call") nowMs += 2_000;
     else assertEquals(await callAndAdvance(2_000), "deadline_exceeded (unknown)");
+    assertEquals(client.isConnected(listener.address), when === "before a later call");
     const third = callAndAdvance(0);
+    assertEquals(client.isConnected(listener.address), false);
     using _fresh = await listener.accept();
     nowMs += 50;
     assertEquals(await third, "unavailable");
