@@ -6,7 +6,7 @@
  */
 
 import { type Clock, sleep } from "../../base/time/clock.ts";
-import { toTrilogError, type TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import {
   CHANGED_TOPICS_LEVEL,
   FIRST_LEVEL,
@@ -221,6 +221,12 @@ export class ManagerLink {
 
   private handleFailure(error: TrilogError): void {
     if (this.stopped) return;
+    // After an outage, the backoff lets one request reach only some of the managers.
+    if (error.code !== "wrong_cluster" && this.options.managers.loss.areAllForeign) {
+      const reason = "they all belong to another cluster than this broker's data";
+      const message = `Cannot register with the managers: ${reason}`;
+      return this.options.onRefused(new TrilogError("wrong_cluster", message, { cause: error }));
+    }
     switch (error.code) {
       case "superseded":
       case "wrong_cluster":

@@ -31,6 +31,11 @@ export class ClusterLoss {
     } else if (error === null || error.answered) this.foreignAddresses.clear();
   }
 
+  /** Whether another cluster has responded at the address of every manager. */
+  get areAllForeign(): boolean {
+    return this.managerAddresses().every((address) => this.foreignAddresses.has(address));
+  }
+
   /**
    * Returns the fatal error for a failed call to a broker, or null while the client's cluster may
    * still exist.
@@ -38,10 +43,7 @@ export class ClusterLoss {
   errorAfter(failure: TrilogError): TrilogError | null {
     const isBrokerOfThisCluster = failure.answered && failure.code !== "wrong_cluster";
     if (isBrokerOfThisCluster || this.foreignAddresses.size === 0) return null;
-    const areAllForeign = this.managerAddresses().every((address) =>
-      this.foreignAddresses.has(address)
-    );
-    if (!areAllForeign && this.clock.monotonicMs() - this.foreignSinceMs < RESTART_GRACE_MS) {
+    if (!this.areAllForeign && this.clock.monotonicMs() - this.foreignSinceMs < RESTART_GRACE_MS) {
       return null;
     }
     const reason =

@@ -408,6 +408,14 @@ export class Mux {
     this.dropEarlierStarts(identity);
   }
 
+  /** An empty node admits the servers of every cluster, so it closes those of others when it has one. */
+  dropOtherClusters(cluster: string): void {
+    const reason = closeError("connection_closed", "this node has entered another cluster");
+    for (const [connection, { role, clusterId }] of [...this.admitted]) {
+      if (role === "peer" && (clusterId ?? cluster) !== cluster) connection.abort(reason);
+    }
+  }
+
   /**
    * Closes the connections that a peer opened before it last restarted. The process that opened
    * them no longer exists.

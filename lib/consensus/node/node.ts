@@ -258,7 +258,10 @@ export class Node {
       ...context,
       role,
       store: directory,
-      becomeMember: (cluster) => this.becomeMember(cluster),
+      becomeMember: (cluster) => {
+        this.becomeMember(cluster);
+        this.process.mux.dropOtherClusters(cluster);
+      },
       self: () => ({ name: options.name, address: this.process.address }),
       peers: options.peers,
       growth: options.growth,
