@@ -17,7 +17,7 @@ export const earlyDeliveryMutants: readonly Mutant[] = [
   },
   {
     name: "new-coordinator-holds-nothing",
-    file: `${FOLDER}/coordinator.ts`,
+    file: `${FOLDER}/assembly.ts`,
     find: "this.early.isOnHold(group.name) || ",
     put: "",
     breaks: "After a failover, a job runs in two workers at once.",

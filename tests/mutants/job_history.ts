@@ -17,7 +17,7 @@ export const jobHistoryMutants: readonly Mutant[] = [
   },
   {
     name: "stalled-history-withholds-jobs",
-    file: `${GROUPS}/coordinator.ts`,
+    file: `${GROUPS}/assembly.ts`,
     find: "this.early.isOnHold(group.name) || this.steps",
     put: "this.history.failureOf(group.name) !== null || " +
       "this.options.machine.results.of(group.name)?.hasUnfinishedHistory || " +

@@ -18,7 +18,6 @@ import {
   LOST_DELIVERIES_LEVEL,
   PASSED_RATES_LEVEL,
 } from "../../base/levels.ts";
-import type { Packable } from "../../base/encoding/msgpack.ts";
 import {
   type GroupJobCounts,
   noSuchWorkGroup,
@@ -27,82 +26,28 @@ import {
 } from "../../protocol/jobs/work.ts";
 import { type Change, type ChangeKind, JobChanges } from "./table/changes.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
-import { SqsDispatcher } from "../sqs_queues/sqs_dispatcher.ts";
-import { DeadLetters } from "./failures/dead_letters.ts";
 import { countFitting } from "./failures/failure_batch.ts";
-import { HistoryCopier } from "./history/history_copier.ts";
-import type { HistoryTransport } from "./history/history_writer.ts";
-import { GroupLimits } from "./limits/group_limits.ts";
-import { JobTimeouts } from "./failures/job_timeouts.ts";
-import { type Authorize, BY_SERVER, GroupChanges } from "./group_changes.ts";
-import { GroupRegistration } from "./group_registration.ts";
-import { RecentDeliveries, type Worker, Workers } from "./dispatch/workers.ts";
-import { LeaseExpiry } from "./failures/lease_expiry.ts";
-import { RecentRequests } from "./recent_activity.ts";
+import { type Authorize, BY_SERVER } from "./group_changes.ts";
+import { type Worker } from "./dispatch/workers.ts";
 import { jobCounts } from "./job_counts.ts";
 import { blockRevived, separatingVersioned } from "./job_actions.ts";
-import {
-  type JobSource,
-  type JobSourceOptions,
-  JobSupply,
-  type Throttling,
-} from "./dispatch/job_supply.ts";
-import { EarlyDelivery } from "./dispatch/early_delivery.ts";
-import {
-  BackdatedDueTimes,
-  type BackdatedDueTimesOptions,
-} from "./dispatch/backdated_due_times.ts";
-import { LogTimeRecorder } from "./dispatch/log_time_recorder.ts";
-import type { MessageSource } from "./message_source.ts";
+import { type Throttling } from "./dispatch/job_supply.ts";
 import type { Round } from "./dispatch/round.ts";
-import type { ScanBudget } from "./dispatch/scan_budget.ts";
-import { SecondLevelSupply } from "./compat/second_level_supply.ts";
-import { type CoordinatorLeadership, isTopicDeletedError, leaderLimitsOf } from "../leadership.ts";
+import { isTopicDeletedError, leaderLimitsOf } from "../leadership.ts";
 import type { SharePartition } from "./table/work_group.ts";
-import { EMPTY_WORK, ResultTracker } from "./results/result_tracker.ts";
-import { OutboxPauses } from "../workflows/outbox/outbox_pauses.ts";
-import { OutboxSender, type OutboxTransport } from "../workflows/outbox/outbox_sender.ts";
-import { RestoreWatcher } from "../workflows/outbox/restore_watcher.ts";
-import { ChildChecks } from "../workflows/child_checks.ts";
-import { StepTracker } from "../workflows/step_tracker.ts";
+import { EMPTY_WORK } from "./results/result_tracker.ts";
 import { checkTables } from "./invariants/tables.ts";
 import { WithheldGroupsCheck } from "./invariants/withheld_groups.ts";
-import { type Collaborator, notLeaderError } from "./life_cycle.ts";
-import { RemovalGuard } from "./removal_guard.ts";
-import { JobAssignment } from "./requests/job_assignment.ts";
-import { RequestIntake } from "./requests/request_intake.ts";
-import { type PendingRequest, RequestQueues } from "./requests/request_queues.ts";
-import { Responses } from "./requests/responses.ts";
-import { mentionsJobs, WorkerReports } from "./requests/worker_reports.ts";
+import { notLeaderError } from "./life_cycle.ts";
+import { type PendingRequest } from "./requests/request_queues.ts";
+import { mentionsJobs } from "./requests/worker_reports.ts";
 import { isFair } from "./keys/fair_groups.ts";
 import { type CountedKeys, sampleKeys } from "./keys/key_list.ts";
-import { RateHandover } from "./limits/rate_handover.ts";
-import { TableBounds } from "./limits/table_bounds.ts";
-import { CheckTimer, RELAXED_CHECK_MS } from "./check_timer.ts";
+import { RELAXED_CHECK_MS } from "./check_timer.ts";
 import { checkWakeUps } from "./invariants/wake_ups.ts";
+import { type AssemblyOptions, CoordinatorAssembly } from "./assembly.ts";
 
-export interface WorkGroupCoordinatorOptions extends CoordinatorLeadership {
-  readonly messages: MessageSource;
-  readonly transport: OutboxTransport;
-  readonly historyTransport: HistoryTransport;
-  readonly scanBudget: ScanBudget;
-  /** Returns the feature level of the coordinator partition. */
-  readonly level: () => number;
-  /**
-   * Returns the feature level of the cluster, which the coordinator partition adopts when it writes
-   * its next entry.
-   */
-  readonly clusterLevel: () => number;
-  /** Replicates a command, and also returns the log index of its entry. */
-  readonly propose: (command: Uint8Array) => Promise<{ index: number; response: Packable }>;
-  /** Resolves once it is certain that this broker was still the leader at the time of the call. */
-  readonly barrier: () => Promise<unknown>;
-  /** Yields the commands that were written between a jump of the clocks and its time step. */
-  readonly backdatedCommands: BackdatedDueTimesOptions["backdatedCommands"];
-  /** Returns how many bytes of the values of results the disks can take. */
-  readonly valueRoomBytes?: () => number;
-  /** Brings `leaderLimits` up to date. They stay the same during a round. */
-  readonly refreshLimits?: () => void;
+export interface WorkGroupCoordinatorOptions extends AssemblyOptions {
   /** Called after each round that has been committed, while no other is running. */
   readonly afterRound?: ((coordinator: WorkGroupCoordinator) => void) | undefined;
   /** Lets a simulation judge the rounds of a new coordinator. */
@@ -131,39 +76,7 @@ const ENDING_KINDS: ReadonlySet<ChangeKind> = new Set(
   ["finish", "cancel", "retry", "release", "reject", "complete", "suspend"],
 );
 
-export class WorkGroupCoordinator {
-  readonly recentDeliveries = new RecentDeliveries();
-  readonly recentRequests: RecentRequests;
-  readonly changes = new GroupChanges({
-    run: (command) => this.run(command),
-    endOfHold: (group) => this.early.endOfHold(group),
-  });
-  readonly registration: GroupRegistration;
-  readonly deadLetters: DeadLetters;
-  readonly history: HistoryCopier;
-  readonly sqs: SqsDispatcher;
-  readonly results: ResultTracker;
-  readonly steps: StepTracker;
-  readonly outbox: OutboxSender;
-  readonly pauses: OutboxPauses;
-  readonly restores: RestoreWatcher;
-  readonly early: EarlyDelivery;
-  readonly removals: RemovalGuard;
-  private readonly workers = new Workers();
-  readonly queues = new RequestQueues({
-    workers: this.workers,
-    nowMs: () => this.options.clock.monotonicMs(),
-    schedule: () => this.schedule(),
-  });
-  private readonly intake: RequestIntake;
-  private readonly reports: WorkerReports;
-  private readonly assignment: JobAssignment;
-  private readonly responses: Responses;
-  private readonly collaborators: readonly Collaborator[];
-  /** Reads messages and finds the jobs that can be delivered. */
-  private readonly supply: JobSupply;
-  /** Rounds take their jobs from here. It is `supply`, unless the log is below feature level 3. */
-  private source: JobSource;
+export class WorkGroupCoordinator extends CoordinatorAssembly<WorkGroupCoordinatorOptions> {
   private withheldGroups: WithheldGroupsCheck | null = null;
   private isRaisingLevel = false;
   private readonly queuedChanges: QueuedChange[] = [];
@@ -180,338 +93,12 @@ export class WorkGroupCoordinator {
   private wasBusyRound = false;
   /** Whether the writes of steps left no room for the first request in the last round. */
   private wereRequestsDisplaced = false;
-  private readonly leaseExpiry: LeaseExpiry;
-  private readonly limits: GroupLimits;
-  private readonly handover: RateHandover;
-  private readonly backdated: BackdatedDueTimes;
-  private readonly timeouts: JobTimeouts;
-  private readonly bounds: TableBounds;
-  private readonly checkTimer: CheckTimer;
   private readonly observer: RoundObserver | undefined;
 
-  constructor(private readonly options: WorkGroupCoordinatorOptions) {
-    const { clock, logger, machine, leaderLimits, logTimeMs, time, level } = options;
-    const { backdatedCommands, isOver } = options;
-    const { workers } = this;
-    const schedule = () => this.schedule();
-    const onUnresponsive = (worker: Worker) => this.queues.dismissRequestsOf(worker);
-    this.checkTimer = new CheckTimer(clock, () => this.dueInMs(), (isSweep) => this.check(isSweep));
+  constructor(options: WorkGroupCoordinatorOptions) {
+    super(options);
     this.observer = options.observeRounds?.(this, options);
-    this.leaseExpiry = this.newLeaseExpiry(onUnresponsive);
-    this.early = this.newEarlyDelivery();
-    this.recentRequests = new RecentRequests(clock);
-    this.timeouts = new JobTimeouts({ clock, machine, logTimeMs, level, workers, onUnresponsive });
-    this.backdated = new BackdatedDueTimes({ logger, machine, time, level, backdatedCommands });
-    this.bounds = new TableBounds({ machine, leaderLimits, level }, () => this.writeEmptyEntry());
-    const results = this.results = this.newResultTracker();
-    this.steps = new StepTracker({
-      clock,
-      machine,
-      leaderLimits,
-      isOver,
-      time,
-      level,
-      workers,
-      schedule,
-    });
-    this.pauses = this.newOutboxPauses();
-    this.outbox = this.newOutboxSender();
-    this.restores = this.newRestoreWatcher();
-    const limits = this.limits = new GroupLimits({
-      clock,
-      machine,
-      logTimeMs,
-      onAvailable: schedule,
-    });
-    this.registration = this.newRegistration();
-    const supplyOptions = this.supplyOptions();
-    const supply = this.supply = new JobSupply(supplyOptions);
-    this.source = level() < JOB_SCAN_LEVEL ? new SecondLevelSupply(supplyOptions) : supply;
-    const { fairGroups } = supply;
-    this.handover = new RateHandover({ clock, machine, logTimeMs, limits, fairGroups });
-    this.handover.inherit();
-    this.sqs = new SqsDispatcher({ clock, machine, supply, limits, results, schedule });
-    this.deadLetters = this.newDeadLetters();
-    this.history = this.newHistoryCopier();
-    this.removals = this.newRemovalGuard();
-    this.reports = this.newWorkerReports();
-    this.assignment = this.newJobAssignment();
-    this.responses = this.newResponses();
-    this.intake = this.newRequestIntake();
-    this.collaborators = this.listCollaborators();
     this.checkTimer.checkSoon();
-  }
-
-  /** Returns the parts that are checked, told of deleted groups, and stopped. */
-  private listCollaborators(): Collaborator[] {
-    const { supply } = this;
-    const { clock, logger, machine, isOver, logTimeMs, time, transport } = this.options;
-    return [
-      this.registration,
-      this.deadLetters,
-      this.history,
-      this.limits,
-      { stop: () => supply.stop(), forget: (group) => supply.forget(group) },
-      new LogTimeRecorder({ clock, machine, logTimeMs, time }, () => this.writeEmptyEntry()),
-      this.pauses,
-      this.outbox,
-      this.restores,
-      new ChildChecks({ clock, logger, machine, isOver, logTimeMs, transport }),
-      this.sqs,
-      this.steps.writes,
-      this.results,
-      this.bounds,
-      this.leaseExpiry,
-      this.timeouts,
-      this.queues,
-    ];
-  }
-
-  private supplyOptions(): JobSourceOptions {
-    const { clock, logger, machine, leaderLimits, logTimeMs, time, level } = this.options;
-    return {
-      clock,
-      logger,
-      machine,
-      leaderLimits,
-      logTimeMs,
-      time,
-      level,
-      messages: this.options.messages,
-      scanBudget: this.options.scanBudget,
-      isAwaited: (group) =>
-        this.sqs.isAwaited(group) ||
-        this.queues.waitingRequests.some(({ request }) => request.group === group),
-      withholdsFreshJobs: (group) =>
-        this.early.isOnHold(group.name) || this.steps.limits.withholdsFreshJobs(group),
-      startsOnlyChildren: (group) =>
-        !this.early.isOnHold(group.name) && this.steps.limits.withholdsFreshJobs(group),
-      schedule: () => this.schedule(),
-      updateTimer: () => this.updateTimer(),
-      onReadFailed: (sharePartition, thrown) => this.onReadFailed(sharePartition, thrown),
-    };
-  }
-
-  private newLeaseExpiry(onUnresponsive: (worker: Worker) => void): LeaseExpiry {
-    const { clock, logger, machine, logTimeMs, level } = this.options;
-    const { workers, checkTimer } = this;
-    return new LeaseExpiry({
-      clock,
-      logger,
-      machine,
-      logTimeMs,
-      level,
-      workers,
-      checkTimer,
-      onUnresponsive,
-      run: (command) => this.run(command),
-    });
-  }
-
-  private newResultTracker(): ResultTracker {
-    const { clock, logger, machine, logTimeMs, time, level, valueRoomBytes } = this.options;
-    const { workers, bounds } = this;
-    return new ResultTracker({
-      clock,
-      logger,
-      machine,
-      logTimeMs,
-      time,
-      level,
-      valueRoomBytes,
-      workers,
-      bounds,
-      run: (command) => this.run(command),
-    });
-  }
-
-  private newOutboxPauses(): OutboxPauses {
-    const { clock, afterBackupDelay, machine, term, logTimeMs, time } = this.options;
-    return new OutboxPauses({
-      clock,
-      afterBackupDelay,
-      machine,
-      term,
-      logTimeMs,
-      time,
-      writes: this.steps.writes,
-    });
-  }
-
-  private newOutboxSender(): OutboxSender {
-    const { clock, logger, marks, machine, isOver, time, transport } = this.options;
-    return new OutboxSender({
-      clock,
-      logger,
-      marks,
-      machine,
-      isOver,
-      time,
-      transport,
-      writes: this.steps.writes,
-      pauses: this.pauses.leases,
-    });
-  }
-
-  private newRestoreWatcher(): RestoreWatcher {
-    const { clock, logger, machine, transport } = this.options;
-    return new RestoreWatcher({ clock, logger, machine, transport, writes: this.steps.writes });
-  }
-
-  private newRegistration(): GroupRegistration {
-    const { clock, machine, messages } = this.options;
-    return new GroupRegistration({
-      clock,
-      machine,
-      messages,
-      changes: this.changes,
-      onConfigured: () => {
-        this.schedule();
-        this.results.waiters.wakeAll();
-      },
-    });
-  }
-
-  private newDeadLetters(): DeadLetters {
-    const { clock, logger, marks, machine, isOver, logTimeMs, time, level, messages } =
-      this.options;
-    return new DeadLetters({
-      clock,
-      logger,
-      marks,
-      machine,
-      isOver,
-      logTimeMs,
-      time,
-      level,
-      messages,
-      run: (command) => this.run(command),
-      changeInRound: (record) => this.changeInRound(record),
-    });
-  }
-
-  private newHistoryCopier(): HistoryCopier {
-    const {
-      clock,
-      logger,
-      marks,
-      machine,
-      leaderLimits,
-      isOver,
-      logTimeMs,
-      time,
-      messages,
-      historyTransport,
-    } = this.options;
-    return new HistoryCopier({
-      clock,
-      logger,
-      marks,
-      machine,
-      leaderLimits,
-      isOver,
-      logTimeMs,
-      time,
-      messages,
-      historyTransport,
-      run: (command) => this.run(command),
-    });
-  }
-
-  private newRemovalGuard(): RemovalGuard {
-    const { logger, marks } = this.options;
-    const { queues, workers, early, steps, deadLetters, history, sqs } = this;
-    return new RemovalGuard({
-      logger,
-      marks,
-      queues,
-      workers,
-      early,
-      steps,
-      deadLetters,
-      history,
-      sqs,
-    });
-  }
-
-  private newWorkerReports(): WorkerReports {
-    const { marks, machine, logTimeMs, level } = this.options;
-    const { workers, results } = this;
-    return new WorkerReports({ marks, machine, logTimeMs, level, workers, results });
-  }
-
-  private newJobAssignment(): JobAssignment {
-    const { marks, machine } = this.options;
-    const { queues, early, limits, results, steps } = this;
-    return new JobAssignment({
-      marks,
-      machine,
-      queues,
-      early,
-      limits,
-      results,
-      steps,
-      supply: () => this.source,
-    });
-  }
-
-  private newResponses(): Responses {
-    const { clock, marks, machine, logTimeMs } = this.options;
-    const { queues, workers, recentDeliveries, early, limits, results, steps } = this;
-    return new Responses({
-      clock,
-      marks,
-      machine,
-      logTimeMs,
-      queues,
-      workers,
-      recentDeliveries,
-      early,
-      limits,
-      results,
-      steps,
-    });
-  }
-
-  private newRequestIntake(): RequestIntake {
-    const { clock, marks, machine, messages } = this.options;
-    const { queues, workers, early, results, steps, responses, registration, recentRequests } =
-      this;
-    return new RequestIntake({
-      clock,
-      marks,
-      machine,
-      messages,
-      queues,
-      workers,
-      early,
-      results,
-      steps,
-      responses,
-      registration,
-      recentRequests,
-      schedule: () => this.schedule(),
-      requireRunning: () => this.requireRunning(),
-    });
-  }
-
-  private newEarlyDelivery(): EarlyDelivery {
-    const { clock, machine, isOver, barrier } = this.options;
-    return new EarlyDelivery({
-      clock,
-      machine,
-      isOver,
-      barrier,
-      writeEmptyEntry: () => this.writeEmptyEntry(),
-      changeInRound: (record) => this.changeInRound(record),
-      scanTo: (sharePartition, offset) =>
-        this.catchUp(sharePartition.group, { sharePartition, offset }),
-      isAwaited: () =>
-        this.queues.waitingRequests.some(({ request, isCancelled }) =>
-          this.early.accepts(request) && !isCancelled()
-        ),
-      schedule: () => this.schedule(),
-    });
   }
 
   /**
@@ -735,7 +322,7 @@ export class WorkGroupCoordinator {
     return this.intake.work(request, host, isCancelled, authorize);
   }
 
-  private async run(command: CoordinatorCommand): Promise<number> {
+  protected async run(command: CoordinatorCommand): Promise<number> {
     const { propose, term } = this.options;
     if (command.kind === "work") this.handover.onRound();
     if (command.kind === "work") command = { ...command, bounds: this.bounds.forEntry() };
@@ -747,7 +334,7 @@ export class WorkGroupCoordinator {
     });
   }
 
-  private schedule(): void {
+  protected schedule(): void {
     this.isRequested = true;
     if (this.busy || this.scheduled || this.stopped) return;
     this.scheduled = true;
@@ -865,13 +452,13 @@ export class WorkGroupCoordinator {
   }
 
   /** A failure is only logged, because a later check writes the entry again. */
-  private async writeEmptyEntry(): Promise<void> {
+  protected async writeEmptyEntry(): Promise<void> {
     await this.run(EMPTY_WORK).catch(
       logFailure(this.options.logger, "cannot write an empty entry"),
     );
   }
 
-  private onReadFailed(sharePartition: SharePartition, thrown: unknown): void {
+  protected onReadFailed(sharePartition: SharePartition, thrown: unknown): void {
     const reason = toTrilogError(thrown).message;
     if (!isTopicDeletedError(thrown)) {
       this.options.logger.debug("Cannot read the messages of jobs yet", { reason });
@@ -915,7 +502,7 @@ export class WorkGroupCoordinator {
     }
   }
 
-  private dueInMs(): number | null {
+  protected dueInMs(): number | null {
     const { clock, machine } = this.options;
     const nowMs = clock.monotonicMs();
     let delayMs = Infinity;
@@ -929,7 +516,7 @@ export class WorkGroupCoordinator {
     return Math.min(delayMs, this.source.dueInMs(nowMs));
   }
 
-  private check(isSweep: boolean): void {
+  protected check(isSweep: boolean): void {
     const { isOver, machine, refreshLimits } = this.options;
     if (isOver()) return this.stop();
     if (!this.busy) {
