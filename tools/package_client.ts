@@ -38,6 +38,7 @@ export async function makeModule(
   format: Format,
 ): Promise<void> {
   const { name, source, bundled = source } = entryPoint;
+  // The pattern is matched against an import as it is written, so that must name the folder.
   const external = entryPoint === LIBRARY ? [] : ["--external=*/client/mod.ts"];
   const flags = ["--quiet", "--platform", "deno", "--format", format.name, ...external];
   const code = (await run(ROOT, Deno.execPath(), "bundle", ...flags, bundled))

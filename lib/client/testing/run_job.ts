@@ -5,7 +5,12 @@ import { visible } from "../../base/text/visible.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../jobs/job_json.ts";
-import { type BaseQueue, PermanentError, type QueueHandler, type StepFailure } from "../mod.ts";
+import {
+  type BaseQueue,
+  PermanentError,
+  type QueueHandler,
+  type StepFailure,
+} from "../../client/mod.ts";
 import { integerOption, requireKnownOptions } from "../options.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
 import { clippedStepError, problemOfStepName } from "../../protocol/jobs/job_steps.ts";

@@ -10,7 +10,7 @@ import {
   type JobProcessor,
   type QueueHandler,
   type QueueProcessOptions,
-} from "../mod.ts";
+} from "../../client/mod.ts";
 import { numberOption, requireKnownOptions } from "../options.ts";
 import { WAKE_SIGNAL } from "../../protocol/jobs/job_steps.ts";
 import { activitiesOf } from "./idleness.ts";
