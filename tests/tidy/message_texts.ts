@@ -24,42 +24,49 @@ const REWORDINGS = [
   String.raw`\(\s*(re\.compile\()?r".*[a-z] [a-z-].*"\)?,\s*[rf]?"`,
 ].map((source) => new RegExp(source, "g"));
 
-const EXEMPT = [
-  // These read the texts of earlier releases and of released formats.
-  "/compat/",
-  "python/src/trilog/_compat.py",
+/** These read the texts of earlier releases and of released formats. */
+const COMPAT = ["/compat/", "python/src/trilog/_compat.py"];
+
+const MAY_DECIDE = [
   // These read texts of a runtime, the operating system or another program, which have no code.
   "lib/base/platform/deno_file_system.ts",
   "lib/base/tls_rejection.ts",
   "lib/cli/work/deno_endpoint.ts",
   "lib/consensus/diagnosis/member_contacts.ts",
-  "lib/course/grade/results.ts",
-  "lib/course/languages/",
   "lib/course/scenarios/exceptions.ts",
   "lib/monitor/explain/findings/outage.ts",
   "lib/terminal/system_errors.ts",
   "lib/verify/check/history_forms.ts",
   "python/src/trilog/_worker/wrappers.py",
-  // These add an address or a name to a message unless it has that value already.
+  // These add a value to a message unless it has that value already.
   "lib/apps/replicated_app/repl.ts",
   "lib/client/connection/partition_errors.ts",
-  // These only adjust a capital letter or a full stop where they quote a text.
-  "lib/client/search/find_job.ts",
-  "lib/monitor/explain/cluster.ts",
-  // Like tests, the simulator checks what users are told, and its reports quote its own checks.
-  "lib/verify/failure/",
+  "lib/verify/failure/view.ts",
+  // Like tests, the workloads check what users are told.
   "lib/verify/sim/mix/",
 ];
 
-function checked(files: readonly SourceFile[]): SourceFile[] {
+const MAY_REWORD = [
+  // These shorten or explain the errors of a student's program.
+  "lib/course/grade/results.ts",
+  "lib/course/languages/go/traces.ts",
+  "lib/course/languages/python/trilog_guest/submission.py",
+  "lib/course/scenarios/exceptions.ts",
+  // These adjust a full stop, a capital letter or a prefix where they quote a text.
+  "lib/client/search/find_job.ts",
+  "lib/monitor/explain/cluster.ts",
+  "lib/verify/failure/failure.ts",
+];
+
+function checked(files: readonly SourceFile[], exempt: readonly string[]): SourceFile[] {
   return files.filter(({ path }) =>
     /^(lib|cmd|python\/src)\/(?!.*\/vendor\/).*\.(ts|js|py)$/.test(path) &&
-    !EXEMPT.some((part) => path.includes(part))
+    ![...COMPAT, ...exempt].some((part) => path.includes(part))
   );
 }
 
 export function decisionsByText(files: readonly SourceFile[]): string[] {
-  return checked(files).flatMap(({ path, text }) =>
+  return checked(files, MAY_DECIDE).flatMap(({ path, text }) =>
     text.split("\n")
       .filter((line) => DECISIONS.some((pattern) => pattern.test(line)))
       .map((line) => `${path} needs a code, a subcode or a field instead of: ${line.trim()}`)
@@ -67,7 +74,7 @@ export function decisionsByText(files: readonly SourceFile[]): string[] {
 }
 
 export function rewordingsByPattern(files: readonly SourceFile[]): string[] {
-  return checked(files).flatMap(({ path, text }) =>
+  return checked(files, MAY_REWORD).flatMap(({ path, text }) =>
     REWORDINGS.flatMap((pattern) => [...text.matchAll(pattern)])
       .map(([code]) => `${path} needs a phrase and a wording instead of: ${code}`)
   );
