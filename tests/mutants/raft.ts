@@ -6,6 +6,7 @@ import type { Mutant } from "./mutant.ts";
 
 const LOG = "tests/consensus/raft/mistakes_log_test.ts";
 const LEADER = "tests/consensus/raft/mistakes_leader_test.ts";
+const CHECK_QUORUM = "tests/consensus/raft/check_quorum_test.ts";
 const RANDOM = "tests/consensus/raft/random_test.ts";
 const QUORUM = "tests/consensus/raft/quorum_exhaustive_test.ts";
 
@@ -232,6 +233,23 @@ export const raftMutants: readonly Mutant[] = [
     put: "const remainsLeader =",
     breaks: "A leader that can send but receives nothing does not step down.",
     killers: [LEADER],
+  },
+  {
+    name: "check-quorum-counts-arrivals",
+    file: "lib/consensus/raft/leader.ts",
+    find: "const contact = quorumValue(core.membership, core.graceContactOf);",
+    put: "const contact = quorumValue(core.membership, (id) => " +
+      "Math.max(core.graceContactOf(id), leadership.progress.get(id)?.lastHeardMs ?? 0));",
+    breaks: "A leader behind a slow link stays, and limits its group to the speed of that link.",
+    killers: [CHECK_QUORUM],
+  },
+  {
+    name: "lease-counts-arrivals",
+    file: "lib/consensus/raft/replication.ts",
+    find: "progress.recordResponse(round, leadership.rounds.sentMs(round));",
+    put: "progress.recordResponse(round, core.nowMs);",
+    breaks: "Responses that waited during a pause renew the lease of a replaced leader.",
+    killers: [CHECK_QUORUM],
   },
   {
     name: "no-stickiness",
