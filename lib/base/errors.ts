@@ -205,6 +205,7 @@ export class TrilogError extends Error {
   constructor(code: ErrorCode, message: string, details?: ErrorDetails);
   /** @internal */
   constructor(code: ErrorCode, message: Text, details?: ErrorDetails);
+  /** @internal */
   constructor(code: ErrorCode, message: Text, details: ErrorDetails = {}) {
     super(String(message), details.cause === undefined ? undefined : { cause: details.cause });
     if (message instanceof Sentence && message.hasPhrases) sentences.set(this, message);
