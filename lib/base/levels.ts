@@ -265,8 +265,14 @@ export const DISK_MARGIN_LEVEL = EIGHTH_LEVEL;
 /** Workflows have versions, restarts, messages at the end, signal ids and larger values. */
 export const WORKFLOW_VERSIONS_LEVEL = EIGHTH_LEVEL;
 
+/** The ninth level is not released yet. */
+export const NINTH_LEVEL = 9;
+
+/** A snapshot of a library's machine keeps values that JSON would change, such as `undefined`. */
+export const SNAPSHOT_VALUES_LEVEL = NINTH_LEVEL;
+
 /** The highest feature level that this build supports. */
-export const HIGHEST_LEVEL = 8;
+export const HIGHEST_LEVEL = 9;
 
 /** An object with a feature level. A missing level means the first level. */
 export interface HasFeatureLevel {
