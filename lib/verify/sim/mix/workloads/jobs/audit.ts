@@ -159,8 +159,10 @@ class JobAudit {
   }
 
   private excuseForEviction({ message: { call } }: Job, atMs: number): ExcuseName | null {
-    const { plan: { cluster: { limits, memory } }, history } = this.ledger.world;
-    const isFull = history.periodsBetween(["disk_full"], call.startMs - 5_000, atMs).length > 0;
+    const { plan: { cluster: { limits, memory }, events }, history } = this.ledger.world;
+    const staysFull = events.some(({ kind }) => kind === "lasting_full_disk");
+    const kinds = staysFull ? ["disk_full", "lasting"] : ["disk_full"];
+    const isFull = history.periodsBetween(kinds, call.startMs - 5_000, atMs).length > 0;
     const isSmall = limits?.resultsBytes !== undefined || memory !== undefined;
     return isFull || isSmall ? "evicted_result" : null;
   }
