@@ -1,12 +1,15 @@
 /** This module runs `trilog server` as a child process, with a temporary data directory. */
 
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync } from "node:fs";
 import { get } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { TrilogError } from "../../base/errors.ts";
+import { FilesInUse } from "../../base/platform/files_in_use.ts";
+import { blockThread, hasCode } from "../../base/platform/runtime_files.ts";
 import { installedCommand, startCommand } from "../../base/platform/system_installed_command.ts";
+import { removeTree } from "../../base/platform/system_removal.ts";
 
 export interface ServerProcess {
   /** Resolves when the server is ready, and rejects if it ends before that. */
@@ -16,7 +19,14 @@ export interface ServerProcess {
 }
 
 const LOG_CHARACTERS = 2_000;
-const REMOVAL = { recursive: true, force: true, maxRetries: 10 };
+/** Windows keeps the files of a killed server in use for a moment, and a dying one may create more. */
+const IN_USE = ["EPERM", "EBUSY", "ENOTEMPTY", "ENOENT"];
+const REMOVAL_WAIT_MS = 5_000;
+
+function removeData(path: string): void {
+  const rules = { isInUse: (thrown: unknown) => hasCode(thrown, IN_USE), block: blockThread };
+  new FilesInUse().retry(rules, path, () => removeTree(path), REMOVAL_WAIT_MS);
+}
 
 /** The developer's token and certificates are for another cluster. */
 function serverEnvironment(): Record<string, string | undefined> {
@@ -47,7 +57,7 @@ export function spawnServer(given: string | undefined, flags: readonly string[])
   };
   const onExit = () => {
     kill();
-    rmSync(data, REMOVAL);
+    removeData(data);
   };
   process.once("exit", onExit);
   let [output, log] = ["", ""];
@@ -71,7 +81,7 @@ export function spawnServer(given: string | undefined, flags: readonly string[])
     kill();
     await ended;
     process.off("exit", onExit);
-    rmSync(data, REMOVAL);
+    removeData(data);
   };
   return { address, stop };
 }

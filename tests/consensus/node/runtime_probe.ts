@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
+import fs, { existsSync, readFileSync } from "node:fs";
 import process from "node:process";
 import { connectTcp } from "../../../lib/consensus/net/tcp.ts";
 import { bindSockets } from "../../../lib/consensus/net/tcp_bound.ts";
@@ -43,7 +43,11 @@ assert.throws(() => disk.open("a/one", "create"), { code: "disk_failed" });
 disk.rename("a/one", "a/two");
 await disk.syncDirectories(["", "a"]);
 assert(existsSync("data/a/two"));
+disk.makeDirectory("a/José/b");
+// On Windows, some releases of Node.js do this for a path with such a name.
+fs.rmSync = () => {};
 disk.remove("a");
+assert(!existsSync("data/a"));
 assert.deepEqual(disk.list("a"), []);
 await close();
 await close();
