@@ -15,6 +15,8 @@ interface Inflight {
   readonly bytes: number;
   readonly round: number;
   readonly sentMs: number;
+  /** The time at which the follower first responded to a later round instead, or null. */
+  overtakenMs: number | null;
 }
 
 export class Progress {
@@ -90,7 +92,7 @@ export class Progress {
    * Records that entries up to `last` were sent. `next` advances without waiting for the response.
    */
   recordSent(last: Index, bytes: number, round: number, nowMs: number): void {
-    this.inflights.push({ last, bytes, round, sentMs: nowMs });
+    this.inflights.push({ last, bytes, round, sentMs: nowMs, overtakenMs: null });
     this.inflightBytes += bytes;
     this.next = last + 1;
   }

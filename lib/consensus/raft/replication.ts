@@ -21,6 +21,8 @@ import type { AppendResponse, Entry, HeartbeatResponse, Index, LogId, ReplicaId 
  */
 const OLD_ENTRIES_PER_MESSAGE = 1_024;
 const MAX_OLD_ENTRIES_IN_FLIGHT = 4 * OLD_ENTRIES_PER_MESSAGE;
+/** With fewer bytes in flight, sending them again costs less than waiting longer for a response. */
+const BACKLOG_BYTES = 256 * 1024;
 
 /** Sends each follower the entries that it lacks, within the flow control limits. */
 export function replicate(core: Core, leadership: Leadership): void {
@@ -284,10 +286,12 @@ export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): vo
   if (paused && response.round > probeRound && core.nowMs - probeSentMs >= heartbeatMs) {
     progress.paused = false;
     leadership.sendPending = true;
-  } else if (
-    oldest !== undefined && response.round > oldest.round &&
-    core.nowMs - oldest.sentMs >= 2 * heartbeatMs
-  ) {
+  } else if (oldest !== undefined && response.round > oldest.round) {
+    // Behind a backlog, the message may have arrived only just before this heartbeat. Its response
+    // then waits for the follower's sync, however long ago it was sent.
+    oldest.overtakenMs ??= core.nowMs;
+    const sinceMs = progress.inflightBytes >= BACKLOG_BYTES ? oldest.overtakenMs : oldest.sentMs;
+    if (core.nowMs - sinceMs < 2 * heartbeatMs) return;
     // The response is overdue, so either the message or its response was lost. The follower's last
     // durable index is the best position from which to resume.
     progress.toProbe(Math.min(response.lastSynced, core.log.last.index) + 1);
