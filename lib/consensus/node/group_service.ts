@@ -20,6 +20,7 @@ import { MAX_OVERDUE_MS, Retry, withTimeout } from "../../base/async/retry.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import { estimatedBytesOf, QueryRunner } from "./query_runner.ts";
+import { Forwarding } from "./forwarding.ts";
 import { forwardToLeader, type NodeContext, stoppedError } from "./context.ts";
 import {
   openedSession,
@@ -58,8 +59,6 @@ const proposeCodec = record({ command: binary });
 
 /** The range of the exponential backoff between retries. */
 const RETRY_BACKOFF: BackoffRange = { firstMs: 4, longestMs: 60 };
-/** The timeout of one attempt to reach the leader. */
-const ATTEMPT_MS = 1_500;
 /**
  * The default deadline of a command or query, including retries. It is the documented maximum
  * response time minus a margin for the network.
@@ -83,6 +82,7 @@ export class GroupService {
   /** The last session that was opened, or null while none is usable. */
   private openedSessionId: SessionId | null = null;
   private readonly window: SessionWindow;
+  private readonly forwarding: Forwarding;
 
   private readonly commandBatches: TurnBatches;
   private readonly queryBatches: TurnBatches;
@@ -97,6 +97,7 @@ export class GroupService {
   constructor(private readonly options: GroupServiceOptions) {
     const { clock, reads: readMode = "index" } = options;
     this.window = new SessionWindow(clock);
+    this.forwarding = new Forwarding(clock);
     this.queryRunner = new QueryRunner(clock);
     this.commandBatches = new TurnBatches(
       clock,
@@ -301,7 +302,14 @@ export class GroupService {
     commands: readonly Uint8Array[],
     endMs: number,
   ): Promise<readonly Packable[]> {
-    const sequence = await this.window.acquire(endMs);
+    const bytes = commands.reduce((sum, { length }) => sum + length, 0);
+    let sequence: number;
+    try {
+      sequence = await this.window.acquire(endMs, bytes);
+    } catch (thrown) {
+      const error = toTrilogError(thrown);
+      throw error.code === "unavailable" ? this.unavailable(error) : error;
+    }
     const lowestUnacknowledged = this.window.lowest;
     try {
       const request = sessionCommand({ session, sequence, lowestUnacknowledged, commands });
@@ -358,12 +366,16 @@ export class GroupService {
     if (replica.isLeader) return await this.withDeadline(endMs, this.propose(command));
     const { leader: id } = replica.raft;
     const leader = id === null ? undefined : this.options.addressOf(id);
-    if (leader === undefined) {
+    if (id === null || leader === undefined) {
       throw new TrilogError("unavailable", "Cannot reach the leader: no leader is known");
     }
-    const deadlineMs = Math.min(ATTEMPT_MS, endMs - this.options.clock.monotonicMs());
+    replica.onLeaderKnown = this.forwarding.follow;
     const params = proposeCodec.encode({ command });
-    return await forwardToLeader(this.options, leader, PROPOSE_METHOD, params, { deadlineMs });
+    return await this.forwarding.attempt(
+      id,
+      endMs,
+      (deadlineMs) => forwardToLeader(this.options, leader, PROPOSE_METHOD, params, { deadlineMs }),
+    );
   }
 
   /**

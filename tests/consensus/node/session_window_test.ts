@@ -14,7 +14,11 @@ import { rejectsWith } from "../../support/refusals.ts";
 
 Deno.test("sequence numbers are assigned in order while the window has capacity", async () => {
   const window = new SessionWindow(new VirtualClock(), 3);
-  assertEquals([await window.acquire(10), await window.acquire(10), await window.acquire(10)], [
+  assertEquals([
+    await window.acquire(10, 1),
+    await window.acquire(10, 1),
+    await window.acquire(10, 1),
+  ], [
     1,
     2,
     3,
@@ -27,11 +31,11 @@ Deno.test("sequence numbers are assigned in order while the window has capacity"
 Deno.test("commands that do not fit into the window wait in order of arrival", async () => {
   const clock = new VirtualClock();
   const window = new SessionWindow(clock, 2);
-  await window.acquire(1_000);
-  await window.acquire(1_000);
+  await window.acquire(1_000, 1);
+  await window.acquire(1_000, 1);
   const taken: [string, number][] = [];
   for (const name of ["a", "b", "c"]) {
-    void window.acquire(2_000).then((sequence) => taken.push([name, sequence]));
+    void window.acquire(2_000, 1).then((sequence) => taken.push([name, sequence]));
   }
   window.release(2);
   await clock.run(0);
@@ -48,11 +52,11 @@ Deno.test("commands that do not fit into the window wait in order of arrival", a
 Deno.test("a command that times out waiting for the window fails for certain and leaves the queue", async () => {
   const clock = new VirtualClock();
   const window = new SessionWindow(clock, 1);
-  await window.acquire(1_000);
-  const late = () => clock.settle(window.acquire(clock.monotonicMs() + 50));
+  await window.acquire(1_000, 1);
+  const late = () => clock.settle(window.acquire(clock.monotonicMs() + 50, 1));
   assertEquals((await rejectsWith("overloaded", late)).outcomeUnknown, false);
   window.release(1);
-  assertEquals(await window.acquire(clock.monotonicMs() + 50), 2);
+  assertEquals(await window.acquire(clock.monotonicMs() + 50, 1), 2);
 });
 
 Deno.test("a thousand commands in flight at one node are each executed exactly once", async () => {
