@@ -33,6 +33,7 @@ const MAY_DECIDE = [
   "lib/base/tls_rejection.ts",
   "lib/cli/work/deno_endpoint.ts",
   "lib/consensus/diagnosis/member_contacts.ts",
+  "lib/consensus/net/tcp_bound.ts",
   "lib/course/scenarios/exceptions.ts",
   "lib/monitor/explain/findings/outage.ts",
   "lib/terminal/system_errors.ts",

@@ -4,6 +4,7 @@ import { createLogger, silentLogger } from "../../base/logging/logger.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { systemClock as clock } from "../../base/time/system_clock.ts";
 import { bindSockets } from "../../consensus/net/tcp_bound.ts";
+import { withNeededSpace } from "../../consensus/storage/disks/needed_space.ts";
 import { openSystemDisk } from "../../consensus/storage/disks/system_disk.ts";
 import { callsOf } from "./calls.ts";
 import type { Machine } from "./machine.ts";
@@ -40,7 +41,7 @@ export async function startOnSystem<M extends Machine>(
   const port = await bindSockets(listen, pems ?? null);
   const files = await openSystemDisk(options.directory, warn).catch((thrown) => {
     port.close();
-    throw thrown;
+    throw withNeededSpace(thrown);
   });
   const member = await Member.start({
     node: {
@@ -69,7 +70,7 @@ export async function startOnSystem<M extends Machine>(
       await sleep(clock, 1);
     },
   }).catch((thrown) => {
-    throw inWords(thrown, PROGRAM_WORDING);
+    throw inWords(withNeededSpace(thrown), PROGRAM_WORDING);
   });
   return callsOf(member);
 }

@@ -28,10 +28,12 @@ export interface BoundSockets {
   close(): void;
 }
 
-/** Rejects with `address_in_use` or `invalid_argument`. */
+/** Rejects with `address_in_use` or `invalid_argument`, or with `unavailable` for an unresolved name. */
 export async function bindSockets(listen: string, tls: PemTexts | null): Promise<BoundSockets> {
   if (tls !== null) checkPemTexts(tls);
-  const listener = await bind(listen, tls);
+  const listener = await bind(listen, tls).catch((thrown) => {
+    throw isUnresolved(thrown.cause) ? unresolvedError(listen, thrown.cause) : thrown;
+  });
   let isClosed = false;
   const close = () => {
     if (!isClosed) listener.close();
@@ -56,6 +58,19 @@ async function bind(address: string, tls: PemTexts | null): Promise<Listener> {
   } catch (thrown) {
     throw listenError(address, thrown);
   }
+}
+
+/** Deno's own API reports a failed lookup only in its message, which on Windows has Winsock's number. */
+function isUnresolved(thrown: unknown): boolean {
+  const { syscall, message } = Object(thrown);
+  return syscall === "getaddrinfo" || /failed to lookup address|os error 1100[1-4]/.test(message);
+}
+
+/** The name of a container is often published only some seconds after the container has started. */
+function unresolvedError(address: string, cause: unknown): TrilogError {
+  const reason = "its host name does not resolve. Try again if the name is new, " +
+    "or set the option listen to an IP address, such as 0.0.0.0 with the same port";
+  return new TrilogError("unavailable", `Cannot listen on ${address}: ${reason}`, { cause });
 }
 
 /** Deno's own API cannot abort a handshake, so a paused peer would keep the process from exiting. */

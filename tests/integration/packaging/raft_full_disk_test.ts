@@ -23,6 +23,7 @@ async function refusedStarts(members: Members): Promise<string[]> {
   const refused = [];
   for (const name of NAMES) {
     if ((await members.ask(name, { f: "status" })).code !== "died") continue;
+    await members.running[name].line("stderr", /Free at least \d+MiB, and start again/);
     await members.running[name].line("stderr", /code: 'disk_full'/);
     refused.push(name);
   }

@@ -17,6 +17,7 @@ import type { Logger } from "../../../base/logging/logger.ts";
 import type { HardState, Membership, SnapshotMeta } from "../../raft/types.ts";
 import { readOrCorrupt } from "./corrupt_file.ts";
 import { type DiskFile, withFile } from "../disks/disk.ts";
+import { withNeededSpace } from "../disks/needed_space.ts";
 import {
   ancestorsOf,
   joinPath,
@@ -24,7 +25,7 @@ import {
   segmentPath,
   SET_ASIDE_DIRECTORY,
 } from "../directory/layout.ts";
-import { RecordKind } from "../record.ts";
+import { RECORD_HEADER_BYTES, RecordKind } from "../record.ts";
 import { type RecoveryPlan, RecoveryPlanner } from "./recovery_plan.ts";
 import { createSegment, type Segment, type SegmentFile } from "../segment.ts";
 import { headerAfter, LogIndex, writeIndexFile } from "../segment_index.ts";
@@ -63,7 +64,16 @@ export function recoverLog(
   if (newest.end < newest.sizeBytes) setAside(logDir, newest, note);
   if (successor !== null) {
     const tail = newest.tail.filter(({ kind }) => kind !== RecordKind.marker);
-    createSegment(logDir, successor, tail).file.close();
+    try {
+      createSegment(logDir, successor, tail).file.close();
+    } catch (thrown) {
+      // The records are written again, and the bytes after them are set aside first.
+      const records = tail.reduce(
+        (sum, { payload }) => sum + RECORD_HEADER_BYTES + payload.length,
+        0,
+      );
+      throw withNeededSpace(thrown, records + newest.sizeBytes - newest.end);
+    }
     note(`${tail.length} records that may not have been synced are written again`);
     cleanUp(logDir, plan, logger);
     // Open the resulting files in the same way as a later start would.
