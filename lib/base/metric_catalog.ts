@@ -113,6 +113,10 @@ const SERVER_METRICS = {
     "Always 1. The server has no working link to this peer, although the peer is running.",
     "peer",
   ),
+  trilog_member_reachable: gauge(
+    "1 while a node of `trilog/raft` and this member are connected in both directions. Otherwise 0.",
+    "member",
+  ),
   trilog_cluster_conflict: gauge(
     "1 while another cluster lists this server as its member, or runs at the address of one of " +
       "this cluster's members. Otherwise 0. The server's log names the other side.",

@@ -16,6 +16,7 @@ import { searchMutants } from "./search.ts";
 import { foundByMixMutants } from "./found_by_mix.ts";
 import { keyPromiseMutants } from "./key_promises.ts";
 import { fullDiskMutants } from "./full_disks.ts";
+import { livenessMutants } from "./liveness.ts";
 import { loadControlMutants } from "./load_control.ts";
 import { jobHistoryMutants } from "./job_history.ts";
 import { joinMutants } from "./joins.ts";
@@ -109,6 +110,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobHistoryMutants,
   ...loadControlMutants,
   ...failureDetectorMutants,
+  ...livenessMutants,
   ...keyPromiseMutants,
   ...eventMutants,
   ...searchMutants,

@@ -18,7 +18,10 @@ import { withFailedHandshake } from "./handshakes.ts";
 import type { Machine, ResultOf } from "./machine.ts";
 import type { Member } from "./member.ts";
 import { idOf, requireAddress, requireName, timeoutOf } from "./options.ts";
-import type { CallOptions, NodeStatus, ProposeOptions, RaftNode, ReadOptions } from "./types.ts";
+import { reachabilityFamily } from "./reachability.ts";
+import { statusOf } from "./status.ts";
+import { transferLeadership } from "./transfer.ts";
+import type { CallOptions, ProposeOptions, RaftNode, ReadOptions } from "./types.ts";
 import { upgradeCluster } from "./upgrade.ts";
 import { reasonOf } from "./user_machine.ts";
 import { fromText, isThenable, toText } from "./values.ts";
@@ -42,11 +45,19 @@ export function callsOf<M extends Machine>(member: Member<M>): RaftNode<M> {
       return await change(member, name, address, options) as Exclude<MemberState, "removed">;
     },
     removeMember: async (name, options) => void await change(member, name, null, options),
+    async transferLeadership(name, options) {
+      member.requireRunning();
+      requireName(name);
+      await transferLeadership(member, name, timeoutOf(options))
+        .catch((thrown) => Promise.reject(explained(thrown, member)));
+    },
     status: () => statusOf(member),
     metrics: () =>
-      [...processMetricFamilies(node.process), node.otherClusters.metricFamily()].map((family) =>
-        prometheusText([{ labels: [], family }])
-      )
+      [
+        ...processMetricFamilies(node.process),
+        node.otherClusters.metricFamily(),
+        reachabilityFamily(statusOf(member).members),
+      ].map((family) => prometheusText([{ labels: [], family }]))
         .join(""),
     stop: () => member.stop(),
   };
@@ -174,17 +185,4 @@ async function change(
   const reason = sentence`the outcome is unknown, so repeat the call. ${attempts.reason}`;
   const message = sentence`Cannot ${action} member ${name}: ${reason}`;
   throw explained(new TrilogError("outcome_unknown", message, { cause: attempts.error }), member);
-}
-
-function statusOf({ node, adapter: { sequence, version } }: Member<Machine>): NodeStatus {
-  const { name, role, leader, term, members } = node.status();
-  return {
-    name,
-    role: role === "blank" ? "joining" : role === "pre_candidate" ? "candidate" : role,
-    leader,
-    term,
-    sequence,
-    version,
-    members: members.map(({ name, address, role, lag }) => ({ name, address, role, lag })),
-  };
 }

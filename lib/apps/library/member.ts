@@ -17,6 +17,8 @@ import { APP_GROUP, describeEntry } from "./commands.ts";
 import { Confirmation } from "./confirmation.ts";
 import { diskReportOf } from "./full_disks.ts";
 import type { Machine } from "./machine.ts";
+import { ReachabilityLog } from "./reachability.ts";
+import { serveTransfers } from "./transfer.ts";
 import type { LeaderChange } from "./types.ts";
 import { serveKnownVersion } from "./upgrade.ts";
 import { reasonOf } from "./user_machine.ts";
@@ -57,6 +59,8 @@ export class Member<M extends Machine> {
   private failure: TrilogError | null = null;
   private stopping: Promise<void> | null = null;
   private timer: Timer | null = null;
+  /** `onLeader` may use the node, which its program has only once the start has returned. */
+  private hasStarted = false;
   private reportedLeader: LeaderChange = { leader: null, term: 0 };
 
   private constructor(private readonly options: MemberOptions<M>) {
@@ -107,6 +111,7 @@ export class Member<M extends Machine> {
       member.adapter.isReplaying && member.failure === null && member.clock.monotonicMs() < endMs
     ) await sleep(member.clock, POLL_MS);
     if (member.failure !== null) await member.closed;
+    member.hasStarted = true;
     return member;
   }
 
@@ -115,6 +120,11 @@ export class Member<M extends Machine> {
     return this.closing ??= this.ended.promise.then(() => {
       if (this.failure !== null) throw this.failure;
     });
+  }
+
+  /** It is false from the moment at which a stop or a failure begins. */
+  get isRunning(): boolean {
+    return this.refusal === null;
   }
 
   /** Whether the node has stopped because it is no longer a member. */
@@ -137,9 +147,12 @@ export class Member<M extends Machine> {
     this.confirmation = new Confirmation(adapter, (mark) => writeReplayMark(disk, replicaId, mark));
     serveKnownVersion(process.rpc, adapter.knownVersion);
     serveRaftView(process, (_, kind, data) => describeEntry(kind, data), () => true);
+    serveTransfers(this.node);
+    const reachability = new ReachabilityLog(this.node, this.options.node.logger);
     this.timer = every(this.clock, CHECK_INTERVAL_MS, () => {
       this.confirm();
       this.reportLeader();
+      if (this.isRunning) reachability.check(this.clock.monotonicMs());
     });
   }
 
@@ -162,8 +175,9 @@ export class Member<M extends Machine> {
 
   private reportLeader(): void {
     const { onLeader } = this.options;
-    if (onLeader === undefined || this.refusal !== null) return;
-    const { leader, term } = this.node.status();
+    if (onLeader === undefined || !this.hasStarted) return;
+    const { leader: known, term } = this.node.status();
+    const leader = this.isRunning ? known : null;
     const last = this.reportedLeader;
     if (leader === last.leader && (leader === null || term === last.term)) return;
     this.reportedLeader = { leader, term };
@@ -222,6 +236,8 @@ export class Member<M extends Machine> {
   }
 
   private async shutDown(): Promise<void> {
+    // The work of a leader must end before its successor begins.
+    this.reportLeader();
     // The caller may be in the middle of a turn of Raft.
     await sleep(this.clock, 0);
     const steps = [

@@ -28,7 +28,11 @@ export interface NodeOptions<M extends Machine> {
   readonly electionTimeoutMs?: number | undefined;
   /** Receives one line for each event, such as an election. By default nothing is logged. */
   readonly log?: ((line: string) => void) | undefined;
-  /** Is called shortly after this node has learnt of another leader. It is a hint, and not a lock. */
+  /**
+   * Is called shortly after this node has learnt of another leader, but not before `startNode` has
+   * resolved. When the node stops or fails, its last call has a `leader` of null. It is a hint, and not
+   * a lock.
+   */
   readonly onLeader?: ((change: LeaderChange) => void) | undefined;
 }
 
@@ -81,6 +85,11 @@ export interface MemberStatus {
   readonly role: "voter" | "learner";
   /** The number of log entries that it lacks. Only the leader knows that. */
   readonly lag: number | null;
+  /**
+   * Whether this node and the member are connected in both directions. A member that has gone silent
+   * is noticed within about four seconds. `status` always sets it.
+   */
+  readonly isReachable?: boolean;
 }
 
 /** What a node knows without asking the others. */
@@ -89,6 +98,11 @@ export interface NodeStatus extends LeaderChange {
   readonly name: string;
   /** It is `joining` until the node belongs to a cluster. */
   readonly role: "joining" | "learner" | "follower" | "candidate" | "leader";
+  /**
+   * It is false once the node has begun to stop or has failed. The node then has no leader, and
+   * reaches no member. `status` always sets it.
+   */
+  readonly isRunning?: boolean;
   /** The number of commands that this member has applied. */
   readonly sequence: number;
   /** The cluster's version as of those commands. */
@@ -131,6 +145,12 @@ export interface RaftNode<M extends Machine> {
   ): Promise<"invited" | "learner" | "voter">;
   /** Removes a member. If that is running, it stops with the error `superseded`. */
   removeMember(name: string, options?: CallOptions): Promise<void>;
+  /**
+   * Makes a voter the leader, and resolves when it leads. It rejects with `invalid_argument` for a
+   * learner or an unknown name, and with `unavailable` if the leader cannot reach the member. A later
+   * election may choose another leader.
+   */
+  transferLeadership(name: string, options?: CallOptions): Promise<void>;
   /** Returns this node's view of the cluster. */
   status(): NodeStatus;
   /** Returns this node's metrics in the text format of Prometheus. */
