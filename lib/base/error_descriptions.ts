@@ -490,7 +490,9 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     ],
     machine_failed: [
       "The machine breaks its interface, or a method other than `apply` has thrown.",
-      "Correct the method that the message names, and start the node again. The log is intact.",
+      "Correct the method that the message names, and start the node again. The log is intact. " +
+      "A member [keeps running](../raft/snapshots.md#when-a-snapshot-fails) if only a snapshot " +
+      "has failed.",
     ],
     replay_differs: [
       "After a restart, the machine gave other results for old commands than it had given before.",

@@ -121,6 +121,10 @@ const SERVER_METRICS = {
     "1 while another cluster lists this server as its member, or runs at the address of one of " +
       "this cluster's members. Otherwise 0. The server's log names the other side.",
   ),
+  trilog_snapshot_failures_total: counter(
+    "Snapshots that a member of `trilog/raft` has skipped because its machine or its disk failed. " +
+      "Its log grows until one succeeds, and its log lines give the reason.",
+  ),
   trilog_avoids_leadership: gauge(
     "1 while the server leaves leaderships to healthier ones, because it has or has just had " +
       "a broken link, a full disk or slow syncs. Otherwise 0.",

@@ -20,6 +20,7 @@ import { livenessMutants } from "./liveness.ts";
 import { loadControlMutants } from "./load_control.ts";
 import { jobHistoryMutants } from "./job_history.ts";
 import { joinMutants } from "./joins.ts";
+import { librarySnapshotMutants } from "./library_snapshots.ts";
 import { bridgeMutants } from "./bridges.ts";
 import { certificateMutants } from "./certificates.ts";
 import { clockMutants } from "./clocks.ts";
@@ -74,6 +75,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...fullDiskMutants,
   ...followerBatchingMutants,
   ...joinMutants,
+  ...librarySnapshotMutants,
   ...jobIdMutants,
   ...unreportedMutants,
   ...jobResultMutants,

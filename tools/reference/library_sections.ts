@@ -71,7 +71,7 @@ export const LIBRARIES: readonly Library[] = [
     name: "trilog/raft",
     sections: {
       "Raft nodes": "startNode NodeOptions TlsOptions RaftNode CallOptions ProposeOptions " +
-        "ReadOptions NodeStatus MemberStatus LeaderChange",
+        "ReadOptions NodeStatus MemberStatus LeaderChange restoreBackup RestoreOptions",
       "State machines": "Machine CommandContext VersionContext CommandOf ResultOf",
       "Raft servers": "make RaftServer ServerOptions ServerState StartResult ApplyMessage Peer " +
         "Persister",

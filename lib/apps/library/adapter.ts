@@ -12,12 +12,18 @@ import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state
 import { type PackedRequest, RequestMemory } from "../replicated_app/request_memory.ts";
 import { decodeCommand } from "./commands.ts";
 import type { Machine } from "./machine.ts";
-import { itemFrames, restoreItems } from "./snapshot_items.ts";
+import {
+  formatAt,
+  type ItemFrame,
+  ItemFrames,
+  JSON_FORMAT,
+  restoreItems,
+  VALUES_FORMAT,
+} from "./snapshot_items.ts";
 import { callUser, createMachine, refusePromise } from "./user_machine.ts";
 import { fromText, isThenable, toText } from "./values.ts";
 import type { ReplayMark } from "../../consensus/storage/directory/replay_mark.ts";
 
-const SNAPSHOT_VERSION = 2;
 const FRAME_BYTES = 64 * 1024;
 
 /** A result's text, or a failure. An error's message is left out, because runtimes word it differently. */
@@ -37,6 +43,7 @@ export class MachineAdapter<M extends Machine = Machine> implements StateMachine
   version = 1;
   private resultsChecksum = 0;
   private requests: RequestMemory | null = null;
+  private frozenView: ItemFrames | null = null;
   private current: { readonly machine: M; readonly knownVersion: number } | null = null;
 
   constructor(private readonly factory: () => M) {}
@@ -154,16 +161,23 @@ export class MachineAdapter<M extends Machine = Machine> implements StateMachine
     return withText(this.resultsChecksum, this.position === 0 ? "" : `${own}`) >>> 0;
   }
 
-  snapshot(): Uint8Array {
-    return concatBytes([...this.freeze()]);
+  snapshot(level?: number): Uint8Array {
+    return concatBytes([...this.freeze(level)]);
   }
 
   restore(snapshot: Uint8Array): void {
     this.restoreParts([snapshot]);
   }
 
-  freeze(): Iterable<Uint8Array> {
+  /** Whether a snapshot blocks the process until all items have been read. */
+  get blocksForSnapshots(): boolean {
+    return this.machine.freeze === undefined;
+  }
+
+  freeze(level?: number): Iterable<Uint8Array> {
     const { machine, requests, version } = this;
+    const format = formatAt(level);
+    this.releaseFrozenView();
     const head = [
       version,
       this.position,
@@ -173,10 +187,17 @@ export class MachineAdapter<M extends Machine = Machine> implements StateMachine
     ];
     const items = this.position === 0
       ? []
-      : machine.freeze === undefined
-      ? [...itemFrames("snapshot", () => machine.snapshot({ version }))]
-      : itemFrames("freeze", () => machine.freeze!({ version }));
-    return streamOf(SNAPSHOT_VERSION, framesOf(head, requests?.frames() ?? [], items));
+      : this.blocksForSnapshots
+      ? [...new ItemFrames("snapshot", () => machine.snapshot({ version }), format)]
+      : this.frozenView = new ItemFrames("freeze", () => machine.freeze!({ version }), format);
+    return streamOf(format, framesOf(head, requests?.frames() ?? [], items));
+  }
+
+  /** A checkpoint that fails or is cancelled before it reaches the items leaves their view open. */
+  releaseFrozenView(): void {
+    const { frozenView } = this;
+    this.frozenView = null;
+    frozenView?.close();
   }
 
   requireKnown(parts: Iterable<Uint8Array>): void {
@@ -197,7 +218,11 @@ export class MachineAdapter<M extends Machine = Machine> implements StateMachine
   dispose(): void {
     const { current } = this;
     this.current = null;
-    callUser("dispose", () => current?.machine.dispose?.());
+    try {
+      this.releaseFrozenView();
+    } finally {
+      callUser("dispose", () => current?.machine.dispose?.());
+    }
   }
 }
 
@@ -211,7 +236,7 @@ function withText(checksum: number, text: string): number {
 
 function readerOf(parts: Iterable<Uint8Array>): StateReader {
   const reader = new StateReader(parts);
-  if (reader.version === SNAPSHOT_VERSION) return reader;
+  if (reader.version === JSON_FORMAT || reader.version === VALUES_FORMAT) return reader;
   const reason = `a newer trilog wrote it (format ${reader.version}). Start the newer one`;
   throw new TrilogError("unsupported_version", `Cannot restore the snapshot: ${reason}`);
 }
@@ -219,7 +244,7 @@ function readerOf(parts: Iterable<Uint8Array>): StateReader {
 function* framesOf(
   head: Packable,
   requests: Iterable<Packable>,
-  items: Iterable<string>,
+  items: Iterable<ItemFrame>,
 ): Iterable<Packable> {
   yield head;
   // The frames of requests are sized without their responses, which here can be large.

@@ -12,6 +12,7 @@ import { LocalBackend } from "../../consensus/node/backends.ts";
 import { changeMember } from "../../consensus/node/member_commands.ts";
 import type { MemberState } from "../../consensus/node/protocol.ts";
 import type { Response } from "./adapter.ts";
+import { takeSnapshot, writeBackup } from "./backup.ts";
 import { encodeCommand } from "./commands.ts";
 import { withFullDisks } from "./full_disks.ts";
 import { withFailedHandshake } from "./handshakes.ts";
@@ -20,6 +21,7 @@ import type { Member } from "./member.ts";
 import { idOf, requireAddress, requireName, timeoutOf } from "./options.ts";
 import { reachabilityFamily } from "./reachability.ts";
 import { statusOf } from "./status.ts";
+import type { WithBackupFile } from "./system_backups.ts";
 import { transferLeadership } from "./transfer.ts";
 import type { CallOptions, ProposeOptions, RaftNode, ReadOptions } from "./types.ts";
 import { upgradeCluster } from "./upgrade.ts";
@@ -29,8 +31,12 @@ import { fromText, isThenable, toText } from "./values.ts";
 /** How long a member waits to apply a failed command itself, in order to learn what was thrown. */
 const CAUSE_TIMEOUT_MS = 1_000;
 
-export function callsOf<M extends Machine>(member: Member<M>): RaftNode<M> {
+export function callsOf<M extends Machine>(
+  member: Member<M>,
+  withBackupFile: WithBackupFile,
+): RaftNode<M> {
   const { node } = member;
+  const explain = (thrown: unknown) => Promise.reject(explained(thrown, member));
   return {
     closed: member.closed,
     propose: (command, options) => propose(member, command, options) as Promise<ResultOf<M>>,
@@ -38,7 +44,7 @@ export function callsOf<M extends Machine>(member: Member<M>): RaftNode<M> {
     async upgrade(options) {
       member.requireRunning();
       return await upgradeCluster(node, member.adapter.knownVersion, timeoutOf(options))
-        .catch((thrown) => Promise.reject(explained(thrown, member)));
+        .catch(explain);
     },
     async addMember(name, address, options) {
       requireAddress(name, address);
@@ -51,12 +57,17 @@ export function callsOf<M extends Machine>(member: Member<M>): RaftNode<M> {
       await transferLeadership(member, name, timeoutOf(options))
         .catch((thrown) => Promise.reject(explained(thrown, member)));
     },
+    snapshot: (options) => takeSnapshot(member, options).catch(explain),
+    backup: (file, options) =>
+      withBackupFile(file, (folder, name) => writeBackup(member, folder, name, options))
+        .catch(explain),
     status: () => statusOf(member),
     metrics: () =>
       [
         ...processMetricFamilies(node.process),
         node.otherClusters.metricFamily(),
         reachabilityFamily(statusOf(member).members),
+        member.snapshots.metricFamily(),
       ].map((family) => prometheusText([{ labels: [], family }]))
         .join(""),
     stop: () => member.stop(),

@@ -15,8 +15,9 @@ export interface CommandContext extends VersionContext {
 }
 
 /**
- * A deterministic state machine. All its methods are synchronous. Commands, results and the items of a
- * snapshot are plain JSON values.
+ * A deterministic state machine. All its methods are synchronous. Commands and results are plain JSON
+ * values. The items of a snapshot may also contain `undefined`, `NaN`, infinities, big integers, a
+ * `Uint8Array` or a `Buffer`.
  */
 export interface Machine {
   /** The highest version whose rules this code knows. The default is 1. */

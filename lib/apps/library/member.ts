@@ -18,6 +18,7 @@ import { Confirmation } from "./confirmation.ts";
 import { diskReportOf } from "./full_disks.ts";
 import type { Machine } from "./machine.ts";
 import { ReachabilityLog } from "./reachability.ts";
+import { SnapshotScheduler } from "./snapshot_scheduler.ts";
 import { serveTransfers } from "./transfer.ts";
 import type { LeaderChange } from "./types.ts";
 import { serveKnownVersion } from "./upgrade.ts";
@@ -46,6 +47,7 @@ export class Member<M extends Machine> {
   readonly clock: Clock;
   readonly node: Node;
   adapter!: MachineAdapter<M>;
+  snapshots!: SnapshotScheduler;
   /** What `apply` has recently thrown on this member, by position. */
   readonly throws = new Map<number, unknown>();
   private lastThrowPosition = 0;
@@ -74,6 +76,7 @@ export class Member<M extends Machine> {
         machine: () => this.newAdapter(),
         newHost: (host) => new Host({ ...host, neverBlocksOnSyncs: true }),
         beforeCheckpoint: () => this.confirmation!.reached(this.adapter.position),
+        defersCheckpoint: (index) => this.snapshots.defers(index),
         // With these, a leader whose disk is full hands over to a member that has room.
         diskReport: () => diskReportOf(this.node),
         fitness: { nameOf: (id) => this.node.replica?.raft.membership.nodes[id]?.name ?? id },
@@ -143,6 +146,13 @@ export class Member<M extends Machine> {
   private serve(): void {
     const { adapter, node: { process }, options: { node: { disk } } } = this;
     const { replicaId } = process.directory;
+    this.snapshots = new SnapshotScheduler({
+      node: this.node,
+      adapter,
+      electionTimeoutMs: this.options.node.electionTimeoutMs,
+      requireRunning: () => this.requireRunning(),
+      onFatal: (thrown) => this.fail(thrown),
+    });
     adapter.expect(readReplayMark(disk, replicaId));
     this.confirmation = new Confirmation(adapter, (mark) => writeReplayMark(disk, replicaId, mark));
     serveKnownVersion(process.rpc, adapter.knownVersion);
@@ -151,6 +161,7 @@ export class Member<M extends Machine> {
     const reachability = new ReachabilityLog(this.node, this.options.node.logger);
     this.timer = every(this.clock, CHECK_INTERVAL_MS, () => {
       this.confirm();
+      this.snapshots.releaseUnusedView();
       this.reportLeader();
       if (this.isRunning) reachability.check(this.clock.monotonicMs());
     });
@@ -240,6 +251,7 @@ export class Member<M extends Machine> {
     this.reportLeader();
     // The caller may be in the middle of a turn of Raft.
     await sleep(this.clock, 0);
+    this.snapshots.stop();
     const steps = [
       () => this.node.replica && this.takeLastCheckpoint(this.node.replica),
       () => this.timer?.cancel(),
@@ -259,14 +271,21 @@ export class Member<M extends Machine> {
 
   /** With it, the next release of the machine replays next to nothing. */
   private async takeLastCheckpoint(replica: Replica): Promise<void> {
+    if (this.failure !== null || this.adapter.position === 0) return;
+    // The other members may be stopping too, and then cannot confirm the state after the transfer.
+    this.confirm();
+    await this.snapshots.transferLeadership();
+    if (this.failure !== null) return;
     const { clock, adapter: { position } } = this;
-    if (this.failure !== null || position === 0) return;
+    const { count } = replica.checkpoints.failures;
     replica.checkpointNow();
     const endMs = clock.monotonicMs() + STOP_CONFIRMATION_MS;
     for (this.confirm(); this.failure === null && replica.checkpoints.isBusy; this.confirm()) {
       if (!this.confirmation!.covers(position) && clock.monotonicMs() >= endMs) return;
       await sleep(clock, POLL_MS);
     }
+    const { failures } = replica.checkpoints;
+    if (failures.count > count && failures.last?.code === "machine_failed") throw failures.last;
   }
 }
 

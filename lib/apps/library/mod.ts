@@ -4,7 +4,7 @@
  */
 
 import type { Machine } from "./machine.ts";
-import type { NodeOptions, RaftNode } from "./types.ts";
+import type { NodeOptions, RaftNode, RestoreOptions } from "./types.ts";
 
 export * from "../../consensus/embedded/mod.ts";
 export { TrilogError } from "../../base/errors.ts";
@@ -18,6 +18,7 @@ export type {
   ProposeOptions,
   RaftNode,
   ReadOptions,
+  RestoreOptions,
   TlsOptions,
 } from "./types.ts";
 
@@ -28,4 +29,13 @@ export type {
 export async function startNode<M extends Machine>(options: NodeOptions<M>): Promise<RaftNode<M>> {
   // A program that uses only `make` loads nothing that needs the system.
   return await (await import("./start_node.ts")).startOnSystem(options);
+}
+
+/**
+ * Writes the directory of a new cluster with one member, whose state is that of a file from `backup`.
+ * Start that member with `startNode`, and add others with `addMember`. It rejects with `corrupt` for a
+ * damaged file, and with `invalid_argument` for another kind of file or a directory that is not empty.
+ */
+export async function restoreBackup(file: string, options: RestoreOptions): Promise<void> {
+  await (await import("./system_backups.ts")).restoreOnSystem(file, options);
 }

@@ -4,7 +4,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/addresses/address.ts";
 import type { Machine } from "./machine.ts";
-import type { CallOptions, NodeOptions } from "./types.ts";
+import type { CallOptions, NodeOptions, RestoreOptions } from "./types.ts";
 
 const NODE_OPTIONS: readonly (keyof NodeOptions<Machine>)[] = [
   "name",
@@ -103,6 +103,21 @@ export function checkNodeOptions(options: NodeOptions<Machine>): void {
   }
   if (tls !== undefined && !isRecord(tls)) {
     throw invalid("option tls", "it must be an object with ca, cert and key");
+  }
+}
+
+export function requireFile(file: string): void {
+  if (!isText(file)) throw invalid("the backup's file", "it must be a path");
+}
+
+export function checkRestoreOptions(options: RestoreOptions): void {
+  requireKnown(options, ["name", "address", "directory", "machine"]);
+  const { name, address, directory, machine } = options;
+  requireName(name);
+  requireAddress(name, address);
+  if (!isText(directory)) throw invalid("option directory", "it must be the path of a folder");
+  if (!["undefined", "function"].includes(typeof machine)) {
+    throw invalid("option machine", "it must be a function such as () => new Bank()");
   }
 }
 

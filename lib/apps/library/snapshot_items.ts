@@ -1,48 +1,106 @@
-/** PURE. This module converts between the items of a user's snapshot and frames of JSON arrays. */
+/** The items of a user's snapshot are stored in frames, each of which holds a JSON array. */
 
 import type { Packable } from "../../base/encoding/msgpack.ts";
+import { HIGHEST_LEVEL, SNAPSHOT_VALUES_LEVEL } from "../../base/levels.ts";
 import type { Machine } from "./machine.ts";
+import { applyPatches, type EncodedItem, encodeItem } from "./snapshot_values.ts";
 import { callUser, machineError } from "./user_machine.ts";
 import { toText } from "./values.ts";
+
+/** The format whose items are plain JSON. */
+export const JSON_FORMAT = 2;
+/** The format that also keeps the values that JSON would change. */
+export const VALUES_FORMAT = 3;
 
 const FRAME_LENGTH = 64 * 1024;
 /** A frame of 64 MiB could not be read again. */
 const MAX_ITEM_BYTES = 32 * 1024 * 1024;
 
-/** Calls `itemsOf`, which is the machine's method `name`, and converts the items lazily. */
-export function itemFrames(name: string, itemsOf: () => Iterable<unknown>): Iterable<string> {
-  const items = callUser(name, itemsOf);
-  if (typeof items !== "object" || typeof items?.[Symbol.iterator] !== "function") {
-    throw machineError(`${name} must return an array, a Map or another iterable of items`);
-  }
-  // Unlike some cursors of databases, a generator may be asked again after its end.
-  const iterator = (function* () {
-    yield* items;
-  })();
-  // A generator runs none of its code before the first item is read, and so has frozen nothing yet.
-  const first = callUser(name, () => nextFrame(iterator));
-  return (function* () {
-    try {
-      for (let frame = first; frame !== null; frame = callUser(name, () => nextFrame(iterator))) {
-        yield frame;
-      }
-    } finally {
-      callUser(name, () => iterator.return());
-    }
-  })();
+/** Only {@link VALUES_FORMAT} has frames with patches. */
+export type ItemFrame = string | readonly [items: string, patches: string];
+
+export function formatAt(level: number = HIGHEST_LEVEL): number {
+  return level >= SNAPSHOT_VALUES_LEVEL ? VALUES_FORMAT : JSON_FORMAT;
 }
 
-function nextFrame(items: Iterator<unknown>): string | null {
+/** Converts the items of one snapshot lazily. Its frames can be read once. */
+export class ItemFrames implements Iterable<ItemFrame> {
+  private readonly items: Generator<unknown, void, void>;
+  private readonly first: ItemFrame | null;
+  private isClosed = false;
+
+  /** Calls `itemsOf`, which is the machine's method `name`. */
+  constructor(
+    private readonly name: string,
+    itemsOf: () => Iterable<unknown>,
+    private readonly format: number = formatAt(),
+  ) {
+    const items = callUser(name, itemsOf);
+    if (typeof items !== "object" || typeof items?.[Symbol.iterator] !== "function") {
+      throw machineError(`${name} must return an array, a Map or another iterable of items`);
+    }
+    // Unlike some cursors of databases, a generator may be asked again after its end.
+    this.items = (function* () {
+      yield* items;
+    })();
+    // A generator runs none of its code before the first item is read, and so has frozen nothing yet.
+    this.first = this.nextFrame();
+  }
+
+  *[Symbol.iterator](): Generator<ItemFrame, void, void> {
+    try {
+      for (let frame = this.first; frame !== null; frame = this.nextFrame()) yield frame;
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Ends the machine's iterator, so that it releases its view even if no frame was read. */
+  close(): void {
+    this.isClosed = true;
+    callUser(this.name, () => this.items.return());
+  }
+
+  private nextFrame(): ItemFrame | null {
+    // The snapshot would otherwise seem complete without its remaining items.
+    if (this.isClosed) throw machineError(`the items of ${this.name} have been released`);
+    try {
+      return callUser(this.name, () => readFrame(this.items, this.format));
+    } catch (thrown) {
+      this.close();
+      throw thrown;
+    }
+  }
+}
+
+function readFrame(items: Iterator<unknown>, format: number): ItemFrame | null {
   const texts: string[] = [];
+  const allPatches: string[] = [];
   for (let length = 0; length < FRAME_LENGTH;) {
     const { done, value } = items.next();
     if (done) break;
-    if (value === undefined) throw new TypeError("an item is undefined. Use null");
-    const text = toText(value, "an item", MAX_ITEM_BYTES);
+    const { text, patches } = format === JSON_FORMAT
+      ? encodeJsonItem(value)
+      : encodeItem(value, texts.length, MAX_ITEM_BYTES);
     texts.push(text);
-    length += text.length;
+    if (patches !== "") allPatches.push(patches);
+    length += text.length + patches.length;
   }
-  return texts.length === 0 ? null : `[${texts.join()}]`;
+  if (texts.length === 0) return null;
+  const text = `[${texts.join()}]`;
+  return allPatches.length === 0 ? text : [text, `[${allPatches.join()}]`];
+}
+
+function encodeJsonItem(item: unknown): EncodedItem {
+  if (item === undefined) throw new TypeError("an item is undefined. Use null");
+  return { text: toText(item, "an item", MAX_ITEM_BYTES), patches: "" };
+}
+
+export function itemsIn(frame: ItemFrame): unknown[] {
+  if (typeof frame === "string") return JSON.parse(frame);
+  const items = JSON.parse(frame[0]);
+  applyPatches(items, frame[1]);
+  return items;
 }
 
 export function restoreItems(machine: Machine, frames: Iterator<Packable>, version: number): void {
@@ -51,7 +109,7 @@ export function restoreItems(machine: Machine, frames: Iterator<Packable>, versi
   function* items(): Generator<never, void, void> {
     try {
       for (let frame = frames.next(); !frame.done; frame = frames.next()) {
-        yield* JSON.parse(frame.value as string) as never[];
+        yield* itemsIn(frame.value as ItemFrame) as never[];
       }
     } catch (thrown) {
       readErrors.push(thrown);

@@ -10,6 +10,7 @@ import { callsOf } from "./calls.ts";
 import type { Machine } from "./machine.ts";
 import { Member } from "./member.ts";
 import { checkNodeOptions, pemText } from "./options.ts";
+import { backupFilesOutside } from "./system_backups.ts";
 import type { NodeOptions, RaftNode } from "./types.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { inWords } from "../../base/errors.ts";
@@ -38,6 +39,7 @@ export async function startOnSystem<M extends Machine>(
     : silentLogger;
   const warn = (reason: string) =>
     logger.warn("the file system cannot sync directories", { reason });
+  const withBackupFile = backupFilesOutside(options.directory);
   const port = await bindSockets(listen, pems ?? null);
   const files = await openSystemDisk(options.directory, warn).catch((thrown) => {
     port.close();
@@ -72,5 +74,5 @@ export async function startOnSystem<M extends Machine>(
   }).catch((thrown) => {
     throw inWords(withNeededSpace(thrown), PROGRAM_WORDING);
   });
-  return callsOf(member);
+  return callsOf(member, withBackupFile);
 }

@@ -36,6 +36,18 @@ export interface NodeOptions<M extends Machine> {
   readonly onLeader?: ((change: LeaderChange) => void) | undefined;
 }
 
+/** The options of `restoreBackup`. */
+export interface RestoreOptions {
+  /** The name of the new cluster's first member. It need not be that of an old member. */
+  readonly name: string;
+  /** That member's `host:port`. */
+  readonly address: string;
+  /** That member's folder, which must be empty or missing. */
+  readonly directory: string;
+  /** If it is given, the backup is first loaded into such a machine, and is refused if that fails. */
+  readonly machine?: (() => Machine) | undefined;
+}
+
 /** The contents of PEM files. */
 export interface TlsOptions {
   /** The authority that has signed the certificates of all members. */
@@ -151,10 +163,20 @@ export interface RaftNode<M extends Machine> {
    * election may choose another leader.
    */
   transferLeadership(name: string, options?: CallOptions): Promise<void>;
+  /**
+   * Resolves when this member has stored a snapshot with every command that was acknowledged before this
+   * call. By default it waits ten seconds for a leader, and ten minutes in all.
+   */
+  snapshot(options?: CallOptions): Promise<void>;
+  /**
+   * Takes such a snapshot, and copies it to a file for `restoreBackup`. An existing file is replaced only
+   * by a complete and synced one. `timeoutMs` does not limit the copying.
+   */
+  backup(file: string, options?: CallOptions): Promise<void>;
   /** Returns this node's view of the cluster. */
   status(): NodeStatus;
   /** Returns this node's metrics in the text format of Prometheus. */
   metrics(): string;
-  /** Takes a snapshot, hands over the leadership, and releases the port and the directory. */
+  /** Transfers the leadership, takes a snapshot, and releases the port and the directory. */
   stop(): Promise<void>;
 }

@@ -3,7 +3,7 @@
  * The text is made at once, so a later mutation of the value is harmless.
  */
 
-const MAX_DEPTH = 200;
+export const MAX_DEPTH = 200;
 
 /** The limit for the text of a command or a result. */
 const MAX_VALUE_BYTES = 1024 * 1024;
@@ -21,10 +21,16 @@ export function toText(value: unknown, name: string, maxBytes: number = MAX_VALU
     );
   }
   const text = JSON.stringify(value);
+  requireSize(text, name, maxBytes);
+  return text;
+}
+
+/** Throws a `RangeError` whose message begins with `name`. */
+export function requireSize(text: string, name: string, maxBytes: number): void {
   // One unit of UTF-16 takes at most three bytes of UTF-8.
-  if (3 * text.length <= maxBytes) return text;
+  if (3 * text.length <= maxBytes) return;
   const { length } = new TextEncoder().encode(text);
-  if (length <= maxBytes) return text;
+  if (length <= maxBytes) return;
   throw new RangeError(
     `${name} has ${length} bytes as JSON, and the limit is ${maxBytes}. Split it`,
   );
@@ -38,7 +44,13 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | null)?.then === "function";
 }
 
-const TOO_DEEP = ` contains itself, or has more than ${MAX_DEPTH} levels`;
+export function isClassInstance(value: object): boolean {
+  // The prototype is not compared with `Object.prototype`, which differs between realms.
+  const parent = Object.getPrototypeOf(value);
+  return parent !== null && Object.getPrototypeOf(parent) !== null;
+}
+
+export const TOO_DEEP = ` contains itself, or has more than ${MAX_DEPTH} levels`;
 
 /** Returns the path to the first value that JSON would change, followed by what it is. */
 function problemOf(value: unknown, depth: number): string | null {
@@ -55,11 +67,7 @@ function problemOf(value: unknown, depth: number): string | null {
     }
     return null;
   }
-  // The prototype is not compared with `Object.prototype`, which differs between realms.
-  const parent = Object.getPrototypeOf(value);
-  if (parent !== null && Object.getPrototypeOf(parent) !== null) {
-    return ` is an instance of ${value.constructor?.name}`;
-  }
+  if (isClassInstance(value)) return ` is an instance of ${value.constructor?.name}`;
   for (const key in value) {
     const field = (value as Record<string, unknown>)[key];
     const problem = field === undefined ? null : problemOf(field, depth + 1);

@@ -190,7 +190,7 @@ function messagesSource(
     const lastIntact = log.intactRanges().at(-1)!.last;
     end = metaOf(log.read(lastIntact)[0], final);
   }
-  const openBase = () => ({ meta: base, parts: () => [state], [Symbol.dispose]() {} });
+  const openBase = () => ({ meta: base, parts: () => [state], close() {} });
   return sourceOf(log, { base: base.last.index === 0 ? null : base, end, openBase, read });
 }
 

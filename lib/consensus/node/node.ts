@@ -137,6 +137,8 @@ export interface NodeOptions
   readonly onWaiting?: (reason: string) => void;
   /** See `Checkpoints.beforeStore`. */
   readonly beforeCheckpoint?: () => Promise<void>;
+  /** See `Checkpoints.isDeferred`. */
+  readonly defersCheckpoint?: (index: number) => boolean;
   /** Enables logging of every Raft event, and formats the requests in those log lines. */
   readonly events?: RequestFormatter;
 }
@@ -527,6 +529,7 @@ export class Node {
       throw thrown;
     }
     this.replica.checkpoints.beforeStore = options.beforeCheckpoint;
+    this.replica.checkpoints.isDeferred = options.defersCheckpoint;
     if (voters.join() === this.process.directory.replicaId) this.replica.step({ kind: "campaign" });
   }
 

@@ -58,6 +58,7 @@ export const Magic = {
   users: "trilogUS",
   journal: "trilogJO",
   creation: "trilogCR",
+  libraryBackup: "trilogLB",
 } as const;
 export type Magic = typeof Magic[keyof typeof Magic];
 

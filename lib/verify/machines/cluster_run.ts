@@ -6,6 +6,7 @@ import type { Machine } from "../../apps/library/machine.ts";
 import { reasonOf } from "../../apps/library/user_machine.ts";
 import { toText } from "../../apps/library/values.ts";
 import { EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
+import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import type { Prng } from "../../base/prng.ts";
 import { scheduleOf } from "../sim/faults.ts";
 import { GroupSimulation } from "../sim/groups/group_simulation.ts";
@@ -44,6 +45,24 @@ class ComparedAdapter extends MachineAdapter {
     return query === STATE_QUERY
       ? unorderedText(this.machine.snapshot({ version: this.version }))
       : null;
+  }
+
+  /**
+   * A new cluster has the highest feature level, whatever the simulated group has. A node would skip a
+   * snapshot that fails with `machine_failed`, so that error is replaced with one that ends the run.
+   */
+  override freeze(): Iterable<Uint8Array> {
+    const parts = failingTheRun(() => super.freeze(HIGHEST_LEVEL)[Symbol.iterator]());
+    const next = () => failingTheRun(() => parts.next());
+    return { [Symbol.iterator]: () => ({ next }) };
+  }
+}
+
+function failingTheRun<T>(call: () => T): T {
+  try {
+    return call();
+  } catch (cause) {
+    throw new Error(reasonOf(cause), { cause });
   }
 }
 

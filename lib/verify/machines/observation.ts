@@ -6,6 +6,10 @@ export type Observation = Readonly<Record<string, string>>;
 /** Returns JSON in which the order of keys, and of the members of maps and sets, does not matter. */
 export function canonicalText(value: unknown): string {
   if (typeof value === "bigint") return `${value}n`;
+  if (typeof value === "number") return `${value}`;
+  if (ArrayBuffer.isView(value)) {
+    return `bytes(${new Uint8Array(value.buffer, value.byteOffset, value.byteLength).join()})`;
+  }
   if (typeof value !== "object" || value === null || "toJSON" in value) {
     return `${JSON.stringify(value)}`;
   }

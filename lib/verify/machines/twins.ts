@@ -5,7 +5,12 @@
  */
 
 import type { CommandContext, Machine } from "../../apps/library/machine.ts";
-import { itemFrames, restoreItems } from "../../apps/library/snapshot_items.ts";
+import {
+  type ItemFrame,
+  ItemFrames,
+  itemsIn,
+  restoreItems,
+} from "../../apps/library/snapshot_items.ts";
 import { createMachine, reasonOf, refusePromise } from "../../apps/library/user_machine.ts";
 import { fromText, toText } from "../../apps/library/values.ts";
 import { Prng } from "../../base/prng.ts";
@@ -138,12 +143,12 @@ class Twins<M extends Machine> {
     };
   }
 
-  private framesOf(machine: Machine): string[] {
+  private framesOf(machine: Machine): ItemFrame[] {
     const name = machine.freeze === undefined ? "snapshot" : "freeze";
-    return [...itemFrames(name, () => machine[name]!({ version: this.context.version }))];
+    return [...new ItemFrames(name, () => machine[name]!({ version: this.context.version }))];
   }
 
-  private restored<Copy extends Machine>(factory: () => Copy, frames: readonly string[]): Copy {
+  private restored<Copy extends Machine>(factory: () => Copy, frames: readonly ItemFrame[]): Copy {
     const copy = this.create(factory);
     restoreItems(copy, frames.values(), this.context.version);
     return copy;
@@ -192,6 +197,6 @@ class Twins<M extends Machine> {
 }
 
 /** A restored machine may list its items in another order. If that matters, a result shows it. */
-function stateIn(frames: readonly string[]): string {
-  return unorderedText(frames.flatMap((frame) => JSON.parse(frame)));
+function stateIn(frames: readonly ItemFrame[]): string {
+  return unorderedText(frames.flatMap(itemsIn));
 }

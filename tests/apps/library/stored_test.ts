@@ -1,8 +1,9 @@
 /** These tests run this build on the files that earlier builds of the library have written. */
 
 import { assertEquals } from "@std/assert";
+import { inspect } from "node:util";
 import { failure } from "./cluster.ts";
-import { Diary, STORED, STORED_LINES, storedCluster } from "./stored_nodes.ts";
+import { Diary, STORED, STORED_LINES, STORED_VALUES, storedCluster } from "./stored_nodes.ts";
 
 for (const { name: file } of Deno.readDirSync(STORED)) {
   Deno.test(`${file}: nodes keep their state, their version and their ids`, async () => {
@@ -11,11 +12,12 @@ for (const { name: file } of Deno.readDirSync(STORED)) {
     class Watched extends Diary {
       restore(lines) {
         super.restore(lines);
-        restored.push(this.lines.length);
+        restored.push([this.lines.length, inspect(this.values)]);
       }
     }
     const [a, b, c] = await cluster.startAll(() => () => new Watched());
-    assertEquals(restored, [2, 2, 2]);
+    const expected = [2, inspect(file === "level_8" ? [] : [STORED_VALUES])];
+    assertEquals(restored, [expected, expected, expected]);
     assertEquals((await a.propose({ text: "é😀" }, { id: "in the snapshot" })).sequence, 1);
     assertEquals((await b.propose("après", { id: "in the log" })).sequence, 6);
     await failure(c.propose("throw", { id: "thrown" }), "apply_failed");

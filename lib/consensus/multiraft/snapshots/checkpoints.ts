@@ -26,6 +26,7 @@
  * - A newly recorded base is corrupted before the next sync: The replica is rebuilt, because either
  *   base may be the valid one after a crash.
  * - No space for a checkpoint or a trim: It is skipped, and the next one tries again.
+ * - A library user's machine fails to give its state: The checkpoint is skipped in the same way.
  */
 
 import { assert } from "../../../base/assert.ts";
@@ -123,6 +124,16 @@ export class Checkpoints {
   isShortOfSpace: () => boolean = () => false;
   /** Is called when a state is frozen. Its checkpoint is stored once the promise, which never rejects, has resolved. */
   beforeStore: (() => Promise<void>) | undefined;
+  /**
+   * Is asked when a checkpoint is due after the entry `index`. If it returns true, the owner begins that
+   * checkpoint later with `Replica.checkpointNow`.
+   */
+  isDeferred: ((index: Index) => boolean) | undefined;
+  /** The number of checkpoints that were skipped because of an error, and the last such error. */
+  failures: { readonly count: number; readonly last: TrilogError | null } = {
+    count: 0,
+    last: null,
+  };
   private lacksCheckpoint = false;
   /** The end and the length of the pause after a checkpoint that could not be written. */
   private pause = { endMs: -Infinity, lengthMs: 0 };
@@ -358,7 +369,7 @@ export class Checkpoints {
       (freesSpace && this.isShortOfSpace()) ||
       (this.maxIntervalMs > 0 && nowMs - (this.list().at(-1)?.timeMs ?? 0) >= this.maxIntervalMs);
     if (isDue) this.lacksCheckpoint = false;
-    return isDue;
+    return isDue && this.isDeferred?.(applied) !== true;
   }
 
   /** Whether a checkpoint is being written or waits for that. */
@@ -441,6 +452,8 @@ export class Checkpoints {
         else onFailed(error);
       });
     } catch (error) {
+      this.task?.cancel();
+      this.task = null;
       if (!this.skipIfHarmless(error, meta)) throw error;
     }
   }
@@ -473,7 +486,13 @@ export class Checkpoints {
         index,
         reason,
       });
+    } else if (error instanceof TrilogError && error.code === "machine_failed") {
+      this.logger.error("skipped a snapshot, so the log grows until one succeeds", {
+        index,
+        reason: error.message,
+      });
     } else return false;
+    this.failures = { count: this.failures.count + 1, last: error };
     // Each further attempt starts a segment, which takes space from a disk that may stay full.
     const lengthMs = Math.min(Math.max(2 * this.pause.lengthMs, MIN_PAUSE_MS), MAX_PAUSE_MS);
     const nowMs = this.options.clock.monotonicMs();

@@ -12,7 +12,7 @@ import { membershipOf } from "../segment_index.ts";
 import type { LogStore, RecoveredState, SnapshotReader } from "../store.ts";
 import { HistoryImport } from "../snapshots/history_transfer.ts";
 
-export type SnapshotSource = Pick<SnapshotReader, "meta" | "parts"> & Disposable;
+export type SnapshotSource = Pick<SnapshotReader, "meta" | "parts" | "close">;
 
 /** A log that can be copied, which is either an open log or the salvaged part of a corrupt one. */
 export interface LogSource extends Pick<LogStore, "firstIndex" | "read" | "close"> {
@@ -98,15 +98,17 @@ async function copySnapshot(
   membership: Membership,
   yieldNow: () => Promise<void>,
 ): Promise<void> {
-  using reader = from.exportSnapshot(index)!;
-  const writer = new HistoryImport(to.beginSnapshot({ ...reader.meta, membership }), to.history);
+  const reader = from.exportSnapshot(index)!;
+  let writer: HistoryImport | undefined;
   try {
+    writer = new HistoryImport(to.beginSnapshot({ ...reader.meta, membership }), to.history);
     for (const part of reader.parts(PART_BYTES)) {
       writer.write(part);
       await yieldNow();
     }
     writer.commit();
   } finally {
-    writer.abort();
+    writer?.abort();
+    reader.close();
   }
 }
