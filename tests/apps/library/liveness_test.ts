@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { pay } from "./cluster.ts";
 import { Bank } from "./machines.ts";
-import { VirtualCluster } from "./virtual_cluster.ts";
+import { ELECTION_TIMEOUT_MS, VirtualCluster } from "./virtual_cluster.ts";
 
 const ENDS = {
   stop: (cluster, name) => cluster.call(name, (node) => node.stop()),
@@ -61,14 +61,19 @@ Deno.test("a stopping leader is told before another member takes over", async ()
 
 Deno.test("onLeader is not called while the start waits to check its replay", async () => {
   const cluster = await VirtualCluster.started(1);
-  const [leader, follower] = cluster.byRole();
-  await cluster.call(leader, (node) => node.propose(pay(1)));
+  const [first, leader, name] = cluster.byRole();
+  await cluster.call(first, (node) => node.propose(pay(1)));
   await cluster.run(500);
-  cluster.crash(follower, "kill");
-  // The member learns of the leader, but its slow disk keeps it from finishing the replay.
-  const { changes } = (await cluster.start(follower), cluster.runs[follower]);
-  await cluster.until("the leader is reported", () => changes.length > 0);
-  assertEquals(changes, [leader]);
+  cluster.crash(name, "kill");
+  await cluster.call(first, (node) => node.propose(pay(1)));
+  await cluster.call(first, (node) => node.transferLeadership(leader));
+  // The member hears the new leader, but cannot respond, so it never learns what is committed.
+  cluster.links.refuse(name, leader);
+  const startMs = cluster.nowMs;
+  await cluster.start(name);
+  assert(cluster.nowMs - startMs > ELECTION_TIMEOUT_MS, "the start has waited");
+  await cluster.run(200);
+  assertEquals(cluster.runs[name].changes, [leader]);
 });
 
 const OUTAGES = {
