@@ -7,7 +7,13 @@
 
 import { releasedSubcode } from "./compat/released_subcodes.ts";
 import { type ErrorSubcode, knownSubcode } from "./error_subcodes.ts";
-import { Sentence, sentenceFromWire, sentenceToWire, type Text } from "./text/sentence.ts";
+import {
+  Sentence,
+  sentenceFromWire,
+  sentenceToWire,
+  type Text,
+  type WireSentence,
+} from "./text/sentence.ts";
 import type { Wording } from "./text/phrases.ts";
 import { releasedSentence } from "./compat/released_phrases.ts";
 
@@ -293,29 +299,47 @@ export function errorToWire(error: TrilogError): WireError {
   return [error.code, error.message, isTemporary(error), error.leader ?? null];
 }
 
-/**
- * Returns what a response carries beside the wire form, in the place of its result. That is the
- * subcode, or else the message with its phrases. Released clients accept a subcode only as a bare
- * string, and ignore a list.
- */
-export function errorDetailToWire(error: TrilogError): string | (string | string[])[] | null {
-  const message = sentences.get(error);
-  if (error.subcode !== undefined || message === undefined) return error.subcode ?? null;
-  // A released client derives a subcode from the text only if this place is empty.
-  return releasedSubcode(error.code, error.message) ?? sentenceToWire(message);
+/** What a response carries beside the wire form of its error. */
+export interface ErrorAnnex {
+  readonly subcode: string | null;
+  /** The message with its phrases, or an empty list if it has none. */
+  readonly phrases: WireSentence;
 }
 
 /**
- * Converts the wire form and its detail to an error. An unknown code from a newer peer becomes
- * `internal`.
+ * Returns the message of an error as a server sends it. It may quote the frozen refusal of a state
+ * machine, whose phrases are found here, so that no client has to search for them.
  */
-export function errorFromWire(wire: WireError, detail: unknown = null): TrilogError {
+export function outgoingSentence(error: TrilogError): Sentence {
+  return releasedSentence(sentenceOf(error));
+}
+
+export function errorAnnex(error: TrilogError): ErrorAnnex {
+  const message = outgoingSentence(error);
+  return {
+    subcode: error.subcode ?? releasedSubcode(error.code, error.message) ?? null,
+    phrases: message.hasPhrases ? sentenceToWire(message) : [],
+  };
+}
+
+/**
+ * Converts the wire form and the parts of its annex to an error. Earlier servers and released
+ * formats lack those parts, so their text is searched instead. An unknown code from a newer peer
+ * becomes `internal`.
+ */
+export function errorFromWire(
+  wire: WireError,
+  subcode: unknown = null,
+  phrases: unknown = null,
+): TrilogError {
   const [code, text, retryable, leader] = wire;
-  const message = releasedSentence(sentenceFromWire(detail) ?? text);
+  const sent = sentenceFromWire(phrases);
+  const message = sent === null ? releasedSentence(text) : String(sent) === text ? sent : text;
+  const hasAnnex = subcode !== null || sent !== null;
   return new TrilogError(isErrorCode(code) ? code : "internal", message, {
     retryable,
     leader: leader ?? undefined,
     answered: true,
-    subcode: detail === null ? releasedSubcode(code, text) : knownSubcode(detail),
+    subcode: hasAnnex ? knownSubcode(subcode) : releasedSubcode(code, text),
   });
 }

@@ -258,7 +258,7 @@ export class Client {
   }
 
   /**
-   * The records of releases list this member. Nothing in trilog uses it.
+   * The type declarations of released packages show this member, so it stays. Nothing uses it.
    *
    * @internal
    */

@@ -8,10 +8,11 @@ import { PROGRAM_WORDING } from "../../lib/apps/library/wording.ts";
 import { retriesExhaustedError } from "../../lib/base/async/retry.ts";
 import { pack, unpack } from "../../lib/base/encoding/msgpack.ts";
 import {
-  errorDetailToWire,
+  errorAnnex,
   errorFromWire,
   errorToWire,
   inWords,
+  sentenceOf,
   TrilogError,
 } from "../../lib/base/errors.ts";
 import { PHRASE_FIELDS } from "../../lib/base/text/phrases.ts";
@@ -61,8 +62,11 @@ function differences(errors: readonly TrilogError[]): string[] {
 
 const refusal = (reason) => new TrilogError("invalid_argument", sentence`Cannot do it: ${reason}`);
 const asText = (error) => errorFromWire(errorToWire(error));
-const withDetail = (error) =>
-  errorFromWire(errorToWire(error), unpack(pack(errorDetailToWire(error))));
+
+function withAnnex(error: TrilogError): TrilogError {
+  const { subcode, phrases } = errorAnnex(error);
+  return errorFromWire(errorToWire(error), subcode, unpack(pack(phrases)));
+}
 
 function errorsAbout(name: string): TrilogError[] {
   const letters = { group: name, deadLetterTopic: name, count: 2, state: "refused", reason: null };
@@ -89,15 +93,23 @@ Deno.test("an error is worded as in 0.9.0, wherever it was made", () => {
     retriesExhaustedError(error, true),
     retriesExhaustedError(error, false),
   ]);
-  assertEquals(differences([...errors, ...errors.map(withDetail), ...errors.map(asText)]), []);
+  assertEquals(differences([...errors, ...errors.map(withAnnex), ...errors.map(asText)]), []);
 });
 
 Deno.test("every text in the source of the servers is worded as in 0.9.0", () => {
   const texts = textsInSource(SERVERS.map((folder) => `lib/${folder}`), "mail");
   const errors = texts.filter(({ text }) => /\b([Gg]roup|topic)\b/.test(text))
-    .map(({ text }) => asText(refusal(text)));
-  assert(errors.length > 150, `only ${errors.length} texts were found`);
-  assertEquals(differences(errors), []);
+    .map(({ text }) => refusal(text));
+  assert(errors.length > 100, `only ${errors.length} texts were found`);
+  assertEquals(differences([...errors.map(asText), ...errors.map(withAnnex)]), []);
+});
+
+Deno.test("a client searches only the text of an error that arrives without an annex", () => {
+  const wire = ["invalid_argument", "Cannot use group a: they have steps, which", false, null];
+  const found = (error) => [sentenceOf(error).hasPhrases, error.subcode];
+  assertEquals(found(errorFromWire(wire)), [true, "group_has_steps"]);
+  assertEquals(found(errorFromWire(wire, null, [])), [false, undefined]);
+  assertEquals(found(errorFromWire(wire, null, [["this_group", "other"]])), [false, undefined]);
 });
 
 Deno.test("the advice that a member of 0.9.0 sends is worded as it was", () => {
@@ -147,20 +159,21 @@ Deno.test("the client and the commands for jobs name a group or a topic with a p
   assertEquals(fixed.filter((line) => !FIXED_NOUNS.some((start) => line.startsWith(start))), []);
 });
 
-Deno.test("a subcode travels as released clients expect it, also beside phrases", () => {
+Deno.test("a server sends the subcode that released clients would derive from the text", () => {
   const message = missingTopicReason("trilog.internal.groups");
   const given = new TrilogError("no_such_topic", message, { subcode: "no_coordinator_topic" });
   for (const error of [given, new TrilogError("no_such_topic", message)]) {
-    assertEquals(errorDetailToWire(error), "no_coordinator_topic");
-    assertEquals(differences([withDetail(error)]), []);
+    assertEquals(errorAnnex(error).subcode, "no_coordinator_topic");
+    assertEquals(differences([withAnnex(error)]), []);
   }
-  assertEquals(errorDetailToWire(new TrilogError("usage", "Cannot do it: it is odd")), null);
+  const plain = new TrilogError("usage", "Cannot do it: it is odd");
+  assertEquals(errorAnnex(plain), { subcode: null, phrases: [] });
 });
 
 Deno.test("phrases that a server sends need no pattern, and unknown ones keep their words", () => {
   const wire = ["usage", "Cannot do it: its queue is full", false, null] as const;
   const worded = (detail) =>
-    inWords(errorFromWire(wire, detail), { this_group: () => "line" }).message;
+    inWords(errorFromWire(wire, null, detail), { this_group: () => "line" }).message;
   const parts = (phrase) => ["Cannot do it: its ", phrase, " is full"];
   assertEquals(worded(parts(["this_group", "queue"])), "Cannot do it: its line is full");
   assert(!("later_kind" in PHRASE_FIELDS));

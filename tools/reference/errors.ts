@@ -17,7 +17,7 @@ const EXAMPLE = [
     "trilog: Cannot describe topic orders: there is no such topic. ... (no_such_topic)",
     "$ curl -s http://127.0.0.1:9001/topics/orders",
     '{"status":"failure","message":"Cannot show topic orders: there is no such topic",' +
-      '"code":"no_such_topic"}',
+      '"code":"no_such_topic",...}',
   ),
 ];
 

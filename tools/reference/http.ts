@@ -111,7 +111,9 @@ function commonBlocks(): string[] {
         "optional unless it is marked as required.",
       'A successful response has the status 200 and the field `"status":"success"`, in addition ' +
         "to the fields that its route lists. Later releases may add fields.",
-      'A failure has `"status":"failure"`, a `message` and an [error `code`](errors.md).',
+      'A failure has `"status":"failure"`, a `message` and an [error `code`](errors.md). If ' +
+        "the message names a group or a topic, `phrases` says where, so that a library can write " +
+        "the name of its queue there.",
       "A cluster without a token and without users needs no login. The routes' permissions apply " +
         "to [users](../permissions.md).",
       "[Limits](limits.md#the-http-api) lists the size limits and timeouts.",

@@ -1,13 +1,14 @@
 /**
  * PURE. Some messages arrive as text alone: those of servers up to release 0.9.0, the frozen
  * refusals of state machines, and those in released formats that have no room for phrases. This
- * table finds their phrases where they are decoded.
+ * table finds their phrases. A server applies it to each error that it sends, so a client needs it
+ * only for earlier servers and for those formats.
  *
  * Clients up to that release look for the same words, so servers must keep them.
  */
 
 import type { PhraseKind } from "../text/phrases.ts";
-import { phraseOf, Sentence, type Text } from "../text/sentence.ts";
+import { type Part, phraseOf, Sentence, type Text } from "../text/sentence.ts";
 
 /**
  * The groups of a pattern are the fields of its kind, in their declared order. Of two matches that
@@ -42,26 +43,32 @@ const PHRASES: readonly (readonly [kind: PhraseKind | null, pattern: RegExp])[] 
   ["topic", /(?<!-|trilog |letter )\btopic ([\w.-]*[\w-])/g],
 ];
 
-/** A message that has phrases may still quote a frozen refusal, so its fixed text is searched too. */
-export function releasedSentence(message: Text): Sentence {
-  return new Sentence(
-    Sentence.of(message).parts.flatMap((part) => typeof part === "string" ? partsOf(part) : [part]),
-  );
+interface Span {
+  readonly start: number;
+  readonly end: number;
+  readonly part: Part;
 }
 
-function partsOf(text: string): Sentence["parts"] {
-  const found: { kind: PhraseKind | null; match: RegExpExecArray; end: number }[] = [];
+/** A message that has phrases may still quote a frozen refusal, so its fixed text is searched too. */
+export function releasedSentence(message: Text): Sentence {
+  const [given, text] = [Sentence.of(message), String(message)];
+  const spans: Span[] = given.placedPhrases()
+    .map(({ start, phrase }) => ({ start, end: start + phrase.text.length, part: phrase }));
+  const taken: Pick<Span, "start" | "end">[] = [...spans];
   for (const [kind, pattern] of PHRASES) {
     for (const match of text.matchAll(pattern)) {
-      const end = match.index + match[0].length;
-      const overlaps = found.some((other) => other.match.index < end && match.index < other.end);
-      if (!overlaps) found.push({ kind, match, end });
+      const [start, end] = [match.index, match.index + match[0].length];
+      if (kind !== null) {
+        if (taken.some((other) => other.start < end && start < other.end)) continue;
+        spans.push({ start, end, part: phraseOf(kind, match[0], match.slice(1)) });
+      }
+      taken.push({ start, end });
     }
   }
-  found.sort((a, b) => a.end - b.end);
-  const parts = found.flatMap(({ kind, match }, index) => [
-    text.slice(found[index - 1]?.end ?? 0, match.index),
-    kind === null ? match[0] : phraseOf(kind, match[0], match.slice(1)),
+  spans.sort((a, b) => a.start - b.start);
+  const parts = spans.flatMap(({ start, part }, index) => [
+    text.slice(spans[index - 1]?.end ?? 0, start),
+    part,
   ]);
-  return [...parts, text.slice(found.at(-1)?.end ?? 0)];
+  return new Sentence([...parts, text.slice(spans.at(-1)?.end ?? 0)]);
 }

@@ -14,7 +14,7 @@ import {
 
 export type Text = string | Sentence;
 
-type Part = string | Phrase;
+export type Part = string | Phrase;
 
 export class Sentence {
   /** No part is an empty string, and no two strings are adjacent. */
@@ -40,6 +40,16 @@ export class Sentence {
 
   has(kind: PhraseKind): boolean {
     return this.parts.some((part) => typeof part !== "string" && part.kind === kind);
+  }
+
+  /** Returns each phrase with its index in the text. */
+  placedPhrases(): { readonly start: number; readonly phrase: Phrase }[] {
+    let end = 0;
+    return this.parts.flatMap((part) => {
+      const start = end;
+      end += textOf(part).length;
+      return typeof part === "string" ? [] : [{ start, phrase: part }];
+    });
   }
 
   /** Returns the sentence in a front end's words, or this one if the wording changes nothing. */
@@ -102,8 +112,10 @@ export function phrase<Kind extends PhraseKind>(
   return new Sentence([{ kind, text, fields: fields ?? {} }]);
 }
 
+export type WireSentence = (string | string[])[];
+
 /** A phrase is sent as its kind, its text and the values of its fields in their declared order. */
-export function sentenceToWire({ parts }: Sentence): (string | string[])[] {
+export function sentenceToWire({ parts }: Sentence): WireSentence {
   return parts.map((part) =>
     typeof part === "string"
       ? part

@@ -10,8 +10,9 @@
  *     [5, reading, disk, fitness]          a ping from the peer that dialled
  *     [6, reading, isOneWay]               its pong; the flag is absent unless the reverse dial fails
  *
- * A failed response has the error's subcode or null as its result. Releases up to 0.6.0 ignore that
- * result, but refuse a longer error or frame.
+ * A failed response has the error's subcode as its result, or else the list of its phrases. Releases
+ * up to 0.9.0 refuse a longer error or frame, and accept a subcode only as a bare string. If an error
+ * has both, its phrases therefore precede it in a response with the id 0, which no call has.
  *
  * Only managers and brokers send the two reports. Releases up to feature level 3 send neither those
  * nor a clock reading, release 0.5.0 sends only a broker's disk, and all ignore further fields.
@@ -52,6 +53,9 @@ export function checkFrame(frame: readonly Packable[], fields: number): readonly
   if (frame.length !== fields) throw malformedFrame("it has too few or too many fields");
   return frame;
 }
+
+/** The id of a response that has the phrases of the next one. Every release ignores an unknown id. */
+export const PHRASES_ID = 0;
 
 /** Returns a decoded payload as a frame. Throws `malformed` if it is not an array. */
 export function asFrame(value: Packable): readonly Packable[] {

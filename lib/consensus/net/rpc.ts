@@ -7,8 +7,8 @@
 import { AssertionError } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import {
+  errorAnnex,
   type ErrorCode,
-  errorDetailToWire,
   errorToWire,
   sentenceOf,
   toTrilogError,
@@ -17,7 +17,7 @@ import {
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import { asCount, asText, Channel, checkFrame, malformedFrame } from "./channels.ts";
+import { asCount, asText, Channel, checkFrame, malformedFrame, PHRASES_ID } from "./channels.ts";
 import { closeError } from "./clients.ts";
 import type { Connection } from "./connection.ts";
 import type { AuthenticatedLogin, Principal } from "./handshake/credentials.ts";
@@ -294,9 +294,17 @@ export class RpcSession {
     this.respond(id, new TrilogError(code, sentenceOf(error), { leader, subcode }));
   }
 
+  /** Returns the result of the failed response, and first sends the phrases if it has no room. */
+  private sendAnnex(error: TrilogError): Packable {
+    const { subcode, phrases } = errorAnnex(error);
+    if (subcode === null) return phrases;
+    if (phrases.length > 0) this.connection.send([Channel.response, PHRASES_ID, null, phrases]);
+    return subcode;
+  }
+
   private respond(id: number, error: TrilogError | null, result: Packable = null): void {
     const wire = error === null ? null : errorToWire(error);
-    const content = error === null ? result : result ?? errorDetailToWire(error);
+    const content = error === null ? result : result ?? this.sendAnnex(error);
     try {
       if (this.connection.send([Channel.response, id, wire, content])) return;
     } catch (thrown) {

@@ -7,6 +7,7 @@ import { type ErrorCode, isTemporary, TrilogError } from "../../base/errors.ts";
 import { type JsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { limits } from "../../base/limits.ts";
 import { unwrapDiskFull } from "../../base/async/retry.ts";
+import { failurePhrases } from "./failure_phrases.ts";
 
 export interface HttpRequest {
   /** The address (`host:port`) of the client. */
@@ -161,8 +162,9 @@ export function causeField(error: TrilogError): JsonFields {
 export function failure(error: TrilogError, fields: JsonFields = {}): HttpResponse {
   const { code, message } = error;
   const status = STATUSES[code] ?? (isTemporary(error) ? 503 : 400);
+  const phrases = failurePhrases(error);
   const body = { status: "failure", message, code, ...causeField(error), ...fields };
-  return json(status, body, headersFor(status));
+  return json(status, phrases.length === 0 ? body : { ...body, phrases }, headersFor(status));
 }
 
 /** Returns the response for a path that exists but does not support the method. */

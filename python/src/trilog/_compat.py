@@ -1,9 +1,9 @@
-"""Reads what servers say only in text: the phrases of a message, and earlier servers' refusals."""
+"""Reads what earlier servers say only in text: the phrases of a message, and some refusals."""
 
 import re
 
 from ._errors import TrilogError
-from ._sentences import Phrase, PhraseKind, Sentence, sentence
+from ._sentences import Phrase, PhraseKind, Sentence, with_phrases
 
 #: A pattern's group is the name in its phrase. Of two matches that overlap, the earlier row wins.
 _PHRASES: tuple[tuple[PhraseKind | None, str], ...] = (
@@ -22,19 +22,16 @@ _PHRASES: tuple[tuple[PhraseKind | None, str], ...] = (
 
 
 def released_sentence(text: str) -> Sentence:
-    """Finds the phrases of a message, because the released HTTP API sends only its text."""
-    found: list[tuple[int, int, str | Phrase]] = []
+    """Finds the phrases of a message, which servers up to release 0.9.0 do not send."""
+    taken: list[tuple[int, int]] = []
+    placed: list[tuple[int, Phrase]] = []
     for kind, pattern in _PHRASES:
         for match in re.finditer(pattern, text):
-            if all(end <= match.start() or match.end() <= start for start, end, _ in found):
-                part = Phrase(kind, match[0], *match.groups()) if kind else match[0]
-                found.append((match.start(), match.end(), part))
-    parts: list[str | Phrase] = []
-    position = 0
-    for start, end, part in sorted(found):
-        parts += (text[position:start], part)
-        position = end
-    return sentence(*parts, text[position:])
+            if all(end <= match.start() or match.end() <= start for start, end in taken):
+                taken.append(match.span())
+                if kind:
+                    placed.append((match.start(), Phrase(kind, match[0], *match.groups())))
+    return with_phrases(text, sorted(placed))
 
 
 def refuses_request_ids(error: TrilogError) -> bool:

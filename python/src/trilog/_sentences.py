@@ -6,6 +6,7 @@ TypeScript library has the same mechanism in `lib/base/text/sentence.ts`.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Literal, NamedTuple
 
 PhraseKind = Literal[
@@ -35,3 +36,14 @@ def sentence(*pieces: str | Phrase) -> Sentence:
     joined = Sentence("".join(part if isinstance(part, str) else part.text for part in parts))
     joined.parts = parts
     return joined
+
+
+def with_phrases(text: str, placed: Iterable[tuple[int, Phrase]]) -> Sentence:
+    """Takes each phrase with its index, in order, and skips one that the text lacks there."""
+    parts: list[str | Phrase] = []
+    position = 0
+    for start, phrase in placed:
+        if start >= position and text.startswith(phrase.text, start):
+            parts += (text[position:start], phrase)
+            position = start + len(phrase.text)
+    return sentence(*parts, text[position:])

@@ -1,7 +1,8 @@
 /** These tests check RPC over TCP: responses, errors, deadlines, cancellation and logins. */
 
 import { assertEquals, assertLess, assertRejects, assertStringIncludes } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { sentenceOf, TrilogError } from "../../../lib/base/errors.ts";
+import { phrase, sentence } from "../../../lib/base/text/sentence.ts";
 import { serverTooOldError } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
@@ -381,6 +382,22 @@ test("a subcode reaches the caller, and the message stands in only for a missing
   assertEquals(await received(released, null), "member_absent");
   assertEquals(await received(`${released}; add it first`, null), undefined);
   assertEquals(await received(released, "of_a_later_release"), undefined);
+});
+
+test("each error arrives with its own phrases, whether or not it has a subcode", async ({ node, call }) => {
+  // No pattern in `compat` knows these words.
+  const messageOf = (name) =>
+    name === null ? "Cannot go" : sentence`Cannot join ${phrase("group", "the crew", { name })}`;
+  node.rpc.handle("refuse", ([name, subcode]) => {
+    throw new TrilogError("usage", messageOf(name), { subcode: subcode ?? undefined });
+  });
+  const sent = [["a", "isolated"], [null, "isolated"], ["b", null], ["c", "isolated"], ["d", null]];
+  const errors = await Promise.all(sent.map((one) => assertRejects(() => call("refuse", one))));
+  const received = errors.map((error) => [
+    sentenceOf(error).placedPhrases()[0]?.phrase.fields.name ?? null,
+    error.subcode ?? null,
+  ]);
+  assertEquals(received, sent);
 });
 
 Deno.test("a refusal corrects the send times of a connection whose clocks have drifted", async () => {

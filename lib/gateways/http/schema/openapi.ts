@@ -13,7 +13,7 @@ import {
   record,
   required,
 } from "./object_schema.ts";
-import { type Components, type Schema, text, whole, word } from "./schema.ts";
+import { type Components, list, type Schema, text, whole, word } from "./schema.ts";
 import { attemptHeadersOf } from "../declarations/attempts.ts";
 
 const DESCRIPTION = "The HTTP API of trilog, a replicated queue for jobs and event streams. " +
@@ -129,12 +129,28 @@ export function successSchema(route: Declaration, answers: Fields): Schema<unkno
   return record(titleOf(route, "Response"), { status, ...answers });
 }
 
+const FAILURE_PHRASE = record("FailurePhrase", {
+  kind: required(
+    text,
+    "One of `group`, `leading_group`, `this_group`, `topic` and `partition_action`. " +
+      "Ignore any other kind.",
+  ),
+  start: required(whole, "The number of Unicode code points in the message before the phrase."),
+  text: required(text, "The words of the phrase in the message."),
+  name: optional(text, "The group or the topic that the phrase names."),
+});
+
 export function failureSchema(route: Declaration): Schema<unknown> {
   return record(route.failure === undefined ? "Failure" : titleOf(route, "Failure"), {
     status: required(word("failure"), "The result of the request."),
     code: required(text, "A stable code for programs, such as no_such_topic."),
     message: required(text, "The reason, for people."),
     cause: failureCause,
+    phrases: optional(
+      list(FAILURE_PHRASE),
+      "The parts of the message that a library may replace with the name of its queue. " +
+        "It is absent if empty.",
+    ),
     time_ms: optional(
       whole,
       "With `request_expired`, the time of the cluster in milliseconds since 1970.",
