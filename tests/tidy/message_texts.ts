@@ -25,7 +25,7 @@ const REWORDINGS = [
 ].map((source) => new RegExp(source, "g"));
 
 /** These read the texts of earlier releases and of released formats. */
-const COMPAT = ["/compat/", "python/src/trilog/_compat.py"];
+export const COMPAT = ["/compat/", "python/src/trilog/_compat.py"];
 
 const MAY_DECIDE = [
   // These read texts of a runtime, the operating system or another program, which have no code.
