@@ -14,11 +14,12 @@ const APPLICATION_WORDING: Wording = {
   create_topic: ({ topic }) => `client.createTopic("${topic}"), and for a queue set untilDone`,
 };
 
-const WITH_TLS_ADVICE: Wording = {
-  ...APPLICATION_WORDING,
+const TLS_ADVICE: Wording = {
   tls_needed: () => "(TLS needs the option tlsCa)",
   tls_unwanted: () => "(remove the option tlsCa)",
 };
+
+const WITH_TLS_ADVICE: Wording = { ...APPLICATION_WORDING, ...TLS_ADVICE };
 
 export interface Audience {
   /** Whether an application has created the client. It is false for commands and servers. */
@@ -29,8 +30,9 @@ export interface Audience {
 export function inWordsOf<Thrown>(client: Audience, thrown: Thrown): Thrown | TrilogError {
   if (!client.isApplication || !(thrown instanceof TrilogError)) return thrown;
   // In the middle of a message, advice about TLS is a server's report on its own peers.
-  const endsInPhrase = typeof sentenceOf(thrown).parts.at(-1) !== "string";
-  return inWords(thrown, endsInPhrase ? WITH_TLS_ADVICE : APPLICATION_WORDING);
+  const last = sentenceOf(thrown).parts.at(-1);
+  const endsInAdvice = typeof last === "object" && last.kind in TLS_ADVICE;
+  return inWords(thrown, endsInAdvice ? WITH_TLS_ADVICE : APPLICATION_WORDING);
 }
 
 export function rejectForApplication(thrown: unknown): never {

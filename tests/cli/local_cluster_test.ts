@@ -9,7 +9,7 @@ import { NO_MEMBERS } from "../../lib/consensus/raft/membership.ts";
  * Returns the error of a manager without a majority, after the others have been unreachable for a
  * given time.
  */
-function missingAfter(unreachableMs: number, ...unreachable: string[]): string {
+function missingAfter(unreachableMs: number, ...unreachable: string[]) {
   const ids = ["m1", "m2", "m3", "m4", "m5"];
   const node = (name: string) => [name, { name, address: `${name}:1` }];
   const membership = { ...NO_MEMBERS, voters: ids, nodes: Object.fromEntries(ids.map(node)) };

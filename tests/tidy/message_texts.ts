@@ -19,6 +19,9 @@ const DECISIONS = [
 const REWORDINGS = [
   String.raw`${TEXT}[?!]?\s*\.replace(All)?\(`,
   String.raw`\.subn?\(.*, ([\w.]+\.)?${TEXT}\)`,
+  // Whatever the variable is called, these patterns are about one of trilog's own messages.
+  String.raw`\.replace(All)?\(\s*/\^?Cannot `,
+  String.raw`\.replace(All)?\(\s*/ [a-z]+ .*\$/`,
   // A row of a table pairs a pattern for words with their replacement.
   String.raw`\[\s*/.*[a-z] [a-z-].*/[a-z]*,\s*["'\x60]`,
   String.raw`\(\s*(re\.compile\()?r".*[a-z] [a-z-].*"\)?,\s*[rf]?"`,
@@ -42,7 +45,6 @@ const MAY_DECIDE = [
   // These add a value to a message unless it has that value already.
   "lib/apps/replicated_app/repl.ts",
   "lib/client/connection/partition_errors.ts",
-  "lib/verify/failure/view.ts",
   // Like tests, the workloads check what users are told.
   "lib/verify/sim/mix/",
 ];

@@ -414,6 +414,8 @@ const RULES: readonly {
       "python/src/a.py": `text = _TERMS.sub(replace, message)`,
       "python/src/b.py": `text = str(error).replace("group", "queue")`,
       "python/src/c.py": `WORDS = ((r"the group", "the queue"),)`,
+      "lib/prefix.ts": 'line.replace(/^Cannot add the row: /, "")',
+      "lib/suffix.ts": 'line.replace(/ for \\d+ s$/, "")',
     },
     good: {
       "lib/a.ts": `throw inWords(error, { this_group: () => "queue" });`,

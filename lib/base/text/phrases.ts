@@ -64,6 +64,8 @@ export const PHRASE_FIELDS = {
   complete_in_time: [],
   /** `request`, in `Cannot determine the outcome of request`. */
   this_request: [],
+  /** ` for 14 s`, which says how long a condition has lasted. */
+  duration: [],
 } as const;
 
 export type PhraseKind = keyof typeof PHRASE_FIELDS;

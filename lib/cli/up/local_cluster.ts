@@ -3,6 +3,7 @@
 import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
+import { Sentence, type Text } from "../../base/text/sentence.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { Child, commandLine } from "../../terminal/children.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
@@ -140,15 +141,15 @@ export async function whenReady(
 }
 
 /**
- * Removes the trailing duration from a reason for waiting, so that a longer duration does not count
+ * Removes the duration from a reason for waiting, so that a longer duration does not count
  * as a change.
  */
-export function withoutDuration(missing: string): string {
-  return missing.replace(/ for \d+ s$/, "");
+export function withoutDuration(missing: Text): string {
+  return String(Sentence.of(missing).in({ duration: () => "" }));
 }
 
 /** Returns the reason that the cluster is not ready, or null if it is ready. */
-async function whyNotReady(client: Client, plan: Plan): Promise<string | null> {
+async function whyNotReady(client: Client, plan: Plan): Promise<Text | null> {
   try {
     const { brokers } = await client.refresh(REFRESH_MS);
     const alive = new Set(brokers.filter((broker) => broker.alive).map(({ id }) => id));
@@ -157,6 +158,6 @@ async function whyNotReady(client: Client, plan: Plan): Promise<string | null> {
   } catch (thrown) {
     const error = toTrilogError(thrown);
     if (!error.retryable) throw error;
-    return String(errorReason(error));
+    return errorReason(error);
   }
 }

@@ -80,13 +80,14 @@ export async function validated<Output>(
 
 /** Returns the error for the issues that a validator has found. */
 export function refusalOf(issues: readonly StandardSchemaIssue[], action: string): TrilogError {
+  const message = `Cannot ${action}: ${describeIssues(issues)}`;
+  return new TrilogError("invalid_argument", message, { cause: issues });
+}
+
+export function describeIssues(issues: readonly StandardSchemaIssue[]): string {
   const more = issues.length > MAX_ISSUES ? [`and ${issues.length - MAX_ISSUES} more`] : [];
-  const reason = [...Array.from(issues).slice(0, MAX_ISSUES).map(describeIssue), ...more].join(
-    "; ",
-  );
-  return new TrilogError("invalid_argument", `Cannot ${action}: ${printable(reason)}`, {
-    cause: issues,
-  });
+  const shown = Array.from(issues).slice(0, MAX_ISSUES).map(describeIssue);
+  return printable([...shown, ...more].join("; "));
 }
 
 function describeIssue({ message, path }: StandardSchemaIssue): string {

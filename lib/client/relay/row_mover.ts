@@ -9,7 +9,7 @@ import { counted } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
 import { isIdOfRow } from "../../protocol/jobs/idempotency_key.ts";
 import { asError, reportedErrorOf } from "../workers/job_errors.ts";
-import { refusalOf } from "../jobs/job_json.ts";
+import { describeIssues, refusalOf } from "../jobs/job_json.ts";
 import type { OutboxRow, OutboxTable } from "./outbox_table.ts";
 import type { EventTopic } from "../events/event.ts";
 import type { Queue } from "../queues/queue.ts";
@@ -113,9 +113,9 @@ export class RowMover {
       rows.map((row) => checkRow(this.clock, input, row, exactIntegers)),
     );
     const [valid, failures]: [OutboxRow[], Error[]] = [[], []];
-    for (const [at, { refusal, failure }] of checks.entries()) {
+    for (const [at, { refusal, reason, failure }] of checks.entries()) {
       if (refusal === undefined) valid.push(rows[at]);
-      else await this.markInvalid(rows[at], refusal);
+      else await this.markInvalid(rows[at], refusal, reason);
       if (failure !== undefined) failures.push(failure);
     }
     if (failures.length > 0) {
@@ -142,17 +142,18 @@ export class RowMover {
       // Bisection finds the invalid rows, and sends the others in order.
       const unsent = rows.filter(({ id }) => !this.sent.has(id));
       if (unsent.length === 0) throw thrown;
-      if (unsent.length === 1) return await this.markInvalid(unsent[0], thrown);
+      const reason = thrown instanceof AddManyError ? thrown.cause : thrown;
+      if (unsent.length === 1) return await this.markInvalid(unsent[0], thrown, reason);
       const middle = unsent.length >> 1;
       await this.send(unsent.slice(0, middle), requireRecent);
       await this.send(unsent.slice(middle), requireRecent);
     }
   }
 
-  private async markInvalid({ id }: OutboxRow, failure: unknown): Promise<void> {
+  /** `detail` is the error or the text that says what is wrong with the row. */
+  private async markInvalid({ id }: OutboxRow, failure: unknown, detail = failure): Promise<void> {
     const { table, queue: { name: queue } } = this;
-    const reason = printable(reportedErrorOf(failure).message)
-      .replace(/^Cannot add (the row|\d+ of \d+ jobs): /, "");
+    const reason = printable(reportedErrorOf(detail).message);
     if (!await table.markInvalid(id, reason)) return;
     const message = `Cannot relay row ${id} of table ${table.name} to queue ${queue}: ${reason}`;
     const error = new TrilogError("invalid_argument", message, { cause: asError(failure) });
@@ -189,7 +190,7 @@ async function checkRow(
   input: StandardSchema,
   { data, dataBytes }: OutboxRow,
   exactIntegers: boolean,
-): Promise<{ refusal?: unknown; failure?: Error }> {
+): Promise<{ refusal?: unknown; reason?: string; failure?: Error }> {
   // Such data was not loaded, and `jobOf` refuses its row.
   if (dataBytes > limits.largeMessageBytes) return {};
   let value: unknown;
@@ -204,7 +205,8 @@ async function checkRow(
       const reason = `the validator did not answer within ${VALIDATION_MS / 1_000} seconds`;
       return new TrilogError("deadline_exceeded", reason);
     });
-    return issues ? { refusal: refusalOf(issues, "add the row") } : {};
+    if (!issues) return {};
+    return { refusal: refusalOf(issues, "add the row"), reason: describeIssues(issues) };
   } catch (thrown) {
     return { failure: asError(thrown) };
   }

@@ -14,6 +14,7 @@ import { type ReplicaSpace, UNLIMITED_SPACE } from "./replica_space.ts";
 import { type ReplicaMemory, UNLIMITED_MEMORY } from "./replica_memory.ts";
 import type { TableBytes } from "../../base/load/memory_budget.ts";
 import type { Writer } from "../../protocol/cluster/disk_writers.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
 
 /** A topic partition, together with the id and the epoch of its Raft group. */
 export interface PartitionIdentity extends PartitionRef {
@@ -72,7 +73,8 @@ export abstract class ServedReplica implements PartitionIdentity {
     if (this.replica.isWaitingForSlot) this.replica.prioritizeCampaign();
     const leader = this.replica.leaderAddress();
     const missing = leader === undefined ? this.replica.missingQuorum() : null;
-    const message = `Cannot ${action} ${this.label}: ${this.notLeaderReason(leader, missing)}`;
+    const reason = this.notLeaderReason(leader, missing);
+    const message = sentence`Cannot ${action} ${this.label}: ${reason}`;
     const subcode = missing === null ? undefined : "missing_quorum";
     throw new TrilogError("not_leader", message, { leader, subcode });
   }
@@ -88,11 +90,11 @@ export abstract class ServedReplica implements PartitionIdentity {
     return this.replica.isLeader && this.replica.raft.term === term;
   }
 
-  private notLeaderReason(leader: string | undefined, missing: string | null): string {
+  private notLeaderReason(leader: string | undefined, missing: Text | null): Text {
     if (leader !== undefined) return "another broker leads it";
     return missing === null
       ? `${this.label} has no leader just now`
-      : `${this.label} has no majority: ${missing}`;
+      : sentence`${this.label} has no majority: ${missing}`;
   }
 
   /** Refuses clients from now on, because the replica is closed or about to be deleted. */

@@ -40,7 +40,7 @@ export function failureOfHistory({ blocked, window, part }: Violation): Failure 
       caption: captions[at],
       actors: actorsOf(window, highlighted[at]),
     })),
-    reported: sentence,
+    reported: null,
   };
 }
 

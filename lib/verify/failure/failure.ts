@@ -34,8 +34,8 @@ export interface Failure {
   readonly rule: Rule | null;
   readonly step: Step;
   readonly frames: readonly [before: Frame, step: Frame, after: Frame];
-  /** The error message that ended the run. */
-  readonly reported: string;
+  /** The error message that ended the run, or null if there is none or `sentence` repeats it. */
+  readonly reported: string | null;
   /** Whether the run has stalled without any server asking for votes. */
   readonly hasNoCandidate?: boolean;
 }
@@ -101,7 +101,7 @@ export function failureOf(recording: Recording): Failure {
     rule,
     step: stepAt(run, run.endMs),
     frames: lastFrames(run, text, explanation),
-    reported: text,
+    reported: null,
   };
 }
 
@@ -118,7 +118,14 @@ function stallFailure(run: Run, stall: Stall, reported: string): Failure {
     actors: actorsAt(run, cuts[at], at === 0 ? [] : faultyServers, stall),
   }));
   const sentence = `${text}, ${rule.source}`;
-  return { sentence, rule, step: stepAt(run, atMs), frames, reported, hasNoCandidate };
+  return {
+    sentence,
+    rule,
+    step: stepAt(run, atMs),
+    frames,
+    reported: reported || null,
+    hasNoCandidate,
+  };
 }
 
 function newestLeader({ states }: Run): string {
@@ -160,7 +167,7 @@ function failureFromFinding(
       const actors = actorsAt(run, cuts[at], content.faultyServers, content);
       return { caption: texts[at], actors, arrows: at === 1 ? arrow : [] };
     }),
-    reported: readable(reported),
+    reported: readable(reported) || null,
   };
 }
 

@@ -28,7 +28,7 @@ interface Point {
 export function failureHtml({ sentence, rule, step, frames, reported }: Failure): string {
   const where = step.where === null ? "" : `<code>${escaped(step.where)}</code>`;
   const ruleHtml = rule === null ? "" : `<span>The rule: ${escaped(rule.title)}</span>`;
-  const reportedHtml = sentence.startsWith(reported)
+  const reportedHtml = reported === null
     ? ""
     : `<span>The run ended with: ${escaped(reported.split("\n")[0])}</span>`;
   const details = [where, ruleHtml, reportedHtml].filter((part) => part !== "").join(" ");

@@ -11,7 +11,7 @@ Deno.test("a group without a majority names the members that are missing, and no
   const missing = cluster.replica(leader).missingQuorum();
   assert(missing !== null);
   const [first, second] = others.map(({ id }) => `${id} \\(${id}:1\\)`).sort();
-  assertMatch(missing, new RegExp(`^${first} and ${second} not heard for 1[345] s$`));
+  assertMatch(String(missing), new RegExp(`^${first} and ${second} not heard for 1[345] s$`));
   for (const node of others) cluster.restart(node);
   await cluster.elected();
   assertEquals(cluster.replica(leader).missingQuorum(), null);

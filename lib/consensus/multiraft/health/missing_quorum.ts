@@ -4,6 +4,7 @@
  */
 
 import { listed } from "../../../base/text/listed.ts";
+import { phrase, type Sentence, sentence } from "../../../base/text/sentence.ts";
 import type { Membership, ReplicaId } from "../../raft/types.ts";
 
 /**
@@ -25,7 +26,7 @@ export interface MemberContact {
  */
 export function missingQuorum(
   { self, membership, msSinceLastContact }: MemberContact,
-): string | null {
+): Sentence | null {
   for (const voters of [membership.voters, membership.outgoing]) {
     const unreachable = voters.filter((id) =>
       id !== self && msSinceLastContact(id) > LEADERLESS_MS
@@ -39,7 +40,7 @@ export function missingQuorum(
     );
     const shortestMs = Math.min(...unreachable.map(msSinceLastContact));
     const seconds = Math.max(1, Math.round(shortestMs / 1_000));
-    return `${listed(names.sort())} not heard for ${seconds} s`;
+    return sentence`${listed(names.sort())} not heard${phrase("duration", ` for ${seconds} s`)}`;
   }
   return null;
 }
