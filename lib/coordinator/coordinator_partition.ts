@@ -11,6 +11,8 @@ import { replicate } from "./leadership.ts";
 import type { GroupMachine } from "./machine.ts";
 import type { TableBytes, TableReport } from "../base/load/memory_budget.ts";
 import { reportedSizes } from "./table_reports.ts";
+import { sentence } from "../base/text/sentence.ts";
+import { THIS_GROUP } from "../protocol/nouns.ts";
 
 /** A span takes 24 bytes, in a chunk that is between half full and full. */
 export const SPAN_BYTES = 40;
@@ -59,7 +61,7 @@ export class CoordinatorPartition extends ServedReplica {
     await replicate(
       leadership,
       command,
-      "Cannot change the group: another broker is its coordinator now",
+      sentence`Cannot change the ${THIS_GROUP}: another broker is its coordinator now`,
     );
   }
 }

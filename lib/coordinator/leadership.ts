@@ -13,6 +13,7 @@ import type { GroupMachine } from "./machine.ts";
 import type { Marks } from "../base/marks.ts";
 import type { LogMs } from "../base/time/time_kinds.ts";
 import type { LeaderLimits } from "../base/server_limits.ts";
+import { type Text } from "../base/text/sentence.ts";
 
 /** No field is optional, so that the compiler notices if a collaborator does not receive one. */
 export interface CoordinatorLeadership {
@@ -50,7 +51,7 @@ export function leaderLimitsOf(
 export async function replicate(
   { propose, term }: Pick<CoordinatorLeadership, "propose" | "term">,
   command: CoordinatorCommand,
-  deposedMessage: string,
+  deposedMessage: Text,
 ): Promise<Packable> {
   const { response } = await propose(encodeCommand(command, term));
   if (response === false) throw new TrilogError("not_leader", deposedMessage);

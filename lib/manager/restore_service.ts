@@ -24,6 +24,8 @@ import * as protocol from "../protocol/mod.ts";
 import type { GatedContext } from "./gate.ts";
 import type { PermissionCheck } from "./leadership.ts";
 import { refuseCostlyVerifiers } from "./user_service.ts";
+import { sentence } from "../base/text/sentence.ts";
+import { topicNoun } from "../protocol/nouns.ts";
 
 export function serveRestores(context: GatedContext): void {
   const { rpc, machine, leadership, gate } = context;
@@ -58,7 +60,7 @@ export function serveRestores(context: GatedContext): void {
     // The id of a restore is not secret, and a foreign topic would keep the restore from finishing.
     requireRestore(restoreId, call, [name]);
     if (name === protocol.COORDINATOR_TOPIC) {
-      const message = `Cannot restore topic ${name}: it is an internal topic`;
+      const message = sentence`Cannot restore ${topicNoun(name)}: it is an internal topic`;
       throw new TrilogError("invalid_topic", message);
     }
     if (!machine.state.topics.has(name)) gate.requirePartitionCapacity(name, partitions);

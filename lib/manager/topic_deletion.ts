@@ -14,6 +14,8 @@ import {
   requireTopicDeletable,
   type UnsentLetters,
 } from "../protocol/mod.ts";
+import { sentence } from "../base/text/sentence.ts";
+import { topicNoun } from "../protocol/nouns.ts";
 
 /** This is longer than a flush, and shorter than one attempt of a request to the managers. */
 const COORDINATOR_MS = 2_000;
@@ -127,9 +129,8 @@ export class TopicDeletionGuard {
 function silenceError(topic: string, retryable: boolean): TrilogError {
   const reason = "a coordinator has not said whether it has dead letters to copy";
   const advice = "Try again, or run `trilog explain` to see what the coordinator needs";
-  return new TrilogError("unavailable", `Cannot delete topic ${topic}: ${reason}. ${advice}`, {
-    retryable,
-  });
+  const message = sentence`Cannot delete ${topicNoun(topic)}: ${reason}. ${advice}`;
+  return new TrilogError("unavailable", message, { retryable });
 }
 
 function isLasting({ sinceMs, confirmedMs }: Silence): boolean {
@@ -145,9 +146,9 @@ function requireLettersSent(
   unsent: readonly UnsentLetters[],
 ): void {
   const manageable = unsent.filter(({ topics }) => topics.every(mayConsume));
-  requireTopicDeletable(`delete topic ${topic}`, manageable, timeoutMs);
+  requireTopicDeletable(sentence`delete ${topicNoun(topic)}`, manageable, timeoutMs);
   const mayArrive = unsent.some(({ state }) => state === "sending" || state === "stalled");
   if (!mayArrive || !leavesTimeToRetry(timeoutMs)) return;
   const reason = "its dead letters are still being copied. Try again";
-  throw new TrilogError("unavailable", `Cannot delete topic ${topic}: ${reason}`);
+  throw new TrilogError("unavailable", sentence`Cannot delete ${topicNoun(topic)}: ${reason}`);
 }

@@ -24,6 +24,8 @@ import { type BrokerRequests, isOnFullDisk } from "./full_disks.ts";
 import { type GatedContext } from "./gate.ts";
 import { type PermissionCheck, serveCommand } from "./leadership.ts";
 import { TopicDeletionGuard } from "./topic_deletion.ts";
+import { sentence } from "../base/text/sentence.ts";
+import { topicNoun } from "../protocol/nouns.ts";
 
 export interface TopicServiceOptions extends GatedContext {
   /** The client for the coordinator partitions, which may hold dead letters of a topic. */
@@ -104,7 +106,7 @@ export class TopicService {
     };
     const canCreateTopic: PermissionCheck<NewTopic> = (request, call) => {
       canAdministerTopic(request, call);
-      protocol.requireOpenCluster(machine.state, `create topic ${request.name}`);
+      protocol.requireOpenCluster(machine.state, sentence`create ${topicNoun(request.name)}`);
       // A retry skips the capacity check, because the first attempt may have used up the remaining
       // capacity.
       if (machine.state.requests.has(request.requestId)) return;

@@ -159,6 +159,33 @@ Deno.test("the client and the commands for jobs name a group or a topic with a p
   assertEquals(fixed.filter((line) => !FIXED_NOUNS.some((start) => line.startsWith(start))), []);
 });
 
+/** These are no refusals of a service, or no front end has other words for them. */
+const FIXED_IN_SERVICES = [
+  // The texts of state machines are frozen.
+  "lib/manager/metadata/",
+  "lib/partition/offsets/committed_offsets.ts",
+  "lib/coordinator/jobs/work_rules.ts",
+  "lib/coordinator/jobs/results/result_table.ts: results of a group",
+  "lib/coordinator/jobs/table/work_table.ts: jobs of a group",
+  // A consumer group is no queue.
+  "lib/coordinator/consumer_groups/",
+  // These are assertions, fields of log lines, and keys.
+  "lib/coordinator/jobs/invariants/",
+  "lib/coordinator/service/work_group_service.ts: take jobs of",
+  "lib/coordinator/workflows/outbox/outbox_sender.ts",
+  // These name the internal topic.
+  "lib/coordinator/jobs/service/queue_messages.ts",
+  "lib/manager/cluster_level.ts",
+];
+
+Deno.test("the services name a group or a topic with a phrase", () => {
+  const folders = ["broker", "coordinator", "manager", "partition"].map((name) => `lib/${name}`);
+  const fixed = textsInSource(folders, "mail")
+    .filter(({ text }) => released.inQueueTerms("queue", "mail", text) !== text)
+    .map(({ path, text }) => `${path}: ${text}`);
+  assertEquals(fixed.filter((line) => !FIXED_IN_SERVICES.some((one) => line.startsWith(one))), []);
+});
+
 Deno.test("a server sends the subcode that released clients would derive from the text", () => {
   const message = missingTopicReason("trilog.internal.groups");
   const given = new TrilogError("no_such_topic", message, { subcode: "no_coordinator_topic" });

@@ -17,6 +17,8 @@ import { featureConflict } from "./limits/feature_settings.ts";
 import { configuredSettings, withPause } from "./limits/group_settings.ts";
 import { applyOrAdvise } from "./limits/settings_remedy.ts";
 import { areSame, DEFAULT_WORK_SETTINGS, mayChangeSettings, mergeSettings } from "./work_rules.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { groupNoun, topicNoun } from "../../protocol/nouns.ts";
 
 export interface GroupRegistrationOptions extends Pick<CoordinatorLeadership, "clock" | "machine"> {
   readonly messages: MessageSource;
@@ -153,7 +155,10 @@ export class GroupRegistration {
           const backlogEnd = backlogEnds.get(partition.raftGroupId) ?? 0;
           if (offset !== undefined) return { ...partition, offset, backlogEnd };
           const reason = "another request has just changed it; try again";
-          throw new TrilogError("unavailable", `Cannot configure group ${name}: ${reason}`);
+          throw new TrilogError(
+            "unavailable",
+            sentence`Cannot configure ${groupNoun(name)}: ${reason}`,
+          );
         });
         const commands: CoordinatorCommand[] = [];
         // Another request may have switched debouncing off since the ends were looked up.
@@ -225,7 +230,8 @@ export class GroupRegistration {
     const { group: name, topics } = request;
     const { machine } = this.options;
     if (current === undefined && machine.members.groups.has(name)) {
-      const message = `Cannot configure group ${name}: it is a consumer group, not a work group`;
+      const reason = "it is a consumer group, not a work group";
+      const message = sentence`Cannot configure ${groupNoun(name)}: ${reason}`;
       throw new TrilogError("invalid_argument", message);
     }
     const allTopics = [...topics, ...machine.sharePartitionsOf(name).map(({ topic }) => topic)];
@@ -283,7 +289,9 @@ function refuseOwnOutput(name: string, settings: WorkSettings, topics: readonly 
     throw refusalError(name, `it would consume its own topic of outcomes ${outcomes}`);
   }
   const own = history && topicsOfHistory(history).find((topic) => topics.includes(topic));
-  if (own) throw refusalError(name, `it would consume topic ${own} of its own history`);
+  if (own) {
+    throw refusalError(name, sentence`it would consume ${topicNoun(own)} of its own history`);
+  }
 }
 
 function stepsInUseError(name: string): TrilogError {
@@ -291,6 +299,9 @@ function stepsInUseError(name: string): TrilogError {
   return new TrilogError("group_not_empty", `Cannot switch off the steps of ${name}: ${reason}`);
 }
 
-function refusalError(group: string, reason: string): TrilogError {
-  return new TrilogError("invalid_argument", `Cannot work as group ${group}: ${reason}`);
+function refusalError(group: string, reason: Text): TrilogError {
+  return new TrilogError(
+    "invalid_argument",
+    sentence`Cannot work as ${groupNoun(group)}: ${reason}`,
+  );
 }

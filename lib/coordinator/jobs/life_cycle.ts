@@ -1,6 +1,8 @@
 /** This module defines the life cycle that the collaborators of a work group coordinator share. */
 
 import { TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { THIS_GROUP } from "../../protocol/nouns.ts";
 
 /**
  * A part of the coordinator that exists for one term as leader. Its work in a dispatch round is not
@@ -21,6 +23,7 @@ export interface Collaborator {
 }
 
 export function notLeaderError(): TrilogError {
-  const message = "Cannot deliver jobs: another broker is now the group's coordinator";
+  const message =
+    sentence`Cannot deliver jobs: another broker is now the ${THIS_GROUP}'s coordinator`;
   return new TrilogError("not_leader", message);
 }

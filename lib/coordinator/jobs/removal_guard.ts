@@ -11,6 +11,8 @@ import type { CoordinatorLeadership } from "../leadership.ts";
 import type { SharePartition } from "./table/work_group.ts";
 import { type StepTracker } from "../workflows/step_tracker.ts";
 import type { PendingRequest, RequestQueues } from "./requests/request_queues.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { groupNoun } from "../../protocol/nouns.ts";
 
 export interface RemovalGuardOptions extends Pick<CoordinatorLeadership, "logger" | "marks"> {
   readonly queues: RequestQueues;
@@ -36,7 +38,8 @@ export class RemovalGuard {
     sharePartitions: readonly SharePartition[],
     timeoutMs: number,
   ): Promise<void> {
-    const hold = this.options.early.briefEndOfHold(group, `${operation} work group ${group}`);
+    const action = sentence`${operation} ${groupNoun(group, "work group")}`;
+    const hold = this.options.early.briefEndOfHold(group, action);
     if (hold !== null) await hold;
     this.requireIdle(operation, group);
     if (operation === "reset") this.options.steps.requireNoBegunJobs(group, sharePartitions);
@@ -45,7 +48,7 @@ export class RemovalGuard {
       this.options.history.flush([group]),
     ]);
     const obstacle = unsent.find(({ state }) => state !== "missing");
-    if (obstacle) throw unsentLettersError(`${operation} work group ${group}`, obstacle, timeoutMs);
+    if (obstacle) throw unsentLettersError(action, obstacle, timeoutMs);
     this.requireIdle(operation, group);
     for (const { count, reason } of unsent) {
       this.options.marks?.reach("unsent_letters_discarded");
@@ -71,6 +74,9 @@ export class RemovalGuard {
     }
     const reason =
       "stop its workers first. A dead worker counts as running until its lease expires";
-    throw new TrilogError("group_not_empty", `Cannot ${operation} work group ${group}: ${reason}`);
+    throw new TrilogError(
+      "group_not_empty",
+      sentence`Cannot ${operation} ${groupNoun(group, "work group")}: ${reason}`,
+    );
   }
 }

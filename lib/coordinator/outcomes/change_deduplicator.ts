@@ -26,8 +26,10 @@ import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import { replicate } from "../leadership.ts";
 import type { TransactionOptions } from "../transactions/transaction_service.ts";
 import type { StoredOutcome } from "./outcome_table.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { THIS_GROUP } from "../../protocol/nouns.ts";
 
-const DEPOSED = "Cannot change the group: another broker is its coordinator now";
+const DEPOSED = sentence`Cannot change the ${THIS_GROUP}: another broker is its coordinator now`;
 
 export class ChangeDeduplicator {
   private readonly locks = new KeyedMutex<string>(limits.connectionCalls);
@@ -93,7 +95,8 @@ export class ChangeDeduplicator {
     handler: () => Promise<Reply>,
   ): Promise<Reply> {
     if (machine.outcomes.find(routeKey) !== undefined) {
-      const message = "Cannot change the group: another attempt of this request has been answered";
+      const reason = "another attempt of this request has been answered";
+      const message = sentence`Cannot change the ${THIS_GROUP}: ${reason}`;
       throw new TrilogError("unavailable", message, { retryable: false });
     }
     const reply = handler();

@@ -38,6 +38,8 @@ import {
   groupHandler,
   type JobServiceOptions,
 } from "../jobs/service/group_call.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { THIS_GROUP } from "../../protocol/nouns.ts";
 
 export interface BackupServiceOptions
   extends JobServiceOptions, Pick<TransactionOptions, "transactionCoordinatorOf"> {
@@ -174,8 +176,8 @@ async function restoreJobs(
   { group, settings, page }: RequestOf<typeof restoreJobsMethod>,
 ): Promise<void> {
   const { machine } = partition;
-  const refusal = (reason: string) =>
-    new TrilogError("invalid_argument", `Cannot restore the jobs of ${group}: ${reason}`);
+  const refusal = (reason: Text) =>
+    new TrilogError("invalid_argument", sentence`Cannot restore the jobs of ${group}: ${reason}`);
   const commit = (commands: readonly CoordinatorCommand[]) =>
     coordinator.changes.change(group, authorize, () =>
       // The settings are overwritten if the group has no partitions yet. A worker that connected
@@ -194,8 +196,8 @@ async function restoreJobs(
     { kind: "restore_jobs", group, raftGroupId, page: withLogTimes(page, partition) },
   ]);
   if ((machine.group(group)?.sharePartitions.get(raftGroupId)?.table.next ?? -1) >= end) return;
-  const reason = `the group's state in ${page.topic}/${page.partition} does not match the backup`;
-  throw refusal(reason);
+  const label = `${page.topic}/${page.partition}`;
+  throw refusal(sentence`the ${THIS_GROUP}'s state in ${label} does not match the backup`);
 }
 
 /**

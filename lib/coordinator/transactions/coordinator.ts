@@ -33,6 +33,8 @@ import { replicate } from "../leadership.ts";
 import { Markers, type MarkersOptions } from "./markers.ts";
 import { CLASSIC_GROUP_MEMBER } from "../consumer_groups/membership_state.ts";
 import { identityResponse, isSame, notClosedError, type Transaction } from "./machine.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { groupNoun, THIS_GROUP } from "../../protocol/nouns.ts";
 
 export interface TransactionCoordinatorOptions extends MarkersOptions {
   readonly random: Random;
@@ -178,8 +180,12 @@ export class TransactionCoordinator {
     const producer = { producerId, producerEpoch };
     const lastDecision = pendingOffsets.decisionOf(producerId);
     if (!pendingOffsets.isOpen(producer) && await outcomeOf(producer) !== null) {
-      const reason = `producer ${producerId} has no open transaction that includes the group`;
-      throw new TrilogError("no_transaction", `Cannot commit offsets of group ${group}: ${reason}`);
+      const reason =
+        sentence`producer ${producerId} has no open transaction that includes the ${THIS_GROUP}`;
+      throw new TrilogError(
+        "no_transaction",
+        sentence`Cannot commit offsets of ${groupNoun(group)}: ${reason}`,
+      );
     }
     const commandFields = {
       known: lastDecision,

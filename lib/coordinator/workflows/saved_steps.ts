@@ -23,6 +23,8 @@ import {
   MAX_STEP_VALUE_BYTES,
 } from "../../protocol/jobs/job_versions.ts";
 import { SIGNAL_ID_BYTES } from "./job_record.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { topicNoun } from "../../protocol/nouns.ts";
 
 /** A page of this size fits into a frame and into a log entry, and so does one larger item. */
 const PAGE_BYTES = 256 * 1024;
@@ -67,14 +69,14 @@ export function withTimes(record: SavedRecord, convert: (timeMs: number) => numb
 }
 
 /** Returns what a page holds that no coordinator could have stored, or null if it is valid. */
-export function problemOfPage(page: StepsPage): string | null {
+export function problemOfPage(page: StepsPage): Text | null {
   const { group, topic, records, messages, children, notices } = page;
   const invalid = records.find((record) => !isValidRecord(record));
   if (invalid) {
     return `the record of job ${topic}/${invalid.partition}/${invalid.offset} is invalid`;
   }
   if (!messages.every((message) => isValidMessage({ ...message, topic }))) {
-    return `a message for topic ${topic} is invalid`;
+    return sentence`a message for ${topicNoun(topic)} is invalid`;
   }
   if ([...messages, ...children].some(({ child }) => child && child.link.parent.group !== group)) {
     return "a child belongs to another group's job";

@@ -43,6 +43,8 @@ import { recordInterruption } from "../jobs/failures/unreported.ts";
 import { RecordGrowth } from "./record_growth.ts";
 import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
 import { answerOf, deliveredSteps } from "../../protocol/jobs/delivered_steps.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { groupNoun } from "../../protocol/nouns.ts";
 
 export interface StepTrackerOptions
   extends Pick<CoordinatorLeadership, "clock" | "machine" | "leaderLimits" | "isOver" | "time"> {
@@ -111,7 +113,10 @@ export class StepTracker {
     const reason = "its jobs have steps, which this worker would ignore. Use trilog's current " +
       "client library or its HTTP API";
     // Workers take `unsupported_version` for an upgrade in progress, and would retry for ever.
-    throw new TrilogError("invalid_argument", `Cannot work as group ${group}: ${reason}`);
+    throw new TrilogError(
+      "invalid_argument",
+      sentence`Cannot work as ${groupNoun(group)}: ${reason}`,
+    );
   }
 
   /** Throws `unavailable` if a mass cancellation must wait for room in the outbox. */
@@ -134,7 +139,10 @@ export class StepTracker {
     if (count === 0) return;
     const reason = `the steps or signals of ${counted(count, "unfinished job")} would be lost. ` +
       "Finish or cancel those jobs first";
-    throw new TrilogError("group_not_empty", `Cannot reset work group ${group}: ${reason}`);
+    throw new TrilogError(
+      "group_not_empty",
+      sentence`Cannot reset ${groupNoun(group, "work group")}: ${reason}`,
+    );
   }
 
   /** Throws if a reset to an offset would report children as lost, and would then run them. */
@@ -146,7 +154,10 @@ export class StepTracker {
     if (count === 0) return;
     const reason = `${counted(count, "unfinished job")} would be reported to their parents as ` +
       "lost, but would still run. Finish or cancel those children first";
-    throw new TrilogError("group_not_empty", `Cannot reset work group ${group}: ${reason}`);
+    throw new TrilogError(
+      "group_not_empty",
+      sentence`Cannot reset ${groupNoun(group, "work group")}: ${reason}`,
+    );
   }
 
   /** Gives a job that is being delivered what its record holds, if its group has steps. */

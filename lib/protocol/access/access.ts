@@ -27,6 +27,8 @@ import {
 } from "../users.ts";
 import { COORDINATOR_TOPIC } from "../jobs/work.ts";
 import { type OpenPoll, PollSignal, type PollSignalOptions } from "./poll_signal.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
+import { topicNoun } from "../nouns.ts";
 
 export type { Permission, Principal };
 
@@ -152,9 +154,11 @@ export class Access implements UserDirectory {
   authorize(principal: Principal, permission: Permission, topic: string): void {
     if (this.allows(principal, permission, topic)) return;
     const isTopic = topic !== CLUSTER && topic !== ANY_TOPIC;
-    const object = isTopic ? `topic ${topic}` : topic === CLUSTER ? "all topics" : topic;
+    const object = isTopic ? topicNoun(topic) : topic === CLUSTER ? "all topics" : topic;
     const isClusterAdmin = permission === "admin" && topic === CLUSTER;
-    const operation = isClusterAdmin ? "administer the cluster" : `${verbs[permission]} ${object}`;
+    const operation = isClusterAdmin
+      ? "administer the cluster"
+      : sentence`${verbs[permission]} ${object}`;
     // Below the feature level of `inspect`, only `consume` can be granted.
     const sufficient = permission === "inspect" ? "inspect or consume" : permission;
     this.refuse(principal, operation, `the ${sufficient} permission for ${topic}`);
@@ -196,19 +200,19 @@ export class Access implements UserDirectory {
     this.refuse(principal, operation, `the ${permission} permission for ${pattern}`);
   }
 
-  private refuse(principal: Principal, operation: string, missing: string): never {
+  private refuse(principal: Principal, operation: Text, missing: string): never {
     if (this.users === null) {
       const reason = "this server has not received the list of users yet";
-      throw new TrilogError("unavailable", `Cannot ${operation}: ${reason}`);
+      throw new TrilogError("unavailable", sentence`Cannot ${operation}: ${reason}`);
     }
     if (principal.kind !== "user") {
       throw new TrilogError(
         "unauthorized",
-        `Cannot ${operation}: the cluster requires authentication. Log in as a user`,
+        sentence`Cannot ${operation}: the cluster requires authentication. Log in as a user`,
       );
     }
     const reason = `user ${principal.name} lacks ${missing}`;
-    throw new TrilogError("not_authorized", `Cannot ${operation}: ${reason}`);
+    throw new TrilogError("not_authorized", sentence`Cannot ${operation}: ${reason}`);
   }
 }
 

@@ -7,6 +7,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { CLOSED_CLUSTERS_LEVEL } from "../../base/levels.ts";
 import { changed, method } from "../method.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
+import { sentence, type Text } from "../../base/text/sentence.ts";
 
 /** A closed cluster tells its topics only to clients with this name. It grants no permission. */
 export const RESTORE_CLIENT_NAME = "trilog-restore";
@@ -26,10 +27,10 @@ export const openClusterMethod = method(
 /** Throws `unavailable`, so that applications wait as they do in any outage. */
 export function requireOpenCluster(
   { isClosed }: { readonly isClosed?: boolean },
-  action: string,
+  action: Text,
 ): void {
   if (!isClosed) return;
   const reason = "the cluster is new and still closed. Restore a backup with " +
     "`trilog cluster restore`, or start without one with `trilog cluster open`";
-  throw new TrilogError("unavailable", `Cannot ${action}: ${reason}`);
+  throw new TrilogError("unavailable", sentence`Cannot ${action}: ${reason}`);
 }

@@ -9,7 +9,7 @@ import { COORDINATOR_LEVEL } from "../../base/levels.ts";
 import { counted } from "../../base/text/units.ts";
 import { partitionFields, readMethod } from "../method.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
-import { phrase, sentence } from "../../base/text/sentence.ts";
+import { phrase, sentence, type Text } from "../../base/text/sentence.ts";
 import { groupNoun } from "../nouns.ts";
 
 /** Dead jobs of one share partition that have no dead letter yet. */
@@ -76,7 +76,7 @@ export function leavesTimeToRetry(timeoutMs: number): boolean {
  * time would report the timeout instead of this reason.
  */
 export function unsentLettersError(
-  action: string,
+  action: Text,
   unsent: UnsentLetters,
   timeoutMs: number,
 ): TrilogError {
@@ -99,7 +99,7 @@ export function unsentLettersError(
  * deleting a topic may be the only way to free space.
  */
 export function requireTopicDeletable(
-  action: string,
+  action: Text,
   unsent: readonly UnsentLetters[],
   timeoutMs: number,
 ): void {

@@ -9,6 +9,8 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { SQS_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
 import { COORDINATOR_CHANGE, fencedBy, unprotected } from "../../base/requests/effects.ts";
+import { joined, sentence } from "../../base/text/sentence.ts";
+import { THIS_GROUP } from "../nouns.ts";
 
 const SQS = { since: SQS_LEVEL, act: "use SQS queues" } as const;
 
@@ -22,9 +24,11 @@ export function sqsGroupOf(queue: string): string {
 }
 
 export function foreignGroupError(queue: string): TrilogError {
-  const reason = `it needs the group ${sqsGroupOf(queue)}, which is in use for something else. ` +
-    "Delete that group, or choose another name";
-  return new TrilogError("invalid_argument", `Cannot use ${queue} as a queue: ${reason}`, {
+  const reason = joined([
+    sentence`it needs the ${THIS_GROUP} ${sqsGroupOf(queue)}, which is in use for something else.`,
+    "Delete that group, or choose another name",
+  ], " ");
+  return new TrilogError("invalid_argument", sentence`Cannot use ${queue} as a queue: ${reason}`, {
     subcode: "foreign_group",
   });
 }

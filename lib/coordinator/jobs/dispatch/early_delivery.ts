@@ -15,6 +15,8 @@ import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { mayPrefetch } from "../limits/group_limits.ts";
 import type { JobChanges } from "../table/changes.ts";
+import { sentence, type Text } from "../../../base/text/sentence.ts";
+import { groupNoun, topicNoun } from "../../../protocol/nouns.ts";
 
 export interface EarlyDeliveryOptions
   extends Pick<CoordinatorLeadership, "clock" | "machine" | "isOver"> {
@@ -150,11 +152,12 @@ export class EarlyDelivery {
    * Like {@link endOfHold}, for a request whose retry would not report what it has changed. Such a
    * request is refused before its client gives it up, and the client then sends it again.
    */
-  briefEndOfHold(group: string, action: string): Promise<void> | null {
+  briefEndOfHold(group: string, action: Text): Promise<void> | null {
     if (this.remainingHoldMs(group) <= MAX_REQUEST_WAIT_MS) return this.endOfHold(group);
     return sleep(this.options.clock, MAX_REQUEST_WAIT_MS / 2).then(() => {
-      const reason = `the new coordinator of group ${group} waits for its workers' reports`;
-      throw new TrilogError("unavailable", `Cannot ${action}: ${reason}. Try again`);
+      const coordinator = sentence`the new coordinator of ${groupNoun(group)}`;
+      const reason = sentence`${coordinator} waits for its workers' reports`;
+      throw new TrilogError("unavailable", sentence`Cannot ${action}: ${reason}. Try again`);
     });
   }
 
@@ -207,7 +210,7 @@ export class EarlyDelivery {
       const owner = machine.sharePartition(number);
       const offset = list.reduce((highest, one) => Math.max(highest, one.offset), 0);
       if (owner === undefined || offset < owner.table.next || await scanTo(owner, offset)) continue;
-      throw adoptionError(group, `it has not yet read them from topic ${owner.topic}`);
+      throw adoptionError(group, sentence`it has not yet read them from ${topicNoun(owner.topic)}`);
     }
   }
 
@@ -232,7 +235,7 @@ export class EarlyDelivery {
   }
 }
 
-function adoptionError(group: string, reason: string): TrilogError {
-  const message = `Cannot record the running jobs of group ${group}: ${reason}. Try again`;
-  return new TrilogError("unavailable", message);
+function adoptionError(group: string, reason: Text): TrilogError {
+  const action = sentence`record the running jobs of ${groupNoun(group)}`;
+  return new TrilogError("unavailable", sentence`Cannot ${action}: ${reason}. Try again`);
 }

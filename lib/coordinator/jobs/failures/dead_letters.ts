@@ -28,6 +28,8 @@ import { isRefusal, LetterBacklog, RETRY_DELAY_MS } from "./letter_backlog.ts";
 import { nowFor } from "../retention_time.ts";
 import { SecondLevelLetters } from "../compat/second_level_letters.ts";
 import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
+import { sentence } from "../../../base/text/sentence.ts";
+import { THIS_GROUP } from "../../../protocol/nouns.ts";
 
 export interface DeadLettersOptions extends
   Pick<
@@ -141,8 +143,8 @@ export class DeadLetters {
       const mayArrive = unsent.some(({ state }) => state !== "refused" && state !== "missing");
       if (!mayArrive || clock.monotonicMs() >= endMs) return unsent;
     }
-    const reason = "another broker is now the group's coordinator";
-    throw new TrilogError("not_leader", `Cannot wait for dead letters: ${reason}`);
+    const reason = sentence`another broker is now the ${THIS_GROUP}'s coordinator`;
+    throw new TrilogError("not_leader", sentence`Cannot wait for dead letters: ${reason}`);
   }
 
   /** Returns the partitions of a group whose dead jobs wait to be copied. */

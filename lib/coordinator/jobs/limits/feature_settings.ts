@@ -14,6 +14,8 @@ import {
   MIN_HISTORY_RESULTS_MS,
   topicsOfHistory,
 } from "../../../protocol/jobs/work_features.ts";
+import { joined, sentence, type Text } from "../../../base/text/sentence.ts";
+import { groupNoun, THIS_GROUP, topicNoun } from "../../../protocol/nouns.ts";
 
 /** A group that gets a history keeps results for this long, unless it was told otherwise. */
 const HISTORY_RESULTS_MS = 3_600_000;
@@ -47,14 +49,16 @@ export function featureConflict(
   group: string,
   settings: WorkSettings,
   topics: readonly string[],
-): string | null {
+): Text | null {
   const { perKey, debounce, history } = settings;
   if ((perKey || debounce) && group.startsWith(SQS_GROUP_PREFIX)) {
     return "the receivers of SQS would ignore debouncing and the limits for each key";
   }
   if (perKey && debounce) {
-    return "a debounced group runs the jobs of a key in order, so it cannot also have fairness " +
-      "or limits for each key. Remove one of the two settings";
+    return joined([
+      sentence`a debounced ${THIS_GROUP} runs the jobs of a key in order, so it cannot also have`,
+      "fairness or limits for each key. Remove one of the two settings",
+    ], " ");
   }
   return perKeyConflict(settings) ?? debounceConflict(settings) ??
     (history ? historyConflict(settings, topics) : null);
@@ -64,14 +68,19 @@ export function featureConflict(
 export function requireRestorable(group: string, settings: WorkSettings, topic?: string): void {
   const conflict = featureConflict(group, settings, topic === undefined ? [] : [topic]);
   if (conflict === null) return;
-  throw new TrilogError("invalid_argument", `Cannot restore group ${group}: ${conflict}`);
+  throw new TrilogError(
+    "invalid_argument",
+    sentence`Cannot restore ${groupNoun(group)}: ${conflict}`,
+  );
 }
 
-function perKeyConflict({ perKey, ordered }: WorkSettings): string | null {
+function perKeyConflict({ perKey, ordered }: WorkSettings): Text | null {
   if (!perKey) return null;
   if (ordered) {
-    return "an ordered group runs one job of each key at a time, so it cannot also have fairness " +
-      "or limits for each key. Switch off one of the two settings";
+    return joined([
+      sentence`an ordered ${THIS_GROUP} runs one job of each key at a time, so it cannot also`,
+      "have fairness or limits for each key. Switch off one of the two settings",
+    ], " ");
   }
   const { concurrency, rate } = perKey;
   if (concurrency === 0) return "the concurrency for each key must be at least 1";
@@ -85,31 +94,34 @@ function perKeyConflict({ perKey, ordered }: WorkSettings): string | null {
     ", because the counters start again after a failover";
 }
 
-function debounceConflict({ debounce, ordered }: WorkSettings): string | null {
+function debounceConflict({ debounce, ordered }: WorkSettings): Text | null {
   if (!debounce) return null;
   if (!ordered) {
-    return "a debounced group is ordered. Leave the order on, or remove the debouncing";
+    const advice = "Leave the order on, or remove the debouncing";
+    return sentence`a debounced ${THIS_GROUP} is ordered. ${advice}`;
   }
   if (debounce.longestMs >= debounce.quietMs) return null;
   const quiet = formatDuration(debounce.quietMs);
   return `the longest wait is shorter than the quiet time, which is ${quiet}`;
 }
 
-function historyConflict(settings: WorkSettings, topics: readonly string[]): string | null {
+function historyConflict(settings: WorkSettings, topics: readonly string[]): Text | null {
   const { history, deadLetters, outcomes, keepResultsMs } = settings;
   const own = topicsOfHistory(history);
   const consumed = own.find((topic) => topics.includes(topic));
   if (consumed !== undefined) {
-    return `it would consume topic ${consumed} of its own history, and so never end`;
+    return sentence`it would consume ${topicNoun(consumed)} of its own history, and so never end`;
   }
   if (own[0] === own[1]) return "the entries and the log lines of a history need separate topics";
   const shared = own.find((topic) => topic === deadLetters || topic === outcomes);
   if (shared !== undefined) {
     const others = shared === deadLetters ? "dead letters" : "outcomes";
-    return `topic ${shared} cannot hold both its history and its ${others}`;
+    return sentence`${topicNoun(shared)} cannot hold both its history and its ${others}`;
   }
   if ((keepResultsMs ?? 0) >= MIN_HISTORY_RESULTS_MS) return null;
   const least = formatDuration(MIN_HISTORY_RESULTS_MS);
-  return `a group with a history must keep results for at least ${least}, because the history ` +
-    "is copied from them. Keep them longer, or remove the history";
+  return joined([
+    sentence`a ${THIS_GROUP} with a history must keep results for at least ${least}, because`,
+    "the history is copied from them. Keep them longer, or remove the history",
+  ], " ");
 }

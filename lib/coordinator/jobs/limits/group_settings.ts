@@ -8,6 +8,8 @@ import { SQS_GROUP_PREFIX } from "../../../protocol/sqs/sqs.ts";
 import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import { mergeSettings } from "../work_rules.ts";
 import { featureConflict, withFeatures } from "./feature_settings.ts";
+import { sentence, type Text } from "../../../base/text/sentence.ts";
+import { groupNoun, THIS_GROUP } from "../../../protocol/nouns.ts";
 
 export const MIN_LEASE_MS = 1_000;
 /** A group that gets steps keeps results for this long, unless it keeps some already. */
@@ -23,8 +25,8 @@ export function configuredSettings(
   topics: readonly string[],
 ): WorkSettings {
   const { group, settings: update, limits, defaultKeepResultsMs } = request;
-  const refusal = (reason: string) =>
-    new TrilogError("invalid_argument", `Cannot configure group ${group}: ${reason}`);
+  const refusal = (reason: Text) =>
+    new TrilogError("invalid_argument", sentence`Cannot configure ${groupNoun(group)}: ${reason}`);
   const { rate, concurrency, timeoutMs, keepDeadMs, keepResultsMs } = limits;
   const { backoffMs, longestBackoffMs, leaseMs } = update;
   const durations = {
@@ -77,7 +79,7 @@ export function configuredSettings(
 function withStepSettings(
   { group, limits }: Pick<ConfigureRequest, "group" | "limits">,
   topics: readonly string[],
-  refusal: (reason: string) => TrilogError,
+  refusal: (reason: Text) => TrilogError,
   settings: WorkSettings,
 ): WorkSettings {
   if (limits.workflow && limits.steps === false) throw refusal("a workflow needs steps");
@@ -91,7 +93,9 @@ function withStepSettings(
     throw refusal(`it would consume its own topic of outcomes ${outcomes}, and so never end`);
   }
   if (limits.keepResultsMs === 0) {
-    throw refusal("a group with steps must keep results, because it finds its jobs' ids there");
+    throw refusal(
+      sentence`a ${THIS_GROUP} with steps must keep results, because it finds its jobs' ids there`,
+    );
   }
   const keepResultsMs = settings.keepResultsMs || STEP_RESULTS_MS;
   return { ...settings, steps, outcomes, workflow, keepResultsMs };

@@ -21,6 +21,8 @@ import type { StoredResult } from "./group_results.ts";
 import { isExpired, type StatusContext, statusOf, statusWith } from "./job_status.ts";
 import type { JobState } from "../table/job_states.ts";
 import { rerunInPlaceOf } from "../reruns/rerun_lookup.ts";
+import { sentence } from "../../../base/text/sentence.ts";
+import { groupNoun } from "../../../protocol/nouns.ts";
 
 export interface StatusLookup {
   readonly clock: Clock;
@@ -155,8 +157,8 @@ async function holderOfId(lookup: StatusLookup, id: string): Promise<PinnedAddre
   const job = results?.find(id, (result) => !isExpired(context, result)) ?? null;
   const owner = sharePartitions.values().find(({ number }) => number === job?.sharePartition);
   if (job === null && remembered.length === 0 && !isScanned) {
-    const reason = `group ${context.group.name} has not read its newest messages yet`;
-    throw new TrilogError("unavailable", `Cannot find a job by its id: ${reason}`);
+    const reason = sentence`${groupNoun(context.group.name)} has not read its newest messages yet`;
+    throw new TrilogError("unavailable", sentence`Cannot find a job by its id: ${reason}`);
   }
   if (job === null || owner === undefined) return remembered[0] ?? null;
   const { topic, partition, raftGroupId } = owner;

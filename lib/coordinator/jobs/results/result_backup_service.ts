@@ -14,6 +14,8 @@ import { currentSharePartitions } from "../search/job_search.ts";
 import { idPage, type RestoredResults, resultPage } from "./result_backups.ts";
 import { problemOfJson } from "./result_batch.ts";
 import { datesOf, isExpired, type StatusContext } from "./job_status.ts";
+import { sentence, type Text } from "../../../base/text/sentence.ts";
+import { THIS_GROUP } from "../../../protocol/nouns.ts";
 
 export function savedResults(
   context: StatusContext,
@@ -49,14 +51,19 @@ export function restorableResults(
   { group, time, nowMs }: StatusContext,
   page: ResultPage,
 ): RestoredResults {
-  const refusal = (reason: string) =>
-    new TrilogError("invalid_argument", `Cannot restore the results of ${group.name}: ${reason}`);
+  const refusal = (reason: Text) =>
+    new TrilogError(
+      "invalid_argument",
+      sentence`Cannot restore the results of ${group.name}: ${reason}`,
+    );
   const numbers = new Map(
     currentSharePartitions(group).map((one) => [`${one.topic}/${one.partition}`, one.number]),
   );
   const sharePartitionOf = ({ topic, partition }: { topic: string; partition: number }) => {
     const number = numbers.get(`${topic}/${partition}`);
-    if (number === undefined) throw refusal(`the group does not consume ${topic}/${partition}`);
+    if (number === undefined) {
+      throw refusal(sentence`the ${THIS_GROUP} does not consume ${topic}/${partition}`);
+    }
     return number;
   };
   for (const { count, id, value } of page.results) {

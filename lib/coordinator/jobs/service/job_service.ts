@@ -60,6 +60,8 @@ import { withoutOriginals, withoutReported } from "../reruns/rerun_lookup.ts";
 import { serveRetirements } from "../reruns/retirement_service.ts";
 import { noSuchPartition } from "./work_service.ts";
 import { followWorkflowSetting, serveHeldIds } from "./held_id_service.ts";
+import { joined, sentence, type Text } from "../../../base/text/sentence.ts";
+import { groupNoun, THIS_GROUP, topicNoun } from "../../../protocol/nouns.ts";
 
 function serveResults(options: JobServiceOptions): void {
   const handle = groupHandler(options);
@@ -203,8 +205,11 @@ async function requirePlainHistoryTopics(
     const options = topics.current?.byName.get(topic)?.options ?? [];
     if (!isUntilDone(options) && compactionOf(options) === null) continue;
     const kind = isUntilDone(options) ? "a queue of jobs" : "compacted";
-    const reason = `topic ${topic} is ${kind}, so it cannot hold a history. Choose another topic`;
-    throw new TrilogError("invalid_argument", `Cannot configure group ${request.group}: ${reason}`);
+    const reason = sentence`${topicNoun(topic)} is ${kind}, so it cannot hold a history`;
+    throw new TrilogError(
+      "invalid_argument",
+      sentence`Cannot configure ${groupNoun(request.group)}: ${reason}. Choose another topic`,
+    );
   }
 }
 
@@ -265,14 +270,18 @@ async function getJob({ client }: JobServiceOptions, group: GroupCall, position:
     await group.coordinator.catchUp(group.name, { sharePartition, offset });
   }
   if (isScanned()) return describeJob(group.current(), sharePartition, offset);
-  const reason = `group ${group.name} has not scanned the partition this far. Try again later`;
-  throw new TrilogError("unavailable", `Cannot find job ${formatJobAddress(position)}: ${reason}`);
+  const subject = groupNoun(group.name);
+  const reason = sentence`${subject} has not scanned the partition this far. Try again later`;
+  throw new TrilogError(
+    "unavailable",
+    sentence`Cannot find job ${formatJobAddress(position)}: ${reason}`,
+  );
 }
 
 async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobsMethod>) {
   const { partition: { machine, replica }, coordinator, name } = group;
-  const refusal = (code: "invalid_argument" | "unavailable", reason: string) =>
-    new TrilogError(code, `Cannot ${request.action} jobs: ${reason}`);
+  const refusal = (code: "invalid_argument" | "unavailable", reason: Text) =>
+    new TrilogError(code, sentence`Cannot ${request.action} jobs: ${reason}`);
   group.requireToConsume();
   let count = 0;
   for (const [at, { sharePartition, from, to }] of request.jobs.entries()) {
@@ -287,15 +296,17 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   }
   // The coordinator partition reaches a new feature level shortly after the cluster does.
   if (replica.level < JOB_MANAGEMENT_LEVEL) {
-    throw refusal("unavailable", "the group is being upgraded");
+    throw refusal("unavailable", sentence`the ${THIS_GROUP} is being upgraded`);
   }
   const stored = machine.group(name);
   const cancelsMany = request.action === "cancel" && count > 1;
   if (cancelsMany) coordinator.steps.requireRoomForEndMessages(name);
   const addsOutcomes = cancelsMany && stored?.settings.outcomes;
   if (addsOutcomes && coordinator.steps.limits.pressureOn(stored) === "outbox_full") {
-    const reason = `the outbox has no room for their outcomes until it has sent earlier ones to ` +
-      `topic ${stored.settings.outcomes}. See trilog explain`;
+    const reason = joined([
+      "the outbox has no room for their outcomes until it has sent earlier ones to",
+      sentence`${topicNoun(stored.settings.outcomes)}. See trilog explain`,
+    ], " ");
     throw refusal("unavailable", reason);
   }
   const hold = coordinator.early.briefEndOfHold(name, `${request.action} jobs`);

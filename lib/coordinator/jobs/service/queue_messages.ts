@@ -29,6 +29,8 @@ import type { FetchedRanges, FetchedRecords, MessageSource } from "../message_so
 import type { SharePartition } from "../table/work_group.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import type { LostRange } from "../../../protocol/topics/epoch_offsets.ts";
+import { sentence } from "../../../base/text/sentence.ts";
+import { topicNoun } from "../../../protocol/nouns.ts";
 
 /**
  * The time for which a read waits for messages. After it, the coordinator checks whether any worker
@@ -54,7 +56,7 @@ export class QueueMessages implements MessageSource {
 
   async partitions(topic: string): Promise<PartitionRef[]> {
     if (topic === COORDINATOR_TOPIC) {
-      const message = `Cannot use a topic in a work group: topic ${topic} is internal`;
+      const message = sentence`Cannot use a topic in a work group: ${topicNoun(topic)} is internal`;
       throw new TrilogError("invalid_argument", message);
     }
     const { partitions } = await this.client.topic(topic);

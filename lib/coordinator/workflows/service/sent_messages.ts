@@ -33,9 +33,10 @@ import type { ServerLimits } from "../../../base/server_limits.ts";
 import type { GroupCall } from "../../jobs/service/group_call.ts";
 import { withOriginsOfSender } from "./sender_keys.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
-import type { Text } from "../../../base/text/sentence.ts";
+import { joined, sentence, type Text } from "../../../base/text/sentence.ts";
 import { headersOfCopy } from "../../../protocol/jobs/reruns.ts";
 import { addsOnlyCopies } from "../../../protocol/access/rerun_permission.ts";
+import { groupNoun, THIS_GROUP, topicNoun } from "../../../protocol/nouns.ts";
 
 export interface SentMessagesOptions {
   readonly clock: Clock;
@@ -74,7 +75,9 @@ export class SentMessages {
     for (const [topic, ofTopic] of Map.groupBy(messages, ({ topic }) => topic)) {
       access.authorize(principal, "produce", topic);
       const problem = await this.problemOfTopic(topic, ofTopic);
-      if (problem !== null) throw new TrilogError("invalid_argument", `${action}: ${problem}`);
+      if (problem !== null) {
+        throw new TrilogError("invalid_argument", sentence`${action}: ${problem}`);
+      }
     }
     return messages.map((message) => {
       if (message.headers.length === 0) return message;
@@ -110,10 +113,15 @@ export class SentMessages {
       this.groups.delete(group);
       const described = await this.describe(group).catch((thrown) => {
         if (toTrilogError(thrown).code !== "no_such_group") throw thrown;
-        throw new TrilogError("no_such_group", `${action}: there is no work group ${group}`);
+        throw new TrilogError(
+          "no_such_group",
+          sentence`${action}: there is no ${groupNoun(group, "work group")}`,
+        );
       });
       const problem = problemIn(described);
-      if (problem !== null) throw new TrilogError("invalid_argument", `${action}: ${problem}`);
+      if (problem !== null) {
+        throw new TrilogError("invalid_argument", sentence`${action}: ${problem}`);
+      }
     }
   }
 
@@ -174,10 +182,11 @@ export class SentMessages {
     messages: readonly SentMessage[],
   ): Promise<Text | null> {
     const { clock, client } = this.options;
-    if (topic === COORDINATOR_TOPIC) return `topic ${topic} is internal`;
+    if (topic === COORDINATOR_TOPIC) return sentence`${topicNoun(topic)} is internal`;
     const metadata = await client.topic(topic);
     if (messages.some(({ key }) => key === null) && await this.isCompacted(metadata)) {
-      return `a message has no key, and topic ${topic} is compacted by key. Give the message a key`;
+      const advice = "Give the message a key";
+      return sentence`a message has no key, and ${topicNoun(topic)} is compacted by key. ${advice}`;
     }
     const dueAtMs = Math.max(...messages.map((message) => timeIn(message, NOT_BEFORE_HEADER)));
     return retentionConflict(metadata, Math.ceil(dueAtMs - clock.wallMs()));
@@ -210,12 +219,14 @@ export function messageWith(action: string, error: TrilogError): string {
 }
 
 export function stepsDisabledError(action: string, group: string): TrilogError {
-  return new TrilogError("invalid_argument", `${action}: ${stepsDisabledReason(group)}`);
+  return new TrilogError("invalid_argument", sentence`${action}: ${stepsDisabledReason(group)}`);
 }
 
-function stepsDisabledReason(group: string): string {
-  return `group ${group} does not have steps. Give the queue the option steps, or run ` +
-    `trilog group set ${argumentWord(group)} --steps`;
+function stepsDisabledReason(group: string): Text {
+  return joined([
+    sentence`${groupNoun(group)} does not have steps. Give the queue the option steps, or run`,
+    `trilog group set ${argumentWord(group)} --steps`,
+  ], " ");
 }
 
 function problemOfGroup(
@@ -223,12 +234,17 @@ function problemOfGroup(
   { settings, lanes }: WorkDescription,
   children: readonly SentMessage[],
   isUnderKey: boolean,
-): string | null {
+): Text | null {
   const topics = new Set(lanes.map(({ topic }) => topic));
   const foreign = children.find(({ topic }) => !topics.has(topic));
-  if (foreign !== undefined) return `group ${group} does not consume topic ${foreign.topic}`;
+  if (foreign !== undefined) {
+    return sentence`${groupNoun(group)} does not consume ${topicNoun(foreign.topic)}`;
+  }
   if (!settings.steps) return stepsDisabledReason(group);
   if (!isUnderKey || !settings.ordered || children.every(({ key }) => key === null)) return null;
-  return `a job of an ordered group keeps its key while it waits, so a child with a key in the ` +
-    `ordered group ${group} could wait for it in turn. Create the children without keys`;
+  return joined([
+    sentence`a job of an ordered ${THIS_GROUP} keeps its key while it waits, so a child with a key`,
+    sentence`in the ordered ${groupNoun(group)} could wait for it in turn.`,
+    "Create the children without keys",
+  ], " ");
 }

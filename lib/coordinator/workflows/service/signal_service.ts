@@ -20,6 +20,8 @@ import { locateJob } from "../../jobs/results/job_status_service.ts";
 import { problemOfJson } from "../../jobs/results/result_batch.ts";
 import type { GroupCall, JobServiceOptions } from "../../jobs/service/group_call.ts";
 import { stepsDisabledError } from "./sent_messages.ts";
+import { sentence } from "../../../base/text/sentence.ts";
+import { groupNoun } from "../../../protocol/nouns.ts";
 
 const DIGEST_DIGITS = 24;
 
@@ -72,10 +74,9 @@ export async function signalJob(
     }
     const owner = machine.group(groupName)?.sharePartitions.get(job.raftGroupId);
     if (owner === undefined || job.offset >= owner.table.next) {
-      const reason = `group ${groupName} has not read job ${
-        formatJobAddress(job)
-      } yet. Try again later`;
-      throw new TrilogError("unavailable", `${action}: ${reason}`);
+      const address = formatJobAddress(job);
+      const reason = sentence`${groupNoun(groupName)} has not read job ${address} yet`;
+      throw new TrilogError("unavailable", sentence`${action}: ${reason}. Try again later`);
     }
     partition.requireSpace("send a signal to", value?.length ?? 0);
     const write = {

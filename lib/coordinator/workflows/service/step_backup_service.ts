@@ -28,6 +28,8 @@ import { hasSteps, ownerOf } from "../step_context.ts";
 import type { CoordinatorPartition } from "../../coordinator_partition.ts";
 import type { JobServiceOptions } from "../../jobs/service/group_call.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
+import { sentence, type Text } from "../../../base/text/sentence.ts";
+import { THIS_GROUP, topicNoun } from "../../../protocol/nouns.ts";
 
 export function serveStepBackups(options: JobServiceOptions): void {
   const { access, handle, coordinatorOf } = options;
@@ -99,12 +101,14 @@ function requireNoVersions({ records }: ViewPage): void {
 async function restorePage(partition: CoordinatorPartition, client: Client, page: StepsPage) {
   const { machine, replica } = partition;
   const { group, topic: name } = page;
-  const refusal = (reason: string) =>
-    new TrilogError("invalid_argument", `Cannot restore the steps of ${group}: ${reason}`);
+  const refusal = (reason: Text) =>
+    new TrilogError("invalid_argument", sentence`Cannot restore the steps of ${group}: ${reason}`);
   const problem = problemOfPage(page) ?? problemOfGroup(machine, page);
   if (problem !== null) throw refusal(problem);
   const topic = await closedTopicNamed(client, name);
-  if (topic === null) throw refusal(`topic ${name} does not belong to an unfinished restore`);
+  if (topic === null) {
+    throw refusal(sentence`${topicNoun(name)} does not belong to an unfinished restore`);
+  }
   const nowMs = replica.logTimeMs();
   const records = page.records.map((record) =>
     withTimes(record, (dateMs) => replica.time.toLogTime(dateMs, nowMs))
@@ -119,7 +123,9 @@ function problemOfGroup(machine: GroupMachine, { group, topic, records }: StepsP
   }
   const partition = [...new Set(records.map(({ partition }) => partition))]
     .find((partition) => ownerOf(machine, { group, topic, partition }) === undefined);
-  return partition === undefined ? null : `the group does not consume ${topic}/${partition}`;
+  return partition === undefined
+    ? null
+    : sentence`the ${THIS_GROUP} does not consume ${topic}/${partition}`;
 }
 
 /** Returns null unless the topic belongs to an unfinished restore. */

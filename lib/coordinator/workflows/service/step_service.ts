@@ -52,6 +52,8 @@ import { messageWith, type SentMessages, stepsDisabledError } from "./sent_messa
 import { bytesOfValue, FIELD_BYTES, withSpace } from "./step_space.ts";
 import { signalJob } from "./signal_service.ts";
 import { versionCountsOf } from "../version_counts.ts";
+import { sentence, type Text } from "../../../base/text/sentence.ts";
+import { THIS_GROUP } from "../../../protocol/nouns.ts";
 
 export interface StepServiceOptions extends JobServiceOptions {
   readonly sentMessages: SentMessages;
@@ -229,7 +231,8 @@ function inTermsOfJobs(owner: SharePartition, { messages }: StepRequest, refusal
 /** Returns a request without the fields that its kind does not use. Throws `invalid_argument`. */
 function normalized(request: StepRequest, name: string, action: string): StepRequest {
   const { kind, forMs, untilMs, signals, messages } = request;
-  const invalid = (reason: string) => new TrilogError("invalid_argument", `${action}: ${reason}`);
+  const invalid = (reason: Text) =>
+    new TrilogError("invalid_argument", sentence`${action}: ${reason}`);
   const hasDeadline = isWaitKind(kind);
   const isRestart = kind === "restart";
   if (!request.version && (isRestart || kind === "version" || request.endMessages?.length)) {
@@ -243,7 +246,7 @@ function normalized(request: StepRequest, name: string, action: string): StepReq
   const problem = signals.map(problemOfStepName).find((one) => one !== null);
   if (problem !== undefined) throw invalid(`a signal is invalid, because ${problem}`);
   if (messages.some(({ childGroup }) => (childGroup !== null) !== (kind === "children"))) {
-    throw invalid("a child needs a group, and no other message has one");
+    throw invalid(sentence`a child needs a ${THIS_GROUP}, and no other message has one`);
   }
   const sendsWithSave = kind === "cursor" && request.sendsWithSave;
   if (sendsWithSave && request.sequence === 0) {
@@ -281,7 +284,7 @@ function requireOptions(
   const { needed, act, feature } = option;
   const level = clusterLevel() ?? needed;
   if (level >= needed) {
-    throw new TrilogError("unavailable", `${action}: the group is being upgraded`);
+    throw new TrilogError("unavailable", sentence`${action}: the ${THIS_GROUP} is being upgraded`);
   }
   throw levelTooLowError(act, needed, level, feature);
 }

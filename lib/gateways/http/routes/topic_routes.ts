@@ -15,6 +15,8 @@ import { success } from "../message.ts";
 import type { ValuesOf } from "../schema/object_schema.ts";
 import { millisecondsOf } from "../schema/schema.ts";
 import { wantsPins } from "./pinned_jobs.ts";
+import { sentence } from "../../../base/text/sentence.ts";
+import { topicNoun } from "../../../protocol/nouns.ts";
 
 type Settings = Omit<InputOf<typeof TOPIC_ROUTES["PATCH /topics/{topic}"]>, "topic">;
 
@@ -46,7 +48,10 @@ export function topicHandlers(client: ApiClient): Handlers<typeof TOPIC_ROUTES> 
         ? await admin.lastKnown(topic)
         : (await admin.list([topic])).at(0);
       if (details !== undefined) return success(fieldsOf(details));
-      throw new TrilogError("no_such_topic", `Cannot show topic ${topic}: there is no such topic`);
+      throw new TrilogError(
+        "no_such_topic",
+        sentence`Cannot show ${topicNoun(topic)}: there is no such topic`,
+      );
     },
     async "GET /topics/{topic}/origin"(exchange, request) {
       const { managers, remainingMs } = exchange;
