@@ -16,6 +16,9 @@ export const COMPLETED = join(ROOT, "dist", "tests", "completed.txt");
 const HEADER = "# The seconds of wall time and of processor time that each test file takes.\n" +
   "# `deno task test:save` writes this file from the latest runs.\n";
 
+/** Fewer seconds of common files say too little about the speed of a machine. */
+const MIN_COMPARED_SECONDS = 10;
+
 export interface Duration {
   readonly wallSeconds: number;
   /** This includes the processes that the tests have started and waited for. */
@@ -41,4 +44,28 @@ export function updateDurations(path: string, durations: Durations): void {
     );
   Deno.mkdirSync(dirname(path), { recursive: true });
   Deno.writeTextFileSync(path, HEADER + lines.sort().join(""));
+}
+
+/**
+ * Returns the measured durations of the files that `committed` lacks. They are scaled to the machine
+ * that measured `committed`, so that a faster one does not make a slow file count as fast.
+ */
+export function missingDurations(committed: Durations, measured: Durations): Durations {
+  const common = [...measured].filter(([file]) => committed.has(file));
+  const total = (durations: readonly Duration[]) =>
+    durations.reduce((sum, { processorSeconds }) => sum + processorSeconds, 0);
+  const here = total(common.map(([, duration]) => duration));
+  const there = total(common.map(([file]) => committed.get(file)!));
+  const factor = here < MIN_COMPARED_SECONDS ? 1 : there / here;
+  return new Map(
+    [...measured].filter(([file]) => !committed.has(file)).map(([file, duration]) => {
+      const processorSeconds = duration.processorSeconds * factor;
+      // The time that a test spends waiting is the same on every machine.
+      const wallSeconds = Math.max(
+        0,
+        duration.wallSeconds + processorSeconds - duration.processorSeconds,
+      );
+      return [file, { wallSeconds, processorSeconds }];
+    }),
+  );
 }

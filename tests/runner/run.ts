@@ -7,6 +7,7 @@
  *     --jobs N        runs N processes at a time
  *     --list          prints the files with their kinds and expected seconds, and runs nothing
  *     --save          copies the durations of the latest runs to durations.txt
+ *     --save-new        copies only those of the files that durations.txt lacks
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -17,6 +18,7 @@ import {
   COMMITTED_DURATIONS,
   COMPLETED,
   MEASURED_DURATIONS,
+  missingDurations,
   readDurations,
   updateDurations,
 } from "./durations.ts";
@@ -58,10 +60,10 @@ async function run(files: readonly TestFile[], options: RunOptions): Promise<voi
 
 const options = parseArgs(Deno.args, {
   string: ["jobs"],
-  boolean: ["list", "save"],
+  boolean: ["list", "save", "save-new"],
   unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/runner/run.ts`),
 });
-if (options._.length === 0 && !options.save) {
+if (options._.length === 0 && !options.save && !options["save-new"]) {
   refuse(`name a file, a folder, or some of ${KINDS.join(", ")}`);
 }
 const jobs = positiveNumber("--jobs", options.jobs);
@@ -71,8 +73,9 @@ if (options.list) {
     console.log(`${path} ${kind} ${wallSeconds}`);
   }
 } else if (files.length > 0) await run(files, { jobs });
-if (options.save) {
-  const measured = readDurations(MEASURED_DURATIONS);
+if (options.save || options["save-new"]) {
+  const all = readDurations(MEASURED_DURATIONS);
+  const measured = options.save ? all : missingDurations(readDurations(COMMITTED_DURATIONS), all);
   updateDurations(COMMITTED_DURATIONS, measured);
   console.log(`Saved the durations of ${measured.size} files in tests/durations.txt.`);
 }
