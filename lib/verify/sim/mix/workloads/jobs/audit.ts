@@ -134,7 +134,8 @@ class JobAudit {
     );
     if (state !== "forgotten" || this.mayKeepNoResult(job, toMs)) return;
     ledger.world.judge.requireExcuse(
-      ledger.excuseOf(job.message) ?? this.excuseForEviction(job, toMs),
+      ledger.excuseOf(job.message) ??
+        this.excuseForEviction(job, toMs, earlier !== undefined && earlier.state !== "forgotten"),
       "A result lasts as long as its group keeps results",
       () => `job ${job.message.id} at ${job.address} is forgotten at ${toMs} ms`,
     );
@@ -158,9 +159,14 @@ class JobAudit {
       this.ledger.world.judge.tolerates(startMs + keptMs - atMs, TOLERANCE_MS);
   }
 
-  private excuseForEviction({ message: { call } }: Job, atMs: number): ExcuseName | null {
+  private excuseForEviction(
+    { message: { call } }: Job,
+    atMs: number,
+    wasStored: boolean,
+  ): ExcuseName | null {
     const { plan: { cluster: { limits, memory }, events }, history } = this.ledger.world;
-    const staysFull = events.some(({ kind }) => kind === "lasting_full_disk");
+    // A disk that stays full would excuse the rest of the run, so it excuses only a refused result.
+    const staysFull = !wasStored && events.some(({ kind }) => kind === "lasting_full_disk");
     const kinds = staysFull ? ["disk_full", "lasting"] : ["disk_full"];
     const isFull = history.periodsBetween(kinds, call.startMs - 5_000, atMs).length > 0;
     const isSmall = limits?.resultsBytes !== undefined || memory !== undefined;
