@@ -88,13 +88,17 @@ function lowered(limits: ServerLimits): Partial<ServerLimits> {
   );
 }
 
-/** Most clusters have the highest level. The others stay at an earlier one, or are upgraded. */
+/**
+ * Most clusters have the highest level. The others stay at an earlier one, or are upgraded. The two levels
+ * below the highest are favoured, because the highest may change nothing for servers.
+ */
 function drawLevels(
   random: Prng,
   minLevel: number,
 ): Pick<ClusterPlan, "isUpgraded" | "oldLevel" | "newLevel"> {
-  const lowest = random.chance(0.5) ? minLevel : Math.max(minLevel, HIGHEST_LEVEL - 1);
-  const oldLevel = random.chance(0.25) ? random.between(lowest, HIGHEST_LEVEL) : HIGHEST_LEVEL;
+  const lowest = random.chance(0.5) ? minLevel : Math.max(minLevel, HIGHEST_LEVEL - 2);
+  const previous = Math.max(minLevel, HIGHEST_LEVEL - 1);
+  const oldLevel = random.chance(0.25) ? random.between(lowest, previous) : HIGHEST_LEVEL;
   const isUpgraded = oldLevel < HIGHEST_LEVEL && random.chance(0.7);
   return { isUpgraded, oldLevel, newLevel: isUpgraded ? HIGHEST_LEVEL : oldLevel };
 }
