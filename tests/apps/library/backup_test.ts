@@ -2,11 +2,13 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
-import { BackupReader } from "../../../lib/apps/library/backup_file.ts";
+import { BackupReader, encodeBackup } from "../../../lib/apps/library/backup_file.ts";
 import { restoreBackup } from "../../../lib/apps/library/mod.ts";
 import { checkBackup, restoreInto } from "../../../lib/apps/library/restore.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { withLevel } from "../../../lib/consensus/raft/membership.ts";
 import { Magic, preamble } from "../../../lib/consensus/storage/file_format.ts";
 import { balance, Cluster, failure, newAddress, pay } from "./cluster.ts";
 import { Bank, bankWith } from "./machines.ts";
@@ -140,6 +142,11 @@ Deno.test("every changed byte and every truncation of a backup is refused", asyn
     }
   }
   await failure(check(Uint8Array.of(...intact, 0)), "corrupt");
+  const backup = new BackupReader(file, "backup");
+  const { meta } = backup.header;
+  const newer = { ...meta, membership: withLevel(meta.membership, HIGHEST_LEVEL + 1) };
+  const parts = encodeBackup({ ...backup.header, meta: newer }, backup.parts());
+  await failure(check(concatBytes([...parts])), "unsupported_version", "a newer trilog");
   intact.set(preamble(Magic.libraryBackup, 99));
   await failure(check(intact), "unsupported_version", "a newer trilog");
 });

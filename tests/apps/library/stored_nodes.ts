@@ -14,6 +14,8 @@ import { packFolder, unpackInto } from "../../releases/stored.ts";
 import { Cluster } from "./cluster.ts";
 
 export const STORED = join(import.meta.dirname!, "stored");
+/** From level 9, this folder has a backup of each stored cluster, under the same name. */
+export const STORED_BACKUPS = join(import.meta.dirname!, "stored_backups");
 
 /** Its results depend on the whole context, so that the replay mark covers that too. */
 export class Diary {
@@ -89,4 +91,5 @@ if (import.meta.main) {
   // Nothing announces that the replay marks are written. The test fails if they are missing.
   await sleep(1_000);
   Deno.writeFileSync(join(STORED, Deno.args[0]), packFolder(cluster.root), { createNew: true });
+  await nodes.a.backup(join(STORED_BACKUPS, Deno.args[0]));
 }

@@ -2,8 +2,16 @@
 
 import { assertEquals } from "@std/assert";
 import { inspect } from "node:util";
-import { failure } from "./cluster.ts";
-import { Diary, STORED, STORED_LINES, STORED_VALUES, storedCluster } from "./stored_nodes.ts";
+import { restoreBackup } from "../../../lib/apps/library/mod.ts";
+import { Cluster, failure } from "./cluster.ts";
+import {
+  Diary,
+  STORED,
+  STORED_BACKUPS,
+  STORED_LINES,
+  STORED_VALUES,
+  storedCluster,
+} from "./stored_nodes.ts";
 
 for (const { name: file } of Deno.readDirSync(STORED)) {
   Deno.test(`${file}: nodes keep their state, their version and their ids`, async () => {
@@ -37,5 +45,20 @@ for (const { name: file } of Deno.readDirSync(STORED)) {
     }
     const started = cluster.start("a", () => new Changed());
     await failure(started.then(({ closed }) => closed), "replay_differs");
+  });
+}
+
+for (const { name: file } of Deno.readDirSync(STORED_BACKUPS)) {
+  Deno.test(`${file}: a backup is restored with its state, its version and its ids`, async () => {
+    await using cluster = new Cluster("z");
+    const target = { name: "z", address: cluster.peers.z, directory: `${cluster.root}/z` };
+    await restoreBackup(`${STORED_BACKUPS}/${file}`, target);
+    const node = await cluster.start("z", () => new Diary());
+    assertEquals((await node.propose("après", { id: "in the log" })).sequence, 6);
+    await node.propose(true);
+    assertEquals(
+      await node.read(({ lines, values }) => [lines, inspect(values)]),
+      [[...STORED_LINES, "8 v2 true"], inspect([STORED_VALUES])],
+    );
   });
 }
