@@ -12,7 +12,8 @@ import { withLevel } from "../../../lib/consensus/raft/membership.ts";
 import { Magic, preamble } from "../../../lib/consensus/storage/file_format.ts";
 import { balance, Cluster, failure, newAddress, pay } from "./cluster.ts";
 import { Bank, bankWith } from "./machines.ts";
-import { addressOf, VirtualMembers } from "./virtual_members.ts";
+import { VirtualMembers } from "./virtual_members.ts";
+import { addressOf } from "./virtual_options.ts";
 
 const yieldNow = () => Promise.resolve();
 

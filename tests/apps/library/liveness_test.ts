@@ -3,7 +3,8 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { pay } from "./cluster.ts";
 import { Bank } from "./machines.ts";
-import { ELECTION_TIMEOUT_MS, VirtualCluster } from "./virtual_cluster.ts";
+import { VirtualCluster } from "./virtual_cluster.ts";
+import { ELECTION_TIMEOUT_MS } from "./virtual_options.ts";
 
 const ENDS = {
   stop: (cluster, name) => cluster.call(name, (node) => node.stop()),

@@ -3,7 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { MAX_TURN_MS, TurnQueue } from "../../../lib/apps/library/turn_queue.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { ELECTION_TIMEOUT_MS, VirtualMembers } from "./virtual_members.ts";
+import { VirtualMembers } from "./virtual_members.ts";
+import { ELECTION_TIMEOUT_MS } from "./virtual_options.ts";
 
 const BLOCK_MS = 10_000;
 

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { failure, pay } from "./cluster.ts";
-import { ELECTION_TIMEOUT_MS, VirtualCluster } from "./virtual_cluster.ts";
+import { VirtualCluster } from "./virtual_cluster.ts";
+import { addressOf, ELECTION_TIMEOUT_MS } from "./virtual_options.ts";
 
 const transfer = (cluster, caller, target) =>
   cluster.call(caller, (node) => node.transferLeadership(target));
@@ -30,7 +31,7 @@ Deno.test("a stranger, a learner and an unreachable member are refused, and the 
   await failure(transfer(cluster, follower, "z"), "invalid_argument", "it is not a member");
 
   await cluster.start("d", undefined, [..."abcd"]);
-  void cluster.runs[leader].node.addMember("d", "d:1").catch(() => {});
+  void cluster.runs[leader].node.addMember("d", addressOf("d")).catch(() => {});
   const hasLearner = () => cluster.status(leader).members.some(({ role }) => role === "learner");
   await cluster.until("d has joined", hasLearner);
   cluster.crash("d", "kill");

@@ -2,19 +2,16 @@
 
 import { callsOf } from "../../../lib/apps/library/calls.ts";
 import { Member } from "../../../lib/apps/library/member.ts";
-import { createLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { SimClock } from "../../../lib/verify/sim/clock.ts";
 import { SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { Links } from "../../../lib/verify/sim/network/links.ts";
 import { SimStreams } from "../../../lib/verify/sim/network/streams.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
+import { ELECTION_TIMEOUT_MS, virtualOptions } from "./virtual_options.ts";
 import { Bank } from "./machines.ts";
-
-export const ELECTION_TIMEOUT_MS = 1_000;
 
 export class VirtualCluster extends VirtualTime {
   /** The latest run of each member, with its `node`, `process`, `disk`, `lines` and `changes`. */
@@ -44,29 +41,22 @@ export class VirtualCluster extends VirtualTime {
 
   async start(name, machine = (_name) => new Bank(), peers = this.names) {
     const process = new SimProcess(this.scheduler, name);
-    const clock = new SimClock(process, { rate: 1, wallOffsetMs: 0, turnMs: 0.01 });
     const random = new Prng(this.random.nextUint32());
     const disk = this.runs[name]?.disk ?? new SimDisk(process, new Prng(random.nextUint32()));
     disk.attach(process);
     this.links.setPowered(name, true);
     const run = this.runs[name] = { process, disk, lines: [], changes: [], node: null };
     const write = (line) => run.lines.push(line);
+    const common = virtualOptions(name, peers, process, write);
     const sockets = this.streams.socketsOf(process);
-    const connect = async (address) => this.throttled(await sockets.connect(address), clock);
+    const connect = async (address) => this.throttled(await sockets.connect(address), common.clock);
     const options = {
       node: {
-        name,
-        listen: `${name}:1`,
-        peers: peers.map((name) => ({ name, address: `${name}:1` })),
-        token: "",
+        ...common,
         disk,
         sockets: { ...sockets, connect },
-        clock,
         random,
         newIdentity: () => `${random.nextUint32()}`.padStart(16, "0"),
-        logger: createLogger({ level: "info", format: "text", clock, write }),
-        heartbeatMs: 50,
-        electionTimeoutMs: ELECTION_TIMEOUT_MS,
         segmentBytes: 16 * 1024 * 1024,
       },
       machine: () => machine(name),

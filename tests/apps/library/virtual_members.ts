@@ -2,20 +2,16 @@
 
 import { callsOf } from "../../../lib/apps/library/calls.ts";
 import { Member } from "../../../lib/apps/library/member.ts";
-import { createLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { SimClock } from "../../../lib/verify/sim/clock.ts";
 import { SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { Links } from "../../../lib/verify/sim/network/links.ts";
 import { SimStreams } from "../../../lib/verify/sim/network/streams.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
+import { virtualOptions } from "./virtual_options.ts";
 
-export const ELECTION_TIMEOUT_MS = 1_000;
 const MICROTASK_ROUNDS = 60;
-
-export const addressOf = (name) => `${name}:7101`;
 
 export class VirtualMembers extends VirtualTime {
   readonly random: Prng;
@@ -53,24 +49,17 @@ export class VirtualMembers extends VirtualTime {
 
   async start(name, options = {}) {
     const process = new SimProcess(this.scheduler, name);
-    const clock = new SimClock(process, { rate: 1, wallOffsetMs: 0, turnMs: 0.01 });
     const [disk, backups] = [this.diskOf(name), this.newDisk()];
     disk.attach(process);
     const write = (line) => this.lines.push(line);
+    const common = virtualOptions(name, this.names, process, write);
     const member = await this.settle(Member.start({
       node: {
-        name,
-        listen: addressOf(name),
-        peers: [...this.names].map((name) => ({ name, address: addressOf(name) })),
-        token: "secret",
+        ...common,
         disk,
         sockets: this.streams.socketsOf(process),
-        clock,
         random: this.random.fork(),
         newIdentity: this.newIdentity,
-        logger: createLogger({ level: "info", format: "text", clock, write }).with({ node: name }),
-        heartbeatMs: 50,
-        electionTimeoutMs: ELECTION_TIMEOUT_MS,
         segmentBytes: 16_384,
         ...this.options,
         ...options,
