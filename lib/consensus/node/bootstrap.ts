@@ -141,6 +141,8 @@ const RETRY_MS = 100;
  * second. Rounds are counted instead of time, so that a pause of this process does not use them up.
  */
 const LISTEN_ROUNDS = 15;
+/** A recalled node that has a leader to ask has usually joined by then. */
+const RECALL_ADVICE_AFTER_MS = 5_000;
 const CALL_TIMEOUT_MS = 1_000;
 const ANNOUNCE_INTERVAL_MS = 500;
 /** The time after which a node assumes that its uncommitted membership entry may be lost. */
@@ -162,6 +164,7 @@ export class Bootstrap {
   private locateAtMs: number | null = null;
   private listenedRounds = 0;
   private recall: Recall | null = null;
+  private firstRecalledMs = Infinity;
   /** The latest reason why the node is not in a cluster. */
   waitingFor: Text = "it is contacting its peers";
 
@@ -190,6 +193,7 @@ export class Bootstrap {
       });
     }
     this.recall = recall;
+    this.firstRecalledMs = Math.min(this.firstRecalledMs, this.options.clock.monotonicMs());
   }
 
   /** Whether the node still waits for a recall, after which it would bootstrap a cluster alone. */
@@ -543,9 +547,10 @@ export class Bootstrap {
 
   /** Logs what the node is waiting for, at most once per minute for each reason. */
   private report(reason: Text): void {
-    const state = this.recall === null ? reason : sentence`${reason}. ${adviceAfter(this.recall)}`;
-    this.waitingFor = state;
     const nowMs = this.options.clock.monotonicMs();
+    const isStuck = nowMs - this.firstRecalledMs >= RECALL_ADVICE_AFTER_MS;
+    const state = isStuck ? sentence`${reason}. ${adviceAfter(this.recall!)}` : reason;
+    this.waitingFor = state;
     const loggedMs = this.loggedMs.get(String(state));
     if (loggedMs !== undefined && nowMs - loggedMs < LOG_INTERVAL_MS) return;
     if (this.loggedMs.size >= MAX_LOGGED_REASONS) this.loggedMs.clear();

@@ -3,6 +3,7 @@
  * reach it during a partition. It therefore asks its operator, once in each run, to complete the list.
  */
 
+import { isValidName } from "../../base/limits.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import type { Membership, NodeInfo } from "../raft/types.ts";
 
@@ -25,7 +26,8 @@ export class PeerListWarning {
     if (this.hasWarned || membership === this.checked) return;
     this.checked = membership;
     const { name, logger, otherPeers, isJoinList } = this.options;
-    const members = Object.values(membership.nodes);
+    // An identity that is being replaced has a temporary name, which no list may contain.
+    const members = Object.values(membership.nodes).filter((member) => isValidName(member.name));
     const others = members.filter((member) => member.name !== name);
     const isMember = (peer: NodeInfo) =>
       isJoinList || others.some(({ name }) => name === peer.name);

@@ -35,10 +35,17 @@ Deno.test("a wiped founder that lists only itself rejoins, and was warned to com
   );
   for (const bootstrap of [undefined, false]) {
     await wipe(cluster, "a");
-    const a = await cluster.start("a", undefined, { ...first, bootstrap });
+    const a = await cluster.start("a", undefined, {
+      ...first,
+      bootstrap,
+      log: (line) => lines.push(line),
+    });
     assertEquals(await eventually("a read", () => a.read(balance)), 5);
     await eventually("its vote", () => voters(a) === 3 && a.status().members.length === 3);
   }
+  const lists = lines.flatMap((line) => /peers="?([^"\s]+)/.exec(line)?.[1] ?? []);
+  const complete = Object.entries(cluster.peers).map((peer) => peer.join("="));
+  assertEquals(lists.join().split(",").filter((peer) => !complete.includes(peer)), []);
 });
 
 Deno.test("a new lone member has founded its cluster when its start has returned", async () => {
