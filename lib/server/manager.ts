@@ -1,6 +1,6 @@
 /** This module starts a manager and registers everything that its port serves. */
 
-import { CLOSED_CLUSTERS_LEVEL } from "../base/levels.ts";
+import { CLOSED_CLUSTERS_LEVEL, OFFSET_RANGES_LEVEL } from "../base/levels.ts";
 import { labelledMetric, metric } from "../base/metric_catalog.ts";
 import type { MetricFamily } from "../base/metrics.ts";
 import { processMetricFamilies } from "../consensus/multiraft/health/process_metrics.ts";
@@ -69,7 +69,7 @@ export function startManager(
   // A node that finds its log corrupt restarts with a new state machine, so this variable may be
   // assigned twice.
   let machine!: MetadataMachine;
-  const node = startNode({
+  const node: Node = startNode({
     ...options,
     ...sizes,
     users: access,
@@ -77,7 +77,7 @@ export function startManager(
     role: "manager",
     reach: "peers",
     machine: () => machine = new MetadataMachine(),
-    holdsRestoredBackup: () => holdsRestoredBackup(machine.state),
+    holdsRestoredBackup: () => mayHoldBackup(node, machine),
     takeoverMs: settings.liveness.takeoverMs,
   });
   const { rpc, caller, address } = node.process;
@@ -129,6 +129,12 @@ export function startManager(
       await node.stop();
     },
   };
+}
+
+/** Below its feature level, a restore leaves no trace in the metadata. */
+function mayHoldBackup({ replica, bootstrapLevel }: Node, { state }: MetadataMachine): boolean {
+  return Math.max(replica!.level, bootstrapLevel) < OFFSET_RANGES_LEVEL ||
+    holdsRestoredBackup(state);
 }
 
 /** The operator must learn this before the data is lost, so an existing cluster warns too. */

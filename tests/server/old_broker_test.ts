@@ -1,6 +1,8 @@
 /** A broker keeps its directory while all managers start anew, which it must report in every order. */
 
 import { assertEquals } from "@std/assert";
+import { silentLogger } from "../../lib/base/logging/logger.ts";
+import { ManagerLink } from "../../lib/broker/links/manager_link.ts";
 import { sweepSize } from "../runner/sweeps.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 
@@ -31,19 +33,26 @@ Deno.test("a broker of an earlier cluster stops with wrong_cluster, in whichever
   }
 });
 
-Deno.test("a broker keeps running while only one manager's address belongs to another cluster", async () => {
+Deno.test("a broker prints its remedy, but keeps running, while only one manager's address belongs to another cluster", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 3, brokers: 1, hasOracles: false });
   const { deployment } = cluster;
+  await cluster.run(5_000);
   const [foreign, ...others] = deployment.managers;
   for (const manager of deployment.managers) manager.stop("kill");
   foreign.wipe();
   const { peers } = deployment;
   Object.defineProperty(deployment, "peers", { get: () => peers.slice(0, 1), configurable: true });
+  const warnings = [];
+  const link = Object.values(deployment.brokers[0].broker).find((part) =>
+    part instanceof ManagerLink
+  );
+  link.options.logger = { ...silentLogger, warn: (text) => warnings.push(text), debug() {} };
   foreign.start();
   await cluster.run(90_000);
   assertEquals([foreign.node.process.directory.isMember(), deployment.brokers[0].running], [
     true,
     true,
   ]);
+  assertEquals(warnings.filter((text) => text.includes("an empty --data directory")).length, 1);
   assertEquals(others.map(({ running }) => running), [false, false]);
 });

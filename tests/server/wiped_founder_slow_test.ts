@@ -70,6 +70,21 @@ for (const seed of SEEDS) {
     assertEquals(cluster.deployment.machines.map(clusterOf), [id, id, id]);
   });
 
+  Deno.test(`a founder that is wiped again while it rejoins founds nothing (seed ${seed})`, async () => {
+    const { cluster, founder, id } = await withWipedFounder(seed);
+    const identities = () =>
+      Object.keys(cluster.deployment.leader(METADATA_GROUP)?.replica.raft.membership.nodes ?? {})
+        .length;
+    founder.mayFoundAgain = true;
+    founder.start();
+    await cluster.until("its name has two identities", () => identities() === 4);
+    founder.stop("kill");
+    founder.wipe();
+    founder.start();
+    await cluster.until("the founder votes again", () => votes(cluster, founder));
+    assertEquals([founder.node.options.peers, clusterOf(founder)], [[], id]);
+  });
+
   Deno.test(`a founder that may not bootstrap waits out any partition (seed ${seed})`, async () => {
     const { cluster, founder, id, cutOff } = await withWipedFounder(seed);
     const heal = cutOff();

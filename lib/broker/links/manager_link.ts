@@ -80,6 +80,7 @@ export class ManagerLink {
   private hasPendingReport = false;
   private managersRefreshedMs = -Infinity;
   private lastFailure = "";
+  private foreignManagers = "";
   /** The time at which the latest heartbeat was sent whose response confirmed the assignments. */
   private confirmedAtMs = -Infinity;
   /** The cluster's feature level, as last reported by the managers. */
@@ -237,9 +238,24 @@ export class ManagerLink {
       case "no_such_broker":
         this.registered = false;
     }
+    this.warnOfOtherCluster();
     if (error.code !== this.lastFailure) {
       this.options.logger.warn("cannot send a heartbeat to any manager", { reason: error.message });
     }
     this.lastFailure = error.code;
+  }
+
+  /** The other managers may only be down, so the broker keeps running. */
+  private warnOfOtherCluster(): void {
+    const { managers, logger } = this.options;
+    const foreign = managers.loss.foreign.join();
+    if (foreign === "" || foreign === this.foreignManagers) return;
+    this.foreignManagers = foreign;
+    logger.warn(
+      "a manager belongs to another cluster than this broker's data. To join that cluster, start " +
+        "this broker with an empty --data directory. Otherwise correct --managers, or start the " +
+        "managers of its own cluster",
+      { managers: foreign },
+    );
   }
 }

@@ -31,6 +31,11 @@ export class ClusterLoss {
     } else if (error === null || error.answered) this.foreignAddresses.clear();
   }
 
+  /** The managers' addresses at which another cluster has responded. */
+  get foreign(): readonly string[] {
+    return [...this.foreignAddresses].sort();
+  }
+
   /** Whether another cluster has responded at the address of every manager. */
   get areAllForeign(): boolean {
     return this.managerAddresses().every((address) => this.foreignAddresses.has(address));
@@ -46,8 +51,7 @@ export class ClusterLoss {
     if (!this.areAllForeign && this.clock.monotonicMs() - this.foreignSinceMs < RESTART_GRACE_MS) {
       return null;
     }
-    const reason =
-      `another cluster now runs at ${listed([...this.foreignAddresses].sort())}, for example ` +
+    const reason = `another cluster now runs at ${listed(this.foreign)}, for example ` +
       "one restored from a backup. Restart this program to use the new cluster";
     return new TrilogError("wrong_cluster", `Cannot reach the cluster of this client: ${reason}`);
   }

@@ -116,7 +116,7 @@ export interface ProcessOptions extends Pick<HostOptions, EnvironmentKeys | Hook
    */
   readonly onFatal: (error: unknown) => void;
   /** Called when a server with the token, but with another identity, answers at a peer's address. */
-  readonly onOtherIdentity?: (peer: ReplicaId, address: string) => void;
+  readonly onOtherIdentity?: (peer: ReplicaId, address: string, refusal: TrilogError) => void;
   /**
    * Returns the reason why an identity with this node name was superseded (removed or replaced), if
    * the reason is known.
@@ -224,7 +224,7 @@ export class ServerProcess {
       sockets,
       onRefused: (error, peer, address) => {
         if (error.code === "wrong_replica" || error.code === "wrong_cluster") {
-          options.onOtherIdentity?.(peer, address);
+          options.onOtherIdentity?.(peer, address, error);
         }
         if (FATAL_REFUSALS.includes(error.code)) options.onFatal(this.withAdvice(error));
       },

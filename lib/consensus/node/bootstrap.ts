@@ -250,7 +250,8 @@ export class Bootstrap {
 
   /** Resolves when this node has become a member or is stopping. */
   async run(): Promise<void> {
-    const { clock, store, stopped } = this.options;
+    const { clock, logger, store, stopped } = this.options;
+    if (this.isListening) logger.info("waiting 1.5 s for a recall before bootstrapping a cluster");
     while (!store.isMember() && !stopped()) {
       try {
         if (!this.isListening) await this.attempt();

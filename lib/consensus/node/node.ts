@@ -94,6 +94,11 @@ export interface NodeOptions
   readonly bootstrap?: boolean | undefined;
   /** Returns whether a backup was restored into the state machine. A recall never stops such a node. */
   readonly holdsRestoredBackup?: () => boolean;
+  /**
+   * Set it if the name was derived from the address. A member keeps its first name when it moves, so
+   * such a node obeys a recall under any name.
+   */
+  readonly hasDerivedName?: boolean;
   /** The path of the file `recalled` in errors, if `disk` is only a part of the user's directory. */
   readonly recalledFile?: string;
   /** The size at which a log segment is closed and a checkpoint is taken. */
@@ -193,7 +198,7 @@ export class Node {
       supersededReason: (name) =>
         this.replica === null ? undefined : supersededReason(this.replica.raft.membership, name),
       onMembership: (_, membership, previous) => this.membershipCommitted(membership, previous),
-      onOtherIdentity: (id, address) => this.recalls.recall(id, address),
+      onOtherIdentity: (...found) => this.recalls.recall(...found),
       onFatal: (error) => this.fatal(error),
       requireKnownState: (state) => this.replicated.requireKnown(state),
       targetLevel: () => this.bootstrapLevel,
@@ -418,9 +423,10 @@ export class Node {
   }
 
   private async serveRecall(recall: Recall): Promise<RecallResponse> {
-    const { name, group, role = group } = this.options;
+    const { name, group, role = group, hasDerivedName } = this.options;
     const { directory } = this.process;
-    if (recall.name !== name || recall.role !== role || recall.cluster === directory.cluster) {
+    const isMeant = recall.name === name || hasDerivedName === true;
+    if (!isMeant || recall.role !== role || recall.cluster === directory.cluster) {
       return "ignored";
     }
     if (directory.isMember()) return await this.otherClusters.recalled(recall);
@@ -661,9 +667,11 @@ export class Node {
 }
 
 /** No cluster can know a random port, and a first trial on one machine should start at once. */
-function isThrowaway({ listen, token }: NodeOptions): boolean {
+function isThrowaway({ listen, token, storedSigningKey }: NodeOptions): boolean {
   const { hostname, port } = parseAddress(listen);
-  return port === 0 || (token === "" && isLoopbackHost(hostname));
+  // A command that was given no token makes up a secret, and is recognised by its stored key.
+  const lacksToken = token === "" || storedSigningKey !== undefined;
+  return port === 0 || (lacksToken && isLoopbackHost(hostname));
 }
 
 function ownAddress(options: NodeOptions): string | undefined {

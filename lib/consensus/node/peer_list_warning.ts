@@ -1,6 +1,6 @@
 /**
  * A member that lists none of the other members is protected only by their recall, which cannot
- * reach it during a partition. It therefore asks its operator, once in each run, to complete the list.
+ * reach it during a partition. It therefore asks its operator to complete the list, and repeats that whenever the members change.
  */
 
 import { isValidName } from "../../base/limits.ts";
@@ -17,13 +17,13 @@ export interface PeerListOptions {
 }
 
 export class PeerListWarning {
-  private hasWarned = false;
+  private advisedList = "";
   private checked: Membership | null = null;
 
   constructor(private readonly options: PeerListOptions) {}
 
   check(membership: Membership): void {
-    if (this.hasWarned || membership === this.checked) return;
+    if (membership === this.checked) return;
     this.checked = membership;
     const { name, logger, otherPeers, isJoinList } = this.options;
     // An identity that is being replaced has a temporary name, which no list may contain.
@@ -32,19 +32,16 @@ export class PeerListWarning {
     const isMember = (peer: NodeInfo) =>
       isJoinList || others.some(({ name }) => name === peer.name);
     if (others.length === 0 || otherPeers().some(isMember)) return;
-    this.hasWarned = true;
-    const risk = "otherwise it could, with an empty data directory, bootstrap another cluster";
     // Without the node itself, the list could not bootstrap a cluster after a total loss.
-    const listOf = (text: (member: NodeInfo) => string) =>
-      [...new Set(members.map(text))].sort().join();
+    const entries = members.map(({ name, address }) => isJoinList ? address : `${name}=${address}`);
+    const list = [...new Set(entries)].sort().join();
+    if (list === this.advisedList) return;
+    this.advisedList = list;
+    const risk = "otherwise it could, with an empty data directory, bootstrap another cluster";
     if (isJoinList) {
-      logger.warn(`from now on start this server with --join; ${risk}`, {
-        join: listOf(({ address }) => address),
-      });
-    } else {
-      logger.warn(`from now on start this node with all members as its peers; ${risk}`, {
-        peers: listOf(({ name, address }) => `${name}=${address}`),
-      });
-    }
+      logger.warn(`from now on start this server with --join; ${risk}`, { join: list });
+    } else {logger.warn(`from now on start this node with all members as its peers; ${risk}`, {
+        peers: list,
+      });}
   }
 }

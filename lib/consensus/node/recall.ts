@@ -7,12 +7,12 @@
  * node that already has a cluster.
  */
 
-import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { type Decoded, flag, list, record, token, word } from "../../base/encoding/codec.ts";
+import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import type { Caller } from "../net/rpc_client.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { NodeContext } from "./context.ts";
-import { identitiesOf } from "./member_plan.ts";
+import { plainName } from "./member_plan.ts";
 
 export const RECALL_METHOD = "node.recall";
 
@@ -52,13 +52,20 @@ export class RecallSender {
 
   constructor(private readonly options: RecallSenderOptions) {}
 
-  /** Recalls the member `id`, at whose address another identity or cluster has answered. */
-  recall(id: ReplicaId, address: string): void {
-    if (this.busyAddresses.has(address)) return;
+  /** Recalls the member `id`, at whose address another identity has answered with `refusal`. */
+  recall(id: ReplicaId, address: string, refusal: TrilogError): void {
+    const name = this.nameOf(id);
+    if (name === undefined || this.busyAddresses.has(address)) return;
     this.busyAddresses.add(address);
-    void this.exchange(id, address)
-      .catch(ignoreBecause("the next dial repeats the recall, and older releases do not know it"))
-      .finally(() => this.busyAddresses.delete(address));
+    void this.exchange(id, address).catch((thrown) => {
+      // The next dial repeats a recall that has failed for any other reason.
+      if (showsConflict(refusal, toTrilogError(thrown))) this.options.onConflict(name, address);
+    }).finally(() => this.busyAddresses.delete(address));
+  }
+
+  private nameOf(id: ReplicaId): string | undefined {
+    const name = this.options.replica()?.raft.membership.nodes[id]?.name;
+    return name && plainName(name);
   }
 
   private async exchange(id: ReplicaId, address: string): Promise<void> {
@@ -75,12 +82,10 @@ export class RecallSender {
     isConfirmed: boolean,
   ): Promise<RecallResponse> {
     const { replica, guestCaller, self, onConflict } = this.options;
-    const membership = replica()?.raft.membership;
-    const name = membership?.nodes[id]?.name;
-    if (membership === undefined || name === undefined) return "ignored";
-    // A second identity of that name shows that the node has already joined again.
-    if (identitiesOf(membership, name).length > 1) return "ignored";
-    const members = Object.values(membership.nodes).filter((member) => member.name !== name);
+    const name = this.nameOf(id);
+    if (name === undefined) return "ignored";
+    const members = Object.values(replica()!.raft.membership.nodes)
+      .filter((member) => plainName(member.name) !== name);
     const params = recallCodec.encode({ ...self(), name, members, isConfirmed });
     const options = { deadlineMs: CALL_TIMEOUT_MS, skipsBackoff: true };
     const packed = await guestCaller.call(address, RECALL_METHOD, params, options);
@@ -88,4 +93,13 @@ export class RecallSender {
     if (response === "solitary" || response === "conflict") onConflict(name, address);
     return response;
   }
+}
+
+/**
+ * A recovered node refuses its former members as superseded. A node of another release or feature
+ * level may be unable to take a recall, but the refusal of the dial has shown its cluster.
+ */
+function showsConflict(ofDial: TrilogError, ofRecall: TrilogError): boolean {
+  const isOtherVersion = ["unknown_method", "unsupported_version"].includes(ofRecall.code);
+  return ofRecall.code === "superseded" || (ofDial.code === "wrong_cluster" && isOtherVersion);
 }

@@ -31,7 +31,7 @@ Deno.test("a wiped founder that lists only itself rejoins, and was warned to com
   const first = await grow(cluster, (line) => lines.push(line));
   await eventually(
     "the warning",
-    () => lines.some((line) => /all members as its peers/.test(line)),
+    () => lines.some((line) => /all members as its peers.*a=.*b=.*c=/.test(line)),
   );
   for (const bootstrap of [undefined, false]) {
     await wipe(cluster, "a");

@@ -149,3 +149,44 @@ processes.test("a server that holds a restored backup keeps running when the los
   assertEquals(await cluster.runOk(["consume", "t"]), "first\nsecond\n");
   assertEquals(await restored.terminate(), 0);
 });
+
+processes.test("a lone server on a loopback address waits for a recall only if it has a token", async (harness) => {
+  const servers = new Servers(harness);
+  const waits = async (...start) =>
+    /for a recall/.test((await servers.started(...start)).text("stderr"));
+  assertEquals([await waits(1), await waits(2, ...tokenFlags(harness))], [false, true]);
+});
+
+processes.test("a server without --id is recalled, although its first address gave it another name", async (harness) => {
+  const servers = new Servers(harness);
+  const { cluster, addresses } = servers;
+  const [token, data] = [tokenFlags(harness), join(cluster.data, "1")];
+  const first = harness.start("server", "--listen", freeAddress(), "--data", data);
+  await first.line("stderr", /registered/);
+  await first.terminate();
+  const moved = await servers.started(1, ...token);
+  for (const number of [2, 3]) await servers.started(number, ...token, "--join", addresses[0]);
+  await harness.runOk(["cluster", "status", "--wait", "--bootstrap", addresses[0], ...token]);
+  await moved.kill();
+  Deno.removeSync(data, { recursive: true });
+  const { text } = await servers.start(1, ...token).line(
+    "stderr",
+    /(joined|bootstrapped) the cluster/,
+  );
+  assertStringIncludes(text, "joined the cluster");
+});
+
+processes.test("the old majority reports a recovered server, which keeps running", async (harness) => {
+  const servers = new Servers(harness);
+  const { cluster, addresses } = servers;
+  const all = ["--join", addresses.join()];
+  const running = [1, 2, 3].map((number) => servers.start(number, ...all));
+  await cluster.ready();
+  await servers.waitForSize(3, 3);
+  await running[0].terminate();
+  await harness.runOk(["recover", join(cluster.data, "1", "manager"), "--accept-loss"]);
+  const recovered = servers.start(1);
+  await running[1].line("stderr", /a node of another cluster runs at/);
+  await recovered.line("stderr", /became leader.*group=metadata/);
+  assertEquals(await recovered.terminate(), 0);
+});
