@@ -26,7 +26,7 @@ import { transferLeadership } from "./transfer.ts";
 import type { CallOptions, ProposeOptions, RaftNode, ReadOptions } from "./types.ts";
 import { upgradeCluster } from "./upgrade.ts";
 import { reasonOf } from "./user_machine.ts";
-import { fromText, isThenable, toText } from "./values.ts";
+import { commandToText, fromText, isThenable } from "./values.ts";
 
 /** How long a member waits to apply a failed command itself, in order to learn what was thrown. */
 const CAUSE_TIMEOUT_MS = 1_000;
@@ -117,7 +117,7 @@ async function propose(
 
 function commandText(command: unknown): string {
   try {
-    return toText(command, "command");
+    return commandToText(command);
   } catch (cause) {
     const code = cause instanceof RangeError ? "value_too_large" : "invalid_argument";
     throw new TrilogError(code, `Cannot propose the command: ${reasonOf(cause)}`, { cause });

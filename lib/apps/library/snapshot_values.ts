@@ -5,6 +5,7 @@
  */
 
 import { Buffer } from "node:buffer";
+import { isDeepStrictEqual } from "node:util";
 import { TrilogError } from "../../base/errors.ts";
 import { isClassInstance, MAX_DEPTH, requireSize, TOO_DEEP } from "./values.ts";
 
@@ -26,6 +27,11 @@ type Key = string | number;
 type Patch = readonly [kind: number, ...path: Key[]];
 type Container = Record<Key, unknown>;
 
+/** The shortest form of a hole is its placeholder, a separator and its patch. */
+const MIN_HOLE_BYTES = "null,[1,0,0]".length;
+/** From this length on, listing an array's keys costs much more than comparing it with a copy. */
+const LONG_ARRAY_LENGTH = 1_000;
+
 export interface EncodedItem {
   readonly text: string;
   /** The JSON of the item's patches, separated by commas. It is empty for plain JSON. */
@@ -34,23 +40,27 @@ export interface EncodedItem {
 
 /** Throws a `TypeError` for a value that cannot be kept, or a `RangeError` above `maxBytes`. */
 export function encodeItem(item: unknown, position: number, maxBytes: number): EncodedItem {
-  const encoder = new ItemEncoder(position);
+  const encoder = new ItemEncoder(position, maxBytes);
   const text = JSON.stringify(encoder.toJson(item));
-  const patches = encoder.patches.length === 0 ? "" : JSON.stringify(encoder.patches).slice(1, -1);
+  const patches = encoder.patches.join();
   requireSize(text + patches, "an item", maxBytes);
   return { text, patches };
 }
 
 class ItemEncoder {
-  readonly patches: Patch[] = [];
+  /** The JSON of each patch. */
+  readonly patches: string[] = [];
   private readonly path: Key[];
+  /** A lower bound of the item's size so far, with which the limit also bounds the encoder's memory. */
+  private minBytes = 0;
 
-  constructor(position: number) {
+  constructor(position: number, private readonly maxBytes: number) {
     this.path = [position];
   }
 
   /** Returns the value itself if JSON keeps it, and otherwise a copy with placeholders. */
   toJson(value: unknown): unknown {
+    this.count(typeof value === "string" ? value.length : 1);
     switch (typeof value) {
       case "string":
       case "boolean":
@@ -73,7 +83,12 @@ class ItemEncoder {
     if (this.path.length > MAX_DEPTH + 1) throw new TypeError(`an item${TOO_DEEP}`);
     if (Array.isArray(value)) return this.arrayToJson(value);
     if (isClassInstance(value)) return this.instanceToJson(value);
-    if (Object.getPrototypeOf(value) === null) this.patched(Kind.withoutPrototype, null);
+    const parent = Object.getPrototypeOf(value);
+    if (parent === null) this.patched(Kind.withoutPrototype, null);
+    else if (parent !== Object.prototype && Object.keys(parent).length > 0) {
+      throw this.refusal(`inherits the property ${Object.keys(parent)[0]}`);
+    }
+    this.requireNoSymbolKey(value);
     let copy: Container | null = null;
     for (const key in value) {
       const field = (value as Container)[key];
@@ -86,6 +101,7 @@ class ItemEncoder {
   }
 
   private arrayToJson(array: readonly unknown[]): readonly unknown[] {
+    this.requirePlainArray(array);
     let copy: unknown[] | null = null;
     for (let at = 0; at < array.length; at += 1) {
       const element = array[at];
@@ -96,6 +112,35 @@ class ItemEncoder {
       if (json !== element) (copy ??= [...array])[at] = json;
     }
     return copy ?? array;
+  }
+
+  private requirePlainArray(array: readonly unknown[]): void {
+    // In every realm, `Array.prototype` is itself an array, and the prototype of a subclass is not.
+    if (!Array.isArray(Object.getPrototypeOf(array))) {
+      throw this.refusal(`is an instance of ${array.constructor?.name}`);
+    }
+    if (array.length >= LONG_ARRAY_LENGTH && hasOnlyDefinedElements(array)) return;
+    this.requireNoSymbolKey(array);
+    const keys = Object.keys(array);
+    // The indexes precede all other keys.
+    const last = keys.at(-1);
+    if (last !== undefined && !isIndexOf(array, last)) {
+      throw this.refusal(`is an array with the named property ${last}`);
+    }
+    const holes = array.length - keys.length;
+    if (this.minBytes + holes * MIN_HOLE_BYTES <= this.maxBytes) return;
+    throw new RangeError(
+      `${this.place()} is a sparse array with ${holes} holes, which exceed the item's limit of ` +
+        `${this.maxBytes} bytes. Use an object, or make each element an item`,
+    );
+  }
+
+  private requireNoSymbolKey(value: object): void {
+    for (const key of Object.getOwnPropertySymbols(value)) {
+      if (Object.prototype.propertyIsEnumerable.call(value, key)) {
+        throw this.refusal(`has the symbol key ${String(key)}`);
+      }
+    }
   }
 
   /** Classes are recognised by their names, because each realm has its own. */
@@ -109,15 +154,40 @@ class ItemEncoder {
   }
 
   private patched<Placeholder>(kind: number, placeholder: Placeholder): Placeholder {
-    this.patches.push([kind, ...this.path]);
+    const patch = JSON.stringify([kind, ...this.path] satisfies Patch);
+    this.count(patch.length + (typeof placeholder === "string" ? placeholder.length : 1));
+    this.patches.push(patch);
     return placeholder;
   }
 
-  private refusal(problem: string): TypeError {
-    const path = this.path.slice(1).map((key) => typeof key === "number" ? `[${key}]` : `.${key}`);
-    const advice = "Use plain objects, arrays, bytes and primitive values other than symbols";
-    return new TypeError(`an item${path.join("")} ${problem}. ${advice}`);
+  private count(bytes: number): void {
+    this.minBytes += bytes;
+    if (this.minBytes <= this.maxBytes) return;
+    throw new RangeError(
+      `an item has at least ${this.minBytes} bytes as JSON, and the limit is ${this.maxBytes}. Split it`,
+    );
   }
+
+  private place(): string {
+    const path = this.path.slice(1).map((key) => typeof key === "number" ? `[${key}]` : `.${key}`);
+    return `an item${path.join("")}`;
+  }
+
+  private refusal(problem: string): TypeError {
+    const advice = "Use plain objects, arrays, bytes and primitive values other than symbols";
+    return new TypeError(`${this.place()} ${problem}. ${advice}`);
+  }
+}
+
+/** A copy lacks named properties and symbol keys. The array's own keys may hide its methods. */
+function hasOnlyDefinedElements(array: readonly unknown[]): boolean {
+  const { includes, slice } = Array.prototype;
+  return !includes.call(array, undefined) && isDeepStrictEqual(array, slice.call(array));
+}
+
+function isIndexOf(array: readonly unknown[], key: string): boolean {
+  const index = Number(key) >>> 0;
+  return index < array.length && `${index}` === key;
 }
 
 /** Turns the placeholders in a frame's items back into their values. `patches` is a JSON array. */

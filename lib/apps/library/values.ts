@@ -17,12 +17,22 @@ export function toText(value: unknown, name: string, maxBytes: number = MAX_VALU
   const problem = problemOf(value, 0);
   if (problem !== null) {
     throw new TypeError(
-      `${name}${problem}. Use plain objects, arrays, strings, numbers, booleans and null`,
+      `${name}${problem.text}. Use plain objects, arrays, strings, numbers, booleans and null`,
     );
   }
   const text = JSON.stringify(value);
   requireSize(text, name, maxBytes);
   return text;
+}
+
+/** Like `toText`, with more advice. The refusal of a result is replicated, so its text cannot change. */
+export function commandToText(command: unknown): string {
+  try {
+    return toText(command, "command");
+  } catch (thrown) {
+    if (!(thrown instanceof TypeError) || !problemOf(command, 0)?.isBytes) throw thrown;
+    throw new TypeError(`${thrown.message}. Bytes can be encoded as a string in base64`);
+  }
 }
 
 /** Throws a `RangeError` whose message begins with `name`. */
@@ -52,26 +62,41 @@ export function isClassInstance(value: object): boolean {
 
 export const TOO_DEEP = ` contains itself, or has more than ${MAX_DEPTH} levels`;
 
-/** Returns the path to the first value that JSON would change, followed by what it is. */
-function problemOf(value: unknown, depth: number): string | null {
+interface Problem {
+  /** The path to the value, followed by what it is. */
+  readonly text: string;
+  readonly isBytes?: boolean;
+}
+
+const NESTED_TOO_DEEPLY: Problem = { text: TOO_DEEP };
+
+/** Returns the first value that JSON would change. */
+function problemOf(value: unknown, depth: number): Problem | null {
   if (value === null || typeof value === "string" || typeof value === "boolean") return null;
-  if (typeof value === "number") return Number.isFinite(value) ? null : ` is ${value}`;
+  if (typeof value === "number") return Number.isFinite(value) ? null : { text: ` is ${value}` };
   if (typeof value !== "object") {
-    return value === undefined ? " is undefined" : ` is a ${typeof value}`;
+    return { text: value === undefined ? " is undefined" : ` is a ${typeof value}` };
   }
-  if (depth > MAX_DEPTH) return TOO_DEEP;
+  if (depth > MAX_DEPTH) return NESTED_TOO_DEEPLY;
   if (Array.isArray(value)) {
     for (let at = 0; at < value.length; at += 1) {
       const problem = problemOf(value[at], depth + 1);
-      if (problem !== null) return problem === TOO_DEEP ? problem : `[${at}]${problem}`;
+      if (problem !== null) return within(`[${at}]`, problem);
     }
     return null;
   }
-  if (isClassInstance(value)) return ` is an instance of ${value.constructor?.name}`;
+  if (isClassInstance(value)) {
+    const isBytes = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
+    return { text: ` is an instance of ${value.constructor?.name}`, isBytes };
+  }
   for (const key in value) {
     const field = (value as Record<string, unknown>)[key];
     const problem = field === undefined ? null : problemOf(field, depth + 1);
-    if (problem !== null) return problem === TOO_DEEP ? problem : `.${key}${problem}`;
+    if (problem !== null) return within(`.${key}`, problem);
   }
   return null;
+}
+
+function within(step: string, problem: Problem): Problem {
+  return problem === NESTED_TOO_DEEPLY ? problem : { ...problem, text: step + problem.text };
 }

@@ -4,7 +4,7 @@ import { MachineAdapter, type Response } from "../../apps/library/adapter.ts";
 import { decodeCommand, encodeCommand, type StoredCommand } from "../../apps/library/commands.ts";
 import type { Machine } from "../../apps/library/machine.ts";
 import { reasonOf } from "../../apps/library/user_machine.ts";
-import { toText } from "../../apps/library/values.ts";
+import { commandToText } from "../../apps/library/values.ts";
 import { EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import type { Prng } from "../../base/prng.ts";
@@ -80,7 +80,7 @@ export async function runCluster(
   const draw = (
     random: Prng,
     id: string,
-  ): StoredCommand => [version, toText(command(random), "command"), id];
+  ): StoredCommand => [version, commandToText(command(random)), id];
   const options = regularOptionsOf(seed, SETTINGS);
   const system = new SessionSystem<StoredCommand, null, Response, MachineAdapter>(options, {
     newMachine,

@@ -12,7 +12,7 @@ import {
   restoreItems,
 } from "../../apps/library/snapshot_items.ts";
 import { createMachine, reasonOf, refusePromise } from "../../apps/library/user_machine.ts";
-import { fromText, toText } from "../../apps/library/values.ts";
+import { commandToText, fromText, toText } from "../../apps/library/values.ts";
 import { Prng } from "../../base/prng.ts";
 import { SimulationError, type SimulationFailure } from "./failure.ts";
 import { withNoise } from "./noise.ts";
@@ -66,7 +66,7 @@ class Twins<M extends Machine> {
       const version = isBesideOld ? oldVersion : newVersion;
       const timeMs = this.context.timeMs + random.below(random.pick(LONGEST_GAPS_MS));
       this.context = { sequence, timeMs, version };
-      this.text = toText(command(random, { version }), "command");
+      this.text = commandToText(command(random, { version }));
       this.step(first, second, isBesideOld ? old : null);
       this.disposeFrom(lasting);
     }

@@ -4,8 +4,11 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import { Buffer } from "node:buffer";
 import { inspect } from "node:util";
+import { runInNewContext } from "node:vm";
 import { MachineAdapter } from "../../../lib/apps/library/adapter.ts";
 import { encodeCommand } from "../../../lib/apps/library/commands.ts";
+import { encodeItem } from "../../../lib/apps/library/snapshot_values.ts";
+import { toText } from "../../../lib/apps/library/values.ts";
 import { EIGHTH_LEVEL, FIRST_LEVEL, SNAPSHOT_VALUES_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { simulate } from "../../../lib/verify/machines/mod.ts";
@@ -118,6 +121,84 @@ Deno.test("a value that no snapshot can keep is refused with its path", () => {
   for (const [text, item] of Object.entries(refused)) {
     assertThrows(() => adapterWith([item]).snapshot(), Error, text);
   }
+});
+
+Deno.test("what JSON would drop is refused from level 9, and dropped as before below it", () => {
+  class Stack extends Array {}
+  const symbolKey = { [Symbol("tag")]: 1 };
+  const defaults = Object.setPrototypeOf({ size: 1 }, null);
+  const refused = [
+    ["is an instance of Stack", Stack.of(1)],
+    ["has the symbol key Symbol(tag)", symbolKey],
+    ["inherits the property size", Object.create(defaults)],
+  ];
+  for (const length of [0, 2, 5_000]) {
+    const arrayWith = (fields) => Object.assign(new Array(length).fill(1), fields);
+    refused.push(["has the symbol key Symbol(tag)", arrayWith(symbolKey)]);
+    for (const key of ["ann", "slice", "includes", "-1", "0.5", "01", `${2 ** 32 - 1}`]) {
+      refused.push([`is an array with the named property ${key}.`, arrayWith({ [key]: 1 })]);
+    }
+  }
+  for (const [text, value] of refused) {
+    const [adapter, copy] = [adapterWith([{ value }]), adapterWith([])];
+    assertThrows(() => adapter.snapshot(SNAPSHOT_VALUES_LEVEL), Error, `an item.value ${text}`);
+    copy.restore(adapter.snapshot(EIGHTH_LEVEL));
+    assertEquals(copy.machine.items, [JSON.parse(JSON.stringify({ value }))]);
+  }
+});
+
+Deno.test("long arrays and the values of another realm are kept", () => {
+  const items = [
+    new Array(5_000).fill(NaN),
+    runInNewContext("({ list: new Array(5000).fill(1) })"),
+  ];
+  const copy = adapterWith([]);
+  copy.restore(adapterWith(items).snapshot());
+  assertEquals(copy.machine.items, structuredClone(items));
+});
+
+Deno.test("an oversized item is refused before all of it has been read", () => {
+  const users = Object.assign([undefined], { [4e9]: "ann" });
+  const text = "an item.users is a sparse array with 3999999999 holes";
+  assertThrows(() => adapterWith([{ users }]).snapshot(), Error, text);
+  for (const part of [undefined, new Array(10), new Uint8Array(100), "x".repeat(100), 1]) {
+    let reads = 0;
+    const counted = {
+      get part() {
+        reads += 1;
+        return part;
+      },
+    };
+    assertThrows(() => encodeItem(new Array(5_000).fill(counted), 0, 1_000), RangeError, "1000");
+    assert(reads <= 1_000, `${reads} reads of ${exactText(part)}`);
+  }
+});
+
+Deno.test("an item that has exactly the limit's size is accepted", () => {
+  for (const item of [...drawItems(1, false), ...drawItems(2, false), new Array(9)]) {
+    const { text, patches } = encodeItem(item, 0, Infinity);
+    assertEquals(encodeItem(item, 0, Buffer.byteLength(text + patches)), { text, patches });
+  }
+});
+
+Deno.test("below level 9, a refusal mentions upgrade() if that would help", () => {
+  const mentionsUpgrade = (item) =>
+    assertThrows(() => adapterWith([item]).snapshot(EIGHTH_LEVEL)).message.includes("upgrade()");
+  const items = [{ size: 1n }, [Buffer.of(1)], Uint8Array.of(1), undefined, new Date(0)];
+  assertEquals(items.map(mentionsUpgrade), [true, true, true, true, false]);
+});
+
+Deno.test("the refusal of bytes suggests base64 for a command, and is unchanged for a result", async () => {
+  const members = new VirtualMembers(1, "a", () => new Tasks(), { bootstrap: true });
+  const node = await members.start("a");
+  for (const bytes of [Buffer.of(1), Uint8Array.of(1), new ArrayBuffer(1)]) {
+    await failure(node.propose({ bytes }), "invalid_argument", "in base64");
+  }
+  assert(!(await node.propose(new Date(0)).catch(({ message }) => message)).includes("base64"));
+  assertEquals(
+    assertThrows(() => toText(Buffer.of(1), "the result")).message,
+    "the result is an instance of Buffer. Use plain objects, arrays, strings, numbers, booleans and null",
+  );
 });
 
 /** An owner that is assigned later keeps its place among the keys only if the snapshot has kept it. */
