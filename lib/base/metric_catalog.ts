@@ -113,6 +113,9 @@ const SERVER_METRICS = {
     "Always 1. The server has no working link to this peer, although the peer is running.",
     "peer",
   ),
+  trilog_feature_level: gauge(
+    "The feature level that a node of `trilog/raft` has applied, or 0 while it is joining.",
+  ),
   trilog_member_reachable: gauge(
     "1 while a node of `trilog/raft` and this member are connected in both directions. Otherwise 0.",
     "member",

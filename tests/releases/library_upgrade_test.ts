@@ -94,6 +94,8 @@ test("a library's cluster is upgraded from 0.9.0, and can go back until upgrade(
   await members.ask("a", "snapshot");
   assert(!members.running.a.text("stderr").includes("out of turn"), "an old leader has no turns");
   await members.ask("a", "upgrade");
+  await members.running.a.line("stderr", /b supports only feature level 8, c supports only/);
+  assertEquals((await members.ask("a", "status")).featureLevel, EIGHTH_LEVEL);
   for (const [name, sources] of [["b", ROOT], ["c", ROOT], ["a", old], ["a", ROOT]]) {
     await load.progress();
     await members.restart(name, sources);

@@ -3,6 +3,7 @@
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { inWords, TrilogError } from "../../base/errors.ts";
+import { metric } from "../../base/metric_catalog.ts";
 import { prometheusText } from "../../base/metrics.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { PROGRAM_WORDING } from "./wording.ts";
@@ -68,6 +69,7 @@ export function callsOf<M extends Machine>(
         node.otherClusters.metricFamily(),
         reachabilityFamily(statusOf(member).members),
         member.snapshots.metricFamily(),
+        metric("trilog_feature_level", node.replica?.level ?? 0),
       ].map((family) => prometheusText([{ labels: [], family }]))
         .join(""),
     stop: () => member.stop(),

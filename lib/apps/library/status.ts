@@ -23,6 +23,7 @@ export function statusOf({ node, adapter, isRunning }: Member<Machine>): NodeSta
     isRunning,
     sequence: adapter.sequence,
     version: adapter.version,
+    featureLevel: node.replica?.level ?? null,
     members: members.map(({ name, replicaId, address, role, lag }) => ({
       name,
       address,

@@ -119,6 +119,11 @@ export interface NodeStatus extends LeaderChange {
   readonly sequence: number;
   /** The cluster's version as of those commands. */
   readonly version: number;
+  /**
+   * The feature level of trilog itself as of those commands, or null while the node is joining.
+   * `upgrade` raises it. `status` always sets it.
+   */
+  readonly featureLevel?: number | null;
   /** All members, sorted by name. */
   readonly members: readonly MemberStatus[];
 }
@@ -146,7 +151,8 @@ export interface RaftNode<M extends Machine> {
   read<Value>(look: (machine: M) => Value, options?: ReadOptions): Promise<Value>;
   /**
    * Raises the cluster to the machine's `version`, and resolves with that. Every member must be running
-   * code that knows it. Older releases, of the machine or of trilog, may not start afterwards.
+   * code that knows it. It also raises trilog's feature level if all members support a higher one, and
+   * otherwise logs a warning. Older releases, of the machine or of trilog, may not start afterwards.
    */
   upgrade(options?: CallOptions): Promise<number>;
   /** Admits a node, and resolves with its progress. It is `invited` if it has not started yet. */

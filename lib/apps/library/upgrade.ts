@@ -1,9 +1,11 @@
 /** This module raises a cluster's version, once every member runs code that knows it. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { whole } from "../../base/encoding/codec.ts";
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { READ } from "../../base/requests/effects.ts";
+import { describeBlockingServers, type LevelState } from "../../consensus/node/level_service.ts";
 import type { Node } from "../../consensus/node/node.ts";
 import { encodeCommand } from "./commands.ts";
 
@@ -14,7 +16,10 @@ export function serveKnownVersion(rpc: Node["process"]["rpc"], knownVersion: num
   rpc.handle(VERSION_METHOD, () => knownVersion, "peers");
 }
 
-/** Also raises trilog's own feature level, if all members support a higher one. */
+/**
+ * Also raises trilog's own feature level, if all members support a higher one. Otherwise it only warns,
+ * because released programs raise their machine's version while trilog's releases are mixed.
+ */
 export async function upgradeCluster(
   node: Node,
   version: number,
@@ -58,6 +63,30 @@ export async function upgradeCluster(
   const { next, missing } = await node.levels.answer({ raise: false, deadlineMs: remainingMs() });
   if (next !== null && missing.length === 0) {
     await node.levels.answer({ raise: true, deadlineMs: remainingMs() });
+    // After the read barrier, this node's status shows the new level.
+    await node.service.query(EMPTY_BYTES, false, remainingMs())
+      .catch(ignoreBecause("the level has been raised"));
   }
+  warnOfOlderMembers(node, missing);
   return Number(reached);
+}
+
+/** An older leader may not know this node's level, so its list of `missing` members is not enough. */
+function warnOfOlderMembers({ process, replica }: Node, missing: LevelState["missing"]): void {
+  const ownLevel = process.levelOfPeer(process.directory.replicaId)!;
+  if (replica === null || replica.level >= ownLevel) return;
+  const older = Object.entries(replica.raft.membership.nodes).flatMap(([id, { name }]) => {
+    const level = process.levelOfPeer(id);
+    return level !== null && level < ownLevel ? [{ name, level, connected: true }] : [];
+  });
+  const reasons = describeBlockingServers([...missing, ...older]);
+  if (reasons.length === 0) return;
+  process.options.logger.warn(
+    "upgrade() could not raise the cluster to this release's feature level",
+    {
+      level: replica.level,
+      reason: reasons.join(", "),
+      advice: "Call upgrade() again once all members run this release of trilog",
+    },
+  );
 }
