@@ -17,6 +17,16 @@ import type { CallOptions } from "./types.ts";
 /** A large state takes longer than other calls may, and may first wait for the turns of other members. */
 const DEFAULT_SNAPSHOT_TIMEOUT_MS = 600_000;
 
+/** A temporary file is named after its writer's replica id, because members may share a folder. */
+const TEMPORARY_PREFIX = "trilog-backup.";
+
+/** The temporary files that each member is writing now. */
+const activeFiles = new WeakMap<Member<Machine>, Set<string>>();
+
+export function isTemporaryBackup(name: string): boolean {
+  return name.startsWith(TEMPORARY_PREFIX) && /^[^.]+(\.[0-9a-f]{16}){2}\.tmp$/.test(name);
+}
+
 export async function takeSnapshot(member: Member<Machine>, options?: CallOptions): Promise<void> {
   member.requireRunning();
   const barrierMs = timeoutOf(options);
@@ -36,15 +46,24 @@ export async function writeBackup(
   await takeSnapshot(member, options);
   member.requireRunning();
   const { checkpoints, store } = member.node.replica!;
-  // Several members may write to the same shared folder.
-  const temporary = `${name}.${member.node.process.options.newIdentity()}${TEMPORARY_SUFFIX}`;
+  const { directory, options: { newIdentity } } = member.node.process;
+  const ownPrefix = `${TEMPORARY_PREFIX}${directory.replicaId}.`;
+  const active = activeFiles.get(member) ?? new Set();
+  activeFiles.set(member, active);
+  // Only one process runs a replica, so its other files are left from a crash.
+  for (const file of disk.list("")) {
+    if (file.startsWith(ownPrefix) && !active.has(file)) disk.remove(file);
+  }
+  const temporary = `${ownPrefix}${newIdentity()}${TEMPORARY_SUFFIX}`;
   const snapshot = store.openSnapshot(checkpoints.list().at(-1)!.last.index)!;
   const unblockTrimming = checkpoints.blockTrimming();
+  active.add(temporary);
   try {
     await copy(member, snapshot, disk.open(temporary, "create"));
     disk.rename(temporary, name);
     disk.syncDirectory("");
   } finally {
+    active.delete(temporary);
     unblockTrimming();
     snapshot.close();
     disk.remove(temporary);

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
+import { isTemporaryBackup, writeBackup } from "../../../lib/apps/library/backup.ts";
 import { BackupReader, encodeBackup } from "../../../lib/apps/library/backup_file.ts";
 import { restoreBackup } from "../../../lib/apps/library/mod.ts";
 import { checkBackup, restoreInto } from "../../../lib/apps/library/restore.ts";
@@ -10,11 +11,13 @@ import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { withLevel } from "../../../lib/consensus/raft/membership.ts";
 import { Magic, preamble } from "../../../lib/consensus/storage/file_format.ts";
+import { findProgram } from "../../../tools/harness/programs.ts";
 import { balance, Cluster, failure, newAddress, pay } from "./cluster.ts";
 import { Bank, bankWith } from "./machines.ts";
 import { VirtualMembers } from "./virtual_members.ts";
 import { addressOf } from "./virtual_options.ts";
 
+const mkfifo = findProgram("mkfifo");
 const yieldNow = () => Promise.resolve();
 
 class Numbers {
@@ -201,4 +204,84 @@ Deno.test("a refused backup or restore says why, and changes no file", async () 
   ) await failure(restoreBackup(`${root}/${file}`, { ...target, ...options }), code, text);
   await assertRejects(() => restoreBackup(`${root}/intact`), TrilogError, "must be an object");
   assertEquals([files(), existsSync(target.directory)], [before, false]);
+});
+
+Deno.test("a backup removes what its member's crash has left, and no file of a running backup", async () => {
+  const members = new VirtualMembers(1, "abc", () => new Numbers());
+  await members.startAll();
+  await members.settle(members.running.a.node.propose("x".repeat(3_000)));
+  const folder = members.newDisk();
+  const backUp = (name, file, disk = folder) =>
+    writeBackup(members.running[name].member, disk, file);
+  /** Starts a backup that stalls in its last sync, and returns a function that completes it. */
+  const stall = async (name, file) => {
+    const [stalled, resumed] = [Promise.withResolvers(), Promise.withResolvers()];
+    const sync = () => (stalled.resolve(), resumed.promise);
+    const open = (path, mode) => Object.assign(folder.open(path, mode), { sync });
+    const disk = new Proxy(folder, {
+      get: (_, key) => key === "open" ? open : folder[key].bind(folder),
+    });
+    const written = backUp(name, file, disk);
+    await members.settle(stalled.promise);
+    return () => (resumed.resolve(), members.settle(written));
+  };
+  await stall("a", "monday");
+  members.kill("a");
+  await members.start("a");
+  assertEquals(folder.list("").map(isTemporaryBackup), [true]);
+  const running = [await stall("a", "tuesday"), await stall("b", "tuesday")];
+  await members.settle(backUp("a", "tuesday"));
+  for (const complete of running) await complete();
+  assertEquals(folder.list(""), ["tuesday"]);
+});
+
+Deno.test("a backup follows links, replaces only regular files, and removes abandoned ones", {
+  ignore: mkfifo === null,
+}, async () => {
+  await using cluster = new Cluster("a");
+  const at = (path) => `${cluster.root}/${path}`;
+  for (const folder of ["data", "store"]) Deno.mkdirSync(at(folder));
+  const links = {
+    a: "data",
+    inside: "data/new",
+    latest: "store/old",
+    dangling: "store/new/file",
+    loop: "loop",
+  };
+  for (const [name, target] of Object.entries(links)) Deno.symlinkSync(target, at(name));
+  const [abandoned, recent] = ["a", "b"].map((digit) =>
+    `trilog-backup.${digit.repeat(16)}.${digit.repeat(16)}.tmp`
+  );
+  for (const name of ["old", "trilog-backup.mine.tmp", abandoned, recent]) {
+    Deno.writeTextFileSync(at(`store/${name}`), "stale");
+    if (name !== recent) Deno.utimeSync(at(`store/${name}`), 1, 1);
+  }
+  assert(new Deno.Command(mkfifo, { args: [at("pipe")] }).outputSync().success);
+  const node = await cluster.start("a", undefined, { bootstrap: true });
+  await node.propose(pay(5));
+
+  for (const name of ["latest", "dangling"]) {
+    await node.backup(at(name));
+    assertEquals(Deno.readLinkSync(at(name)), links[name]);
+    const target = { name: "x", address: newAddress(), directory: at(`from-${name}`) };
+    await restoreBackup(at(links[name]), target);
+  }
+  const namesIn = (folder) => [...Deno.readDirSync(at(folder))].map(({ name }) => name).sort();
+  assertEquals(namesIn("store"), ["new", "old", recent, "trilog-backup.mine.tmp"]);
+
+  const before = [namesIn(""), namesIn("data")];
+  for (
+    const [path, text] of [
+      ["data/new", "in the node's directory"],
+      ["a/new/file", "in the node's directory"],
+      ["inside", "in the node's directory"],
+      ["missing/", "it is a directory"],
+      ["missing/.", "it is a directory"],
+      ["pipe", "it is a pipe"],
+      ["loop", "form a loop"],
+    ]
+  ) await failure(node.backup(at(path)), "invalid_argument", text);
+  const target = { name: "x", address: newAddress(), directory: at("x") };
+  await failure(restoreBackup(at("pipe"), target), "invalid_argument", "not a regular file");
+  assertEquals([namesIn(""), namesIn("data")], before);
 });
