@@ -7,6 +7,7 @@ const CHECKPOINTS = "lib/consensus/multiraft/snapshots/checkpoints.ts";
 const VALUES = ["tests/apps/library/snapshot_values_test.ts"];
 const FAILURES = ["tests/apps/library/snapshot_failures_test.ts"];
 const TURNS = ["tests/apps/library/snapshot_turns_test.ts"];
+const UPGRADES = ["tests/apps/library/upgrade_test.ts"];
 const BACKUPS = ["tests/apps/library/backup_test.ts"];
 
 export const librarySnapshotMutants: readonly Mutant[] = [
@@ -97,6 +98,38 @@ export const librarySnapshotMutants: readonly Mutant[] = [
     find: "superseded: header.replicaIds,",
     put: "superseded: [],",
     breaks: "A recall by the old cluster stops a restored node.",
+    killers: BACKUPS,
+  },
+  {
+    name: "library-snapshot-checks-its-size-last",
+    file: `${LIBRARY}/snapshot_values.ts`,
+    find: "    this.minBytes += bytes;\n",
+    put: "",
+    breaks: "An oversized item exhausts the heap before it is refused.",
+    killers: VALUES,
+  },
+  {
+    name: "library-upgrade-hides-an-older-member",
+    file: `${LIBRARY}/upgrade.ts`,
+    find: "  warnOfOlderMembers(node, missing);\n",
+    put: "",
+    breaks: "An upgrade that has raised no feature level says nothing.",
+    killers: UPGRADES,
+  },
+  {
+    name: "library-backup-keeps-leftovers",
+    file: `${LIBRARY}/backup.ts`,
+    find: "file.startsWith(ownPrefix) &&",
+    put: "false &&",
+    breaks: "Each crash during a backup leaves a copy of the state for a day.",
+    killers: BACKUPS,
+  },
+  {
+    name: "library-backup-removes-a-running-one",
+    file: `${LIBRARY}/backup.ts`,
+    find: " && !active.has(file)",
+    put: "",
+    breaks: "A backup removes the file that a concurrent backup is writing.",
     killers: BACKUPS,
   },
 ];
