@@ -71,7 +71,7 @@ export const librarySnapshotMutants: readonly Mutant[] = [
   {
     name: "library-snapshot-blocks-a-stopping-leader",
     file: `${LIBRARY}/member.ts`,
-    find: "    await this.snapshots.transferLeadership();\n",
+    find: "    await this.snapshots.beginLastTurn();\n",
     put: "",
     breaks: "A stopping leader blocks its cluster until the others have noticed its silence.",
     killers: TURNS,

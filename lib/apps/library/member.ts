@@ -254,6 +254,7 @@ export class Member<M extends Machine> {
     this.snapshots.stop();
     const steps = [
       () => this.node.replica && this.takeLastCheckpoint(this.node.replica),
+      () => this.snapshots.endLastTurn(),
       () => this.timer?.cancel(),
       () => this.node.stop(),
       () => this.adapter.dispose(),
@@ -274,7 +275,7 @@ export class Member<M extends Machine> {
     if (this.failure !== null || this.adapter.position === 0) return;
     // The other members may be stopping too, and then cannot confirm the state after the transfer.
     this.confirm();
-    await this.snapshots.transferLeadership();
+    await this.snapshots.beginLastTurn();
     if (this.failure !== null) return;
     const { clock, adapter: { position } } = this;
     const { count } = replica.checkpoints.failures;

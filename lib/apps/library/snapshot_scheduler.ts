@@ -27,7 +27,9 @@ export interface SnapshotSchedulerOptions {
 /** With fewer voters, no majority remains while one of them is blocked. */
 const MIN_VOTERS_FOR_TURNS = 3;
 /** How long a snapshot waits for a leader and for all voters. One that a user has requested waits less. */
-const PATIENCE_MS = { automatic: 60_000, requested: 2_000 } as const;
+const PATIENCE_MS = { automatic: 60_000, requested: 2_000, last: 500 } as const;
+/** How long a stop waits for the turns of others. Supervisors commonly kill after ten seconds. */
+const MAX_STOP_WAIT_MS = 5_000;
 const ASK_INTERVAL_MS = 50;
 /** A member repeats its release this often, because its connections may have timed out meanwhile. */
 const MAX_RELEASES = 40;
@@ -43,6 +45,7 @@ export class SnapshotScheduler {
   private patienceMs: number | null = null;
   private isTakingTurn = false;
   private isStopped = false;
+  private hasLastTurn = false;
   /** The last entry before the segment that the latest snapshot has started. */
   private rolledAfter: Index = 0;
 
@@ -87,8 +90,35 @@ export class SnapshotScheduler {
     }
   }
 
+  /** Resolves when a stopping member may take its last snapshot, for which it gives up leading. */
+  async beginLastTurn(): Promise<void> {
+    const endMs = this.clock.monotonicMs() + MAX_STOP_WAIT_MS;
+    // A leader waits first, because it might otherwise choose a blocked member as its successor.
+    this.hasLastTurn = await this.waitForLastTurn(endMs);
+    if (!this.replica.isLeader) return;
+    await this.transferLeadership();
+    // The successor begins with an empty queue.
+    if (this.hasLastTurn) this.hasLastTurn = await this.waitForLastTurn(endMs);
+  }
+
+  async endLastTurn(): Promise<void> {
+    if (this.hasLastTurn) await this.turns.release(true);
+  }
+
+  /** Resolves with false if the stop proceeds without a turn. */
+  private async waitForLastTurn(endMs: number): Promise<boolean> {
+    const { clock, turns } = this;
+    for (let sinceMs = clock.monotonicMs(); this.needsTurn; await sleep(clock, ASK_INTERVAL_MS)) {
+      const outcome = await turns.ask(true);
+      if (outcome === "queued") sinceMs = clock.monotonicMs();
+      else if (outcome !== "unhealthy") return outcome === "granted";
+      if (clock.monotonicMs() >= Math.min(endMs, sinceMs + PATIENCE_MS.last)) break;
+    }
+    return false;
+  }
+
   /** Transfers the leadership, if this member has it, so that a blocking snapshot delays no other. */
-  async transferLeadership(): Promise<void> {
+  private async transferLeadership(): Promise<void> {
     const { clock, replica } = this;
     if (!replica.isLeader) return;
     await this.options.node.process.transferLeaderships(TRANSFER_MS);

@@ -21,20 +21,33 @@ const PLACE_MS = 2_000;
 /** The leader goes last, so it gives its followers this long to reach the same entry and to ask. */
 const LEADER_DELAY_MS = 500;
 
+interface Turn {
+  readonly member: string;
+  readonly endMs: number;
+  /** Whether its member stops after the snapshot. */
+  readonly isLast: boolean;
+}
+
 export class TurnQueue {
-  private turn: { readonly member: string; readonly endMs: number } | null = null;
+  private turn: Turn | null = null;
   private readonly waiting = new Map<string, { readonly dueMs: number; askedMs: number }>();
   /** The commit index at the end of the last turn, which its member must reach before the next one. */
   private catchUpIndex = 0;
 
-  ask(member: string, nowMs: number, health: GroupHealth): TurnAnswer {
+  /** With `isLast`, the member is stopping, and goes before those that are not. */
+  ask(member: string, nowMs: number, health: GroupHealth, isLast = false): TurnAnswer {
     if (this.turn !== null && nowMs >= this.turn.endMs) this.turn = null;
     // The first answer may have been lost.
-    if (this.turn?.member === member) return "granted";
+    if (this.turn?.member === member) {
+      if (isLast !== this.turn.isLast) this.turn = { member, endMs: nowMs + MAX_TURN_MS, isLast };
+      return "granted";
+    }
+    // A member that stops does not return after its turn, so waiting for it would gain nothing.
+    if (isLast && this.turn?.isLast) return "granted";
     for (const [other, { askedMs }] of this.waiting) {
       if (nowMs - askedMs > PLACE_MS) this.waiting.delete(other);
     }
-    const dueMs = this.waiting.get(member)?.dueMs ??
+    const dueMs = isLast ? -Infinity : this.waiting.get(member)?.dueMs ??
       nowMs + (member === health.leader ? LEADER_DELAY_MS : 0);
     this.waiting.set(member, { dueMs, askedMs: nowMs });
     if (this.turn !== null) return "queued";
@@ -42,7 +55,7 @@ export class TurnQueue {
     const isFirst = [...this.waiting.values()].every((other) => other.dueMs >= dueMs);
     if (!isFirst || nowMs < dueMs) return "queued";
     this.waiting.delete(member);
-    this.turn = { member, endMs: nowMs + MAX_TURN_MS };
+    this.turn = { member, endMs: nowMs + MAX_TURN_MS, isLast };
     return "granted";
   }
 
@@ -50,5 +63,10 @@ export class TurnQueue {
     if (this.turn?.member !== member) return;
     this.turn = null;
     this.catchUpIndex = commitIndex;
+  }
+
+  /** Ends the turn of a stopping member at `endMs`, by when it no longer counts as responding. */
+  releaseLast(member: string, endMs: number): void {
+    if (this.turn?.member === member) this.turn = { member, endMs, isLast: true };
   }
 }

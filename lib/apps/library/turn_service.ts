@@ -1,6 +1,6 @@
 /** Members ask their leader for turns at blocking snapshots, and tell it when a turn has ended. */
 
-import { type Decoded, nullable, record, token, whole } from "../../base/encoding/codec.ts";
+import { type Decoded, flag, nullable, record, token, whole } from "../../base/encoding/codec.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
@@ -13,6 +13,8 @@ const requestCodec = record({
   member: token,
   /** How long the member's snapshot has blocked it. It is null in a request for a turn. */
   blockedMs: nullable(whole),
+  /** Whether the member stops after this snapshot. */
+  isLast: flag,
 });
 type TurnRequest = Decoded<typeof requestCodec>;
 
@@ -20,6 +22,8 @@ type TurnRequest = Decoded<typeof requestCodec>;
 export type TurnOutcome = TurnAnswer | "released" | "unsupported" | null;
 
 const CALL_MS = 1_000;
+/** The timeout of a stopping member's calls. Its leader may be blocked in a stop of its own. */
+const LAST_CALL_MS = 250;
 
 export class TurnService {
   /** The duration of the last blocking snapshot that this member has taken or heard of. */
@@ -34,33 +38,37 @@ export class TurnService {
     rpc.handle(TURN_METHOD, (params) => this.answer(requestCodec.decode(params, "turn")), "peers");
   }
 
-  ask(): Promise<TurnOutcome> {
-    return this.send(null);
+  ask(isLast = false): Promise<TurnOutcome> {
+    return this.send(null, isLast);
   }
 
-  release(): Promise<TurnOutcome> {
-    return this.send(this.lastBlockedMs);
+  release(isLast = false): Promise<TurnOutcome> {
+    return this.send(this.lastBlockedMs, isLast);
   }
 
-  private async send(blockedMs: number | null): Promise<TurnOutcome> {
+  private async send(blockedMs: number | null, isLast: boolean): Promise<TurnOutcome> {
     const { replica, process: { caller, directory } } = this.node;
-    const request = { member: directory.replicaId, blockedMs };
+    const request = { member: directory.replicaId, blockedMs, isLast };
     if (replica!.isLeader) return this.answer(request);
     const { leader } = replica!.raft;
     const address = leader === null ? undefined : replica!.addressOf(leader);
     if (address === undefined) return null;
-    const options = { deadlineMs: CALL_MS, skipsBackoff: true };
+    const options = { deadlineMs: isLast ? LAST_CALL_MS : CALL_MS, skipsBackoff: true };
     return await caller.call(address, TURN_METHOD, requestCodec.encode(request), options).then(
       (outcome) => outcome as TurnOutcome,
       (thrown) => toTrilogError(thrown).code === "unknown_method" ? "unsupported" : null,
     );
   }
 
-  private answer({ member, blockedMs }: TurnRequest): TurnOutcome {
+  private answer({ member, blockedMs, isLast }: TurnRequest): TurnOutcome {
     const { replica, process: { directory, options: { clock } } } = this.node;
     if (replica === null || !replica.isLeader) return null;
     if (this.queueTerm !== replica.raft.term) this.queue = new TurnQueue();
     this.queueTerm = replica.raft.term;
+    if (blockedMs !== null && isLast) {
+      this.queue.releaseLast(member, clock.monotonicMs() + 2 * this.silenceMs);
+      return "released";
+    }
     if (blockedMs !== null) {
       this.lastBlockedMs = blockedMs;
       this.queue.release(member, replica.raft.commitIndex);
@@ -69,7 +77,7 @@ export class TurnService {
     return this.queue.ask(member, clock.monotonicMs(), {
       leader: directory.replicaId,
       othersHave: (member, index) => this.othersHave(replica, member, index),
-    });
+    }, isLast);
   }
 
   private othersHave(replica: Replica, member: string, index: number): boolean {

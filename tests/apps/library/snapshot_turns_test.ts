@@ -114,6 +114,74 @@ Deno.test("a stopping leader transfers its leadership before its snapshot", asyn
   assert(longestGapMs([...load.timesMs, members.nowMs]) < ELECTION_TIMEOUT_MS);
 });
 
+/** Returns members under load, of which the follower `blocked` has just begun a requested snapshot. */
+async function duringTurn(blockMs) {
+  const { members, snapshots } = await blockingMembers(1, "abc", blockMs);
+  const load = members.startLoad(() => "", 200);
+  await members.run(1_000);
+  const [blocked, follower] = members.all.filter(({ node }) => node.status().role === "follower");
+  const leader = members.withRole("leader");
+  blocked.node.snapshot().catch(() => {});
+  await members.until("the turn", () => snapshots.length === 1);
+  await members.run(300);
+  return { members, snapshots, load, leader, follower };
+}
+
+for (const role of ["leader", "follower"]) {
+  Deno.test(`a stopping ${role} waits for the end of another member's turn`, async () => {
+    const { members, snapshots, load, [role]: { name } } = await duringTurn(4_000);
+    await members.stop(name);
+    await members.run(2_000);
+    assertEquals([countOf(snapshots, name), overlaps(snapshots)], [1, []]);
+    const pauseMs = longestGapMs([...load.timesMs, members.nowMs]);
+    assert(pauseMs < ELECTION_TIMEOUT_MS, `no command was acknowledged for ${pauseMs} ms`);
+  });
+
+  Deno.test(`no turn begins while a ${role} stops, and turns resume after its restart`, async () => {
+    const { members, snapshots } = await blockingMembers(1, "abc", 1_500);
+    await members.settle(members.all[0].node.propose(""));
+    await members.run(500);
+    const { name } = members.withRole(role);
+    const other = members.all.find((one) => one.name !== name);
+    const stopped = members.running[name].node.stop();
+    await members.until("the last snapshot", () => snapshots.length === 1);
+    const requested = other.node.snapshot();
+    await members.settle(stopped);
+    await members.stop(name);
+    await members.run(1_200);
+    assertEquals(snapshots.length, 1);
+    await members.start(name);
+    await members.settle(requested, 5_000);
+  });
+}
+
+Deno.test("a stop waits only seconds for a long turn, and less for a voter that is down", async () => {
+  const { members, snapshots, follower } = await duringTurn(30_000);
+  void follower.node.stop();
+  await members.until("the last snapshot", () => snapshots.length === 2, 5_500);
+  const short = await blockingMembers(1, "abc", 0);
+  await short.members.settle(short.members.all[0].node.propose(""));
+  short.members.kill(short.members.withRole("follower").name);
+  await short.members.run(2_000);
+  await short.members.settle(short.members.withRole("follower").node.stop(), 1_000);
+  assertEquals(short.snapshots.length, 1);
+});
+
+Deno.test("members that stop together do not wait for each other's snapshots", async () => {
+  for (const [seed, gapMs] of [[1, 0], [2, 0], [3, 5], [4, 300]]) {
+    const { members, snapshots } = await blockingMembers(seed, "abc");
+    await members.settle(members.all[0].node.propose(""));
+    await members.run(500);
+    const stops = [];
+    for (const { node } of members.all) {
+      stops.push(node.stop());
+      await members.run(gapMs);
+    }
+    await members.settle(Promise.all(stops), BLOCK_MS + 2_500);
+    assertEquals(snapshots.length, 3);
+  }
+});
+
 Deno.test("a queue grants one turn at a time, and none while another voter is silent", () => {
   for (let seed = 1; seed <= 50; seed += 1) {
     const [random, queue] = [new Prng(seed), new TurnQueue()];
