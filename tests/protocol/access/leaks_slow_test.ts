@@ -43,8 +43,8 @@ for (const grant of [null, ...GRANTS]) {
           const { response } = await row.run(user);
           if (protocol !== "sqs") continue;
           user.search(null, response);
-          // A queue allows one move task at a time.
-          if (row.name === "StartMessageMoveTask") await cluster.sleep(5_000);
+          // A queue allows one move task at a time, which waits for the messages that are invisible.
+          if (row.name === "StartMessageMoveTask") await cluster.sleep(20_000);
         }
       }
       const allowed = [...READERS].filter(([, readers]) => readers.includes(grant)).map(([kind]) =>
