@@ -53,7 +53,7 @@ export const livenessMutants: readonly Mutant[] = [
     find: "this.admit(probe);",
     put: "return;",
     breaks: "After one pause, a burst fails on an idle link.",
-    killers: ["tests/apps/library/slow_links_test.ts"],
+    killers: ["tests/consensus/node/session_window_test.ts"],
   },
   {
     name: "stop-ignores-turns",

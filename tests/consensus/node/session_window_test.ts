@@ -6,7 +6,7 @@ import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
-import { SessionWindow } from "../../../lib/consensus/node/session_window.ts";
+import { SessionWindow, WINDOW_BYTES } from "../../../lib/consensus/node/session_window.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 import { Echo, serviceOf } from "./echo.ts";
@@ -57,6 +57,24 @@ Deno.test("a command that times out waiting for the window fails for certain and
   assertEquals((await rejectsWith("overloaded", late)).outcomeUnknown, false);
   window.release(1);
   assertEquals(await window.acquire(clock.monotonicMs() + 50, 1), 2);
+});
+
+Deno.test("after a pause, the large batch with the most time measures the delay for the others", async () => {
+  const clock = new VirtualClock();
+  const window = new SessionWindow(clock);
+  const endMs = clock.monotonicMs() + 10_000;
+  await window.acquire(endMs, WINDOW_BYTES);
+  const taken: string[] = [];
+  for (const [name, extraMs, bytes] of [["a", 0, 500_000], ["b", 50, 500_000], ["small", 0, 10]]) {
+    void window.acquire(endMs + extraMs, bytes).then(() => taken.push(name));
+  }
+  await clock.run(9_000);
+  window.release(1);
+  await clock.run(10);
+  assertEquals(taken, ["small", "b"]);
+  window.release(3);
+  await clock.run(0);
+  assertEquals(taken, ["small", "b", "a"]);
 });
 
 Deno.test("a thousand commands in flight at one node are each executed exactly once", async () => {
