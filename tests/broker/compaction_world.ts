@@ -117,7 +117,7 @@ export class CompactionWorld extends PartitionWorld {
     this.partition.compaction = () => this.settings;
     const clock = { ...systemClock, nextTurn: queueMicrotask };
     const logger = Object.create(silentLogger);
-    logger.error = (_: string, { reason }: { reason: string }) => this.errors.push(reason);
+    logger.error = (_: string, { reason }: { reason: string }) => this.errors.push(`${reason}`);
     this.compaction = new Compaction({ clock, logger, random: this.random });
   }
 
