@@ -10,3 +10,9 @@ Deno.test("a new file's duration is scaled to the machine that measured the othe
   const measured = new Map([["old", seconds(30, 20)], ["new", seconds(7, 2)]]);
   assertEquals(missingDurations(committed, measured), new Map([["new", seconds(9, 4)]]));
 });
+
+Deno.test("every test file has a committed duration", () => {
+  const durations = readDurations(COMMITTED_DURATIONS);
+  const missing = allTestFiles().map(({ path }) => path).filter((path) => !durations.has(path));
+  assertEquals(missing, [], `Run: deno run -A tests/runner/run.ts --save-new ${missing.join(" ")}`);
+});
