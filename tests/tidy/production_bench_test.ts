@@ -4,6 +4,7 @@ import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { allocatedBy, WITH_ALLOCATIONS } from "../../tools/bench/production/allocations.ts";
 import { figureCells, ratioRows } from "../../tools/bench/production/tables.ts";
 import { withHarness } from "../../tools/harness/harness.ts";
+import { findProgram } from "../../tools/harness/programs.ts";
 import { skipUnlessLinux } from "../../tools/harness/skipping.ts";
 
 const sample = (waitsMs, allocatedBytes = NaN) => ({ waitsMs, processorMs: 6, allocatedBytes });
@@ -38,7 +39,7 @@ const ALLOCATES_100_MB = `
 
 Deno.test(
   "forced collections do not distort allocations",
-  { ignore: skipUnlessLinux() },
+  { ignore: skipUnlessLinux() || findProgram("stdbuf") === null },
   () =>
     withHarness(async (harness) => {
       const script = harness.temporaryPath("allocate.js");
