@@ -39,6 +39,7 @@ import { salvageMutants } from "./salvage.ts";
 import { permissionMutants } from "./permissions.ts";
 import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
+import { recallMutants } from "./recalls.ts";
 import { replicaMutants } from "./replica.ts";
 import { restMutants } from "./rest.ts";
 import { sqsDeliveryMutants } from "./sqs_delivery.ts";
@@ -61,6 +62,7 @@ import { memoryMutants } from "./memory.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
+  ...recallMutants,
   ...storageMutants,
   ...leaderFitnessMutants,
   ...backupMutants,
