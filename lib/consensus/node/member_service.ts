@@ -153,8 +153,8 @@ export class MemberService {
     const isRemoval = change.action === "remove";
     const wasMember = this.hasMember(change.name);
     let mayHaveBegun = false;
-    const unavailable = (state: Text) =>
-      plan.refusal(change, state, isRemoval && mayHaveBegun ? "outcome_unknown" : "unavailable");
+    const code = () => isRemoval && mayHaveBegun ? "outcome_unknown" : "unavailable";
+    const unavailable = (state: Text) => plan.refusal(change, state, code());
     let lastError = unavailable("the change is still in progress");
     while (true) {
       try {
@@ -185,8 +185,7 @@ export class MemberService {
       }
       if (remainingMs <= CHECK_INTERVAL_MS) {
         if (!plan.isRefusal(lastError)) throw unavailable(sentenceOf(lastError));
-        if (!isRemoval || !mayHaveBegun) throw lastError;
-        throw new TrilogError("outcome_unknown", sentenceOf(lastError));
+        throw code() === "unavailable" ? lastError : new TrilogError(code(), sentenceOf(lastError));
       }
       await sleep(clock, CHECK_INTERVAL_MS);
     }
