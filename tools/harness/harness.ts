@@ -8,7 +8,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { join } from "@std/path";
 import { directCommand } from "../../tools/build/folder.ts";
-import { builtCommand } from "../../tools/build/paths.ts";
+import { builtCommand, ROOT } from "../../tools/build/paths.ts";
 import { outputOf } from "./programs.ts";
 import { WORKSPACE_VARIABLE } from "./workspace_processes.ts";
 import { currentWorkspace } from "./workspace.ts";
@@ -22,7 +22,7 @@ export { eventually, nowMs, sleep, TIMEOUT_MS } from "./waiting.ts";
 export { exists as isRunning } from "./process_table.ts";
 export { freeAddress, freePort, portBlock } from "./ports.ts";
 
-export const ROOT = join(import.meta.dirname!, "..", "..");
+export { ROOT };
 
 let built: Promise<string> | null = null;
 

@@ -5,9 +5,9 @@
 
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { repositoryPath } from "./repository.ts";
+import { repositoryPath, ROOT } from "./repository.ts";
 
-export const ROOT = join(import.meta.dirname!, "../..");
+export { ROOT };
 
 const HIDDEN_STEPS = ["run", "prelude", "postlude"] as const;
 const ANNOTATIONS = [

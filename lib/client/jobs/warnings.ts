@@ -7,15 +7,17 @@ import type { Text } from "../../base/text/sentence.ts";
 
 export type Warn = (warning: Text) => void;
 
-const keepers = new WeakSet<object>();
+const sentenceReceivers = new WeakSet<object>();
 
 /** Marks a callback for `onWarning` as one that receives warnings with their phrases. */
 export function keepingPhrases(warn: Warn): Warn {
-  keepers.add(warn);
+  sentenceReceivers.add(warn);
   return warn;
 }
 
 export function warnOf(onWarning: ((warning: string) => void) | undefined): Warn | undefined {
   if (!onWarning) return undefined;
-  return keepers.has(onWarning) ? onWarning as Warn : (warning) => onWarning(String(warning));
+  return sentenceReceivers.has(onWarning)
+    ? onWarning as Warn
+    : (warning) => onWarning(String(warning));
 }

@@ -41,8 +41,8 @@ const HELLO_TIMEOUT_MS = 15_000;
 function recalledError(name: string, cause: string, file = RECALLED_FILE): TrilogError {
   const remedy = "To save the writes that it has acknowledged meanwhile, delete the file " +
     `${file} in its data directory, start it under the same name at an address that the other ` +
-    "members do not know, and copy its data, for example with a backup. To let it join its cluster again, start it at its " +
-    "usual address with an empty data directory";
+    "members do not know, and copy its data, for example with a backup. To let it join its " +
+    "cluster again, start it at its usual address with an empty data directory";
   return new TrilogError("wrong_cluster", `Cannot run as ${name}: ${cause}. ${remedy}`);
 }
 

@@ -1,6 +1,7 @@
 /**
  * A member that lists none of the other members is protected only by their recall, which cannot
- * reach it during a partition. It therefore asks its operator to complete the list, and repeats that whenever the members change.
+ * reach it during a partition. It therefore asks its operator to complete the list, and repeats the
+ * request whenever the members change.
  */
 
 import { isValidName } from "../../base/limits.ts";
@@ -38,10 +39,9 @@ export class PeerListWarning {
     if (list === this.advisedList) return;
     this.advisedList = list;
     const risk = "otherwise it could, with an empty data directory, bootstrap another cluster";
-    if (isJoinList) {
-      logger.warn(`from now on start this server with --join; ${risk}`, { join: list });
-    } else {logger.warn(`from now on start this node with all members as its peers; ${risk}`, {
-        peers: list,
-      });}
+    const [advice, fields] = isJoinList
+      ? ["start this server with --join", { join: list }]
+      : ["start this node with all members as its peers", { peers: list }];
+    logger.warn(`from now on ${advice}; ${risk}`, fields);
   }
 }
