@@ -270,6 +270,8 @@ export const NINTH_LEVEL = 9;
 
 /** A snapshot of a library's machine keeps values that JSON would change, such as `undefined`. */
 export const SNAPSHOT_VALUES_LEVEL = NINTH_LEVEL;
+/** A store can leave a gap in its revisions without ending its locks and watches. */
+export const REVISION_GAPS_LEVEL = NINTH_LEVEL;
 
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 9;

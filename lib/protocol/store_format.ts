@@ -15,7 +15,7 @@ import {
   whole,
   word,
 } from "../base/encoding/codec.ts";
-import { CONDITIONAL_WRITES_LEVEL, TIME_STEPS_LEVEL } from "../base/levels.ts";
+import { CONDITIONAL_WRITES_LEVEL, REVISION_GAPS_LEVEL, TIME_STEPS_LEVEL } from "../base/levels.ts";
 import { errorCode, type Fields, Form, type Variant, Variants } from "../base/encoding/variants.ts";
 import { expectedRevision } from "../base/collections/revision_set.ts";
 
@@ -71,6 +71,7 @@ export const commandForms = {
   /** `timeMs` is the current time in milliseconds since 1970. */
   skip: new Form(8, { timeMs: whole }, CONDITIONAL_WRITES_LEVEL),
   postpone: new Form(9, { stepMs: whole }, TIME_STEPS_LEVEL),
+  raise: new Form(10, { timeMs: whole }, REVISION_GAPS_LEVEL),
 };
 
 export const queryForms = {

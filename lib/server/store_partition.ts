@@ -10,6 +10,7 @@ import {
 } from "../apps/kv/partition_machine.ts";
 import { WatchService } from "../apps/kv/watch_service.ts";
 import type { Clock, Timer } from "../base/time/clock.ts";
+import { REVISION_GAPS_LEVEL } from "../base/levels.ts";
 import { limits } from "../base/limits.ts";
 import type { Logger } from "../base/logging/logger.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
@@ -42,6 +43,8 @@ export class StorePartition extends ServedReplica {
   readonly queryBudget: TurnBudget;
   private readonly views: StoreViews;
   private readonly expirer: Timer;
+  private readonly wallClock: Pick<Clock, "wallMs">;
+  private hasRaisedRevision = false;
 
   constructor(
     identity: PartitionIdentity,
@@ -51,9 +54,8 @@ export class StorePartition extends ServedReplica {
   ) {
     super(identity, replica, clock);
     machine.toDate = (logTimeMs) => expiryToDate(replica, logTimeMs);
-    const propose = async (commands: readonly Uint8Array[]) =>
-      (await replica.propose(encodeStoreEntry(commands))).response as readonly Packable[];
-    this.commands = new TurnBatches(clock, ENTRY_LIMITS, propose);
+    this.wallClock = clock;
+    this.commands = new TurnBatches(clock, ENTRY_LIMITS, (commands) => this.replicate(commands));
     this.watches = new WatchService({ clock, machine, replica: () => replica });
     this.queryBudget = new TurnBudget(clock);
     this.views = new StoreViews(machine, clock);
@@ -63,7 +65,7 @@ export class StorePartition extends ServedReplica {
       machine,
       isLeader: () => replica.isLeader,
       logTimeMs: () => replica.logTimeMs(),
-      propose: (command) => propose([command]),
+      propose: (command) => this.replicate([command]),
     });
   }
 
@@ -81,7 +83,7 @@ export class StorePartition extends ServedReplica {
     this.requireLeader("read");
     await this.replica.readBarrier();
     // The first entry determines the first revision, which a reader needs in order to watch.
-    if (this.machine.firstRevision === 0) await this.replica.propose(encodeStoreEntry([]));
+    if (this.machine.firstRevision === 0) await this.replicate([]);
   }
 
   async runRestoreStep(step: RestoreStep): Promise<RestoreOutcome> {
@@ -93,6 +95,7 @@ export class StorePartition extends ServedReplica {
     // A backup may exceed the store's share, because stored data must always open.
     if (step.op === "load") this.memory.requireRoom("restore");
     if (step.op === "load") this.requireSpace("restore", entry.length, "transit");
+    if (this.needsRaise()) await this.replicate([]);
     const { response } = await this.replica.propose(entry);
     return restoreOutcome.decode(response as Packable, "outcome");
   }
@@ -101,6 +104,26 @@ export class StorePartition extends ServedReplica {
   savedKeys(viewId: string, first: number): SavedKeys {
     const page = this.views.page(viewId, first);
     return { ...page, entries: this.convertExpiries(page.entries, expiryToDate) };
+  }
+
+  /** Replicates commands as one entry, and returns their responses. */
+  private async replicate(commands: readonly Uint8Array[]): Promise<readonly Packable[]> {
+    const raises = this.needsRaise()
+      ? [storeCommands.pack({ op: "raise", timeMs: Math.floor(this.wallClock.wallMs()) })]
+      : [];
+    const { response } = await this.replica.propose(encodeStoreEntry([...raises, ...commands]));
+    if (raises.length === 0) return response as readonly Packable[];
+    this.hasRaisedRevision = true;
+    return (response as readonly Packable[]).slice(raises.length);
+  }
+
+  /**
+   * A sole voter may have started on a snapshot of its volume, and no other replica knows the
+   * revisions that it used afterwards. Its first entry after a start therefore leaves a gap.
+   */
+  private needsRaise(): boolean {
+    return !this.hasRaisedRevision && this.replica.raft.membership.voters.length === 1 &&
+      this.replica.prepareLevel() >= REVISION_GAPS_LEVEL;
   }
 
   /** A backup holds dates, because the time of one log means nothing in another. */

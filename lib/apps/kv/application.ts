@@ -12,6 +12,7 @@ import { get, valueResponse } from "./commands/get.ts";
 import { entriesResponse, list, page } from "./commands/list.ts";
 import { outline } from "./commands/outline.ts";
 import { postpone } from "./commands/postpone.ts";
+import { raise } from "./commands/raise.ts";
 import { set, setResponse } from "./commands/set.ts";
 import { skip } from "./commands/skip.ts";
 import { changes, changesResponse, revision, revisionResponse, watch } from "./commands/watch.ts";
@@ -40,6 +41,7 @@ export const kvApp = new app.Application({
     renew,
     skip,
     postpone,
+    raise,
     page,
     outline,
   },

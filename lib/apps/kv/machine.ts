@@ -23,6 +23,11 @@ import { type PackedChange, type PackedEntry, Store } from "./store.ts";
  * ones.
  */
 const SHORT_BYTES = 64;
+/**
+ * No key expires before these commands. A `postpone` already has the timestamp after the step, by
+ * which its keys seem to be due. An expiry before a `raise` could repeat a revision.
+ */
+const BEFORE_EXPIRIES: ReadonlySet<string | undefined> = new Set(["postpone", "raise"]);
 
 export class KvMachine extends AppMachine<Store> {
   protected state: Store;
@@ -35,7 +40,6 @@ export class KvMachine extends AppMachine<Store> {
     this.state = this.resetState();
   }
 
-  /** The number of changes so far. */
   get revision(): number {
     return this.state.revision;
   }
@@ -52,7 +56,7 @@ export class KvMachine extends AppMachine<Store> {
 
   /** Whether the changes after a watcher's revision will soon be evicted. */
   isNearEviction(revision: number): boolean {
-    return this.state.changes.isNearEviction(revision, this.state.revision);
+    return this.state.changes.isNearEviction(revision);
   }
 
   /**
@@ -60,18 +64,17 @@ export class KvMachine extends AppMachine<Store> {
    * evicted.
    */
   hasChanges(prefix: string, revision: number): boolean {
-    return this.state.changes.affectsPrefix(prefix, revision, this.state.revision);
+    return this.state.changes.affectsPrefix(prefix, revision);
   }
 
   /** Advances a watcher's revision past evicted changes, unless one of their keys `matches`. */
   skipEvicted(matches: (key: string) => boolean, revision: number): number {
-    return this.state.changes.skipEvicted(matches, revision, this.state.revision);
+    return this.state.changes.skipEvicted(matches, revision);
   }
 
   override apply(command: Uint8Array, context: ApplyContext): Packable {
     const isAnyDue = (this.state.nextExpiryMs ?? Infinity) <= context.timeMs;
-    // A `postpone` already has the timestamp after the step, by which its keys seem to be due.
-    if (isAnyDue && kvApp.changes.unpack(command, levelOf(context))?.op !== "postpone") {
+    if (isAnyDue && !BEFORE_EXPIRIES.has(kvApp.changes.unpack(command, levelOf(context))?.op)) {
       this.state.expireUntil(context.timeMs);
     }
     return super.apply(command, context);
@@ -82,7 +85,7 @@ export class KvMachine extends AppMachine<Store> {
   }
 
   protected *read(head: readonly Packable[], reader: StateReader): Generator<void, Store, void> {
-    const [revision, changes] = head as readonly [number, number];
+    const [revision] = head as readonly [number];
     const store = this.resetState();
     store.loadOrigin(head);
     for (const batch of reader.list()) {
@@ -90,7 +93,7 @@ export class KvMachine extends AppMachine<Store> {
       yield;
     }
     const listed = [...reader.list()].flat() as unknown as PackedChange[];
-    store.loadChanges(listed, changes, revision);
+    store.loadChanges(listed, revision);
     return store;
   }
 
@@ -102,7 +105,7 @@ export class KvMachine extends AppMachine<Store> {
     ];
     const store = this.resetState();
     store.loadEntries(entries);
-    store.loadChanges(changes, changes.length, revision);
+    store.loadChanges(changes, revision);
     return store;
   }
 

@@ -1,6 +1,6 @@
 /**
  * PURE. This module holds the state of the key-value store, a sorted map from byte keys to byte
- * values. Every change gets a consecutive number, called its revision, and remains available to the
+ * values. Every change gets a higher number, called its revision, and remains available to the
  * `watch` command for a while.
  */
 
@@ -9,7 +9,7 @@ import { mix, mixOf } from "../../base/encoding/mix.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { storeRestore, type StoreRestoreState } from "../../protocol/backups/store_backups.ts";
 import type { FrozenState } from "../replicated_app/machine.ts";
-import { type Change, type ChangeKind, ChangeLog } from "./changes.ts";
+import { type Change, type ChangeKind, ChangeLog, type Gap } from "./changes.ts";
 import { type Expiry, ExpiryHeap } from "./expiries.ts";
 import { byteAt, bytesOf, keyOf, type StoredBytes, toStored } from "./stored_bytes.ts";
 import { OrderedMap } from "./ordered_map.ts";
@@ -34,7 +34,9 @@ export type PackedEntry = readonly [
   revision: number,
   expiresAtMs: number | null,
 ];
-export type PackedChange = readonly [kind: ChangeKind, key: Uint8Array, value: Uint8Array | null];
+export type PackedChange =
+  | readonly [kind: ChangeKind, key: Uint8Array, value: Uint8Array | null]
+  | readonly [kind: "gap", width: number];
 
 export class Store {
   readonly entries = new OrderedMap<StoredEntry>();
@@ -64,7 +66,7 @@ export class Store {
     return expiry && this.toDate(expiry.atMs);
   }
 
-  /** The number of changes so far. */
+  /** The revision of the latest change, or the end of a later gap. */
   get revision(): number {
     return this.lastRevision;
   }
@@ -127,11 +129,19 @@ export class Store {
    */
   skipTo(revision: number): void {
     this.lastRevision = Math.max(this.lastRevision + 1, revision);
-    this.changes = new ChangeLog();
     for (const key of this.expiries.keys().sort()) {
       const entry = this.entries.get(key)!;
       this.put(key, entry, entry.value, this.lastRevision += 1, entry.expiry!.atMs);
     }
+    this.changes = new ChangeLog(this.lastRevision);
+  }
+
+  /** Raises the revision to `revision` if it is lower. Keys and watchers are not affected. */
+  leaveGapTo(revision: number): void {
+    const width = revision - this.lastRevision;
+    if (width <= 0) return;
+    this.lastRevision = revision;
+    this.changes.add({ revision, kind: "gap", width });
   }
 
   /** Adds `stepMs` to every expiry time. Like a renewal, this is not a change. */
@@ -188,10 +198,13 @@ export class Store {
   }
 
   /** Loads the changes from a snapshot. `revision` is the revision of the last one. */
-  loadChanges(changes: Iterable<PackedChange>, count: number, revision: number): void {
-    this.lastRevision = revision - count;
-    for (const [kind, key, value] of changes) {
-      this.addChange(kind, keyOf(key), value === null ? null : toStored(value));
+  loadChanges(changes: readonly PackedChange[], revision: number): void {
+    const span = changes.reduce((sum, change) => sum + (change[0] === "gap" ? change[1] : 1), 0);
+    this.lastRevision = revision - span;
+    this.changes = new ChangeLog(this.lastRevision);
+    for (const change of changes) {
+      if (change[0] === "gap") this.leaveGapTo(this.lastRevision + change[1]);
+      else this.addChange(change[0], keyOf(change[1]), change[2] && toStored(change[2]));
     }
   }
 
@@ -228,7 +241,7 @@ export class Store {
 /** Yields the entries and then the changes in batches. Each of the two lists ends with null. */
 function* framesOf(
   entries: Iterable<readonly [string, StoredEntry]>,
-  changes: readonly Change[],
+  changes: readonly (Change | Gap)[],
 ): Generator<Packable, void, void> {
   for (const batch of batched(entries, ([key, { value }]) => sizeOf(key, value), FRAME_BYTES)) {
     yield batch.map(([key, { value, revision, expiry }]) => {
@@ -236,12 +249,16 @@ function* framesOf(
     });
   }
   yield null;
-  for (const batch of batched(changes, ({ key, value }) => sizeOf(key, value), FRAME_BYTES)) {
-    yield batch.map(({ kind, key, value }) => {
-      return [kind, bytesOf(key), value === null ? null : bytesOf(value)];
-    });
-  }
+  const sizeOfChange = (change: Change | Gap) =>
+    change.kind === "gap" ? KEY_OVERHEAD_BYTES : sizeOf(change.key, change.value);
+  for (const batch of batched(changes, sizeOfChange, FRAME_BYTES)) yield batch.map(packedChangeOf);
   yield null;
+}
+
+function packedChangeOf(change: Change | Gap): PackedChange {
+  if (change.kind === "gap") return [change.kind, change.width];
+  const { kind, key, value } = change;
+  return [kind, bytesOf(key), value === null ? null : bytesOf(value)];
 }
 
 /**

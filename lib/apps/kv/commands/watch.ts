@@ -39,8 +39,7 @@ function countOf({ flags }: ParsedArgs, name: string): number | null {
 }
 
 /**
- * The query for the current revision, which is the number of changes so far. The kind "question"
- * marks a read-only query.
+ * The query for the current revision. The kind "question" marks a read-only query.
  */
 export const revision = {
   kind: "question",
@@ -53,14 +52,14 @@ export const changes = {
   kind: "question",
   form: queryForms.changes,
   apply(store: Store, query: { readonly prefix: Uint8Array; readonly after: number }) {
-    const found = store.changes.after(query.after, store.revision);
+    const found = store.changes.after(query.after);
     if (found === null) return refuse("changes_forgotten");
     const prefix = keyOf(query.prefix);
     const changes: WatchedChange[] = [];
     let upTo = query.after;
     let bytes = 0;
     for (const change of found) {
-      if (change.key.startsWith(prefix)) {
+      if (change.kind !== "gap" && change.key.startsWith(prefix)) {
         bytes += change.key.length + (change.value?.length ?? 0) + PAGE_ENTRY_BYTES;
         if (bytes > PAGE_BYTES && changes.length > 0) break;
         const value = change.value === null ? null : bytesOf(change.value);
