@@ -121,4 +121,13 @@ export const backupMutants: readonly Mutant[] = [
     killers: [RESTORE],
     filter: "closed to clients",
   },
+  {
+    name: "pinned-poll-waits-a-whole-interval",
+    file: "lib/broker/produce/held_ids.ts",
+    find: "(last.wasPinned && !isPinned(partition))",
+    put: "false",
+    breaks: "Backups every minute hold the ids of finished jobs for ever.",
+    killers: ["tests/coordinator/workflows/held_ids_slow_test.ts"],
+    filter: "of each minute",
+  },
 ];

@@ -31,10 +31,17 @@ const MAX_INTERVAL_MS = 60_000;
 /** Applying a command with this many ids takes a few milliseconds. */
 const IDS_PER_COMMAND = 10_000;
 
+interface Poll {
+  readonly term: number;
+  readonly atMs: number;
+  /** Whether the pin of a backup kept the poll from releasing ids. */
+  readonly wasPinned: boolean;
+}
+
 export class HeldIds {
   private readonly polls: BackgroundTasks;
   /** The last complete poll of each partition, since its topic has had the option. */
-  private readonly lastPolls = new WeakMap<ServedPartition, { term: number; atMs: number }>();
+  private readonly lastPolls = new WeakMap<ServedPartition, Poll>();
 
   constructor(
     private readonly coordinators: CoordinatorLink,
@@ -59,7 +66,10 @@ export class HeldIds {
     const last = this.lastPolls.get(partition);
     const isFirst = last?.term !== replica.raft.term;
     const intervalMs = Math.min(ids.shortestHeldMs * LIFETIME_SHARE, MAX_INTERVAL_MS);
-    if (!isFirst && this.clock.monotonicMs() - last.atMs < intervalMs) return;
+    // Backups at the interval of the polls could otherwise pin the partition during every poll.
+    const isDue = isFirst || this.clock.monotonicMs() - last.atMs >= intervalMs ||
+      (last.wasPinned && !isPinned(partition));
+    if (!isDue) return;
     this.polls.start(() => this.poll(partition, isFirst), partition);
   }
 
@@ -86,8 +96,9 @@ export class HeldIds {
       await proposeBoundsCommand(partition, { kind: "hold_ids", idHashes });
     }
     // A backup may have saved these jobs as unfinished, and reads their ids later.
-    if (!isBehind && !isPinned(partition)) await release(partition, ended);
-    this.lastPolls.set(partition, started);
+    const wasPinned = ended.length > 0 && isPinned(partition);
+    if (!isBehind && !wasPinned) await release(partition, ended);
+    this.lastPolls.set(partition, { ...started, wasPinned });
   }
 
   /** Returns null if the queue does not exist, or does not read the partition yet. */

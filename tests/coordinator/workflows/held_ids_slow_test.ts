@@ -3,6 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
+import { encodeCommand } from "../../../lib/partition/commands.ts";
 import { heldExpiry, IdTable, keyOf } from "../../../lib/partition/id_table.ts";
 import { idHashOf } from "../../../lib/client/jobs/job_ids.ts";
 import { appendUniqueMethod, backupIdsMethod } from "../../../lib/protocol/mod.ts";
@@ -175,6 +176,35 @@ Deno.test("a job that finishes during a backup keeps its id in that backup", asy
   const { duplicate } = await restored.settle(restored.client.queue("hooks").add(1, { id: "a" }));
   assertEquals(duplicate, true);
 });
+
+for (let phaseMs = 0; phaseMs < 60_000; phaseMs += 20_000) {
+  Deno.test(`pins that are absent only from second ${phaseMs / 1_000} of each minute hold no id for ever`, async () => {
+    const world = await World.start(1, { managers: 1, brokers: 1 });
+    const { client, cluster } = world;
+    const app = await world.settle(hooks(client));
+    // With this lifetime, the partition polls the coordinator once a minute.
+    const lifetimeMs = 600_000;
+    await cluster.run(5_000);
+    await world.settle(app.queue.add("ok", { id: "a", uniqueForMs: lifetimeMs }));
+    const { replica, machine } = cluster.deployment.brokers[0].broker.servedReplica("hooks", 0);
+    const pin = (pinMs) =>
+      world.settle(
+        replica.propose(encodeCommand({ kind: "pin", backupId: "b", pinMs, isRenewal: false })),
+      );
+    await pin(lifetimeMs);
+    assertEquals(machine.ids.held.size, 1);
+    await world.settle(app.queue.job({ id: "a" }).signal("go"));
+    await cluster.run(phaseMs);
+    for (let minute = 0; minute < 2; minute += 1) {
+      await cluster.run(50_000);
+      await pin(0);
+      await cluster.run(10_000);
+      await pin(lifetimeMs);
+    }
+    assertEquals(machine.ids.held.size, 0);
+    await world.settle(app[Symbol.asyncDispose]());
+  });
+}
 
 Deno.test("an id stays held while its rerun is behind more jobs than the table has room for", () =>
   scenario(

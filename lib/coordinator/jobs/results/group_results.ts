@@ -191,6 +191,10 @@ export class GroupResults {
     assert(this.idBytes >= 0, "only stored ids are removed");
   }
 
+  hasIds(sharePartition: number): boolean {
+    return (this.ids.byAddress.get(sharePartition)?.size ?? 0) > 0;
+  }
+
   /** Returns the offsets of the unfinished jobs of a share partition that have ids. */
   offsetsWithIds(sharePartition: number): Iterable<number> {
     return this.ids.byAddress.get(sharePartition)?.keys() ?? [];

@@ -38,12 +38,13 @@ export function savedResults(
 }
 
 export function savedIds(
-  { results }: StatusContext,
+  { group, results }: StatusContext,
   { sharePartition, from }: Pick<RequestOf<typeof saveIdsMethod>, "sharePartition" | "from">,
 ): ResponseOf<typeof saveIdsMethod> {
-  if (results === undefined) return { ids: [], next: null };
-  const { page, next } = idPage(results, sharePartition, from);
-  return { ids: page, next: next?.offset ?? null };
+  const owner = group.sharePartitions.values().find(({ number }) => number === sharePartition);
+  if (results === undefined || owner === undefined) return { ids: [], next: null };
+  const { page, next } = idPage(results, owner, from);
+  return { ids: page, next };
 }
 
 /** Throws `invalid_argument` if a page holds something that no worker could have stored. */

@@ -2,6 +2,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { JOB_HISTORY_LEVEL } from "../../../base/levels.ts";
+import type { SharePartition } from "../table/work_group.ts";
 import type { WorkTable } from "../table/work_table.ts";
 import {
   bytesOfId,
@@ -14,6 +15,8 @@ import { type OpenId, openId } from "./result_batch.ts";
 
 /** A page ends at this size, so that it fits into a frame and into a log entry with topic names. */
 const PAGE_BYTES = 256 * 1024;
+/** A page of ids ends after this many jobs, so that jobs without ids do not hold the event loop. */
+const PAGE_JOBS = 20_000;
 const UNFINISHED = ["waiting", "leased", "dead", "blocked", "copied", "invisible"] as const;
 
 /** The sequence numbers of restored results are ignored. */
@@ -24,31 +27,40 @@ export const restoredResults = t.record({
 });
 export type RestoredResults = t.Decoded<typeof restoredResults>;
 
-function pageOf<Item>(items: Iterable<Item>, bytesOf: (item: Item) => number) {
-  const page: Item[] = [];
+/** Returns the results from a sequence number on, oldest first, and the first one that does not fit. */
+export function resultPage(results: GroupResults, from: number) {
+  const page: StoredResult[] = [];
   let bytes = 0;
-  for (const item of items) {
-    if (bytes >= PAGE_BYTES) return { page, next: item };
-    page.push(item);
-    bytes += bytesOf(item);
+  for (const result of results.oldestFirst(from)) {
+    if (bytes >= PAGE_BYTES) return { page, next: result };
+    page.push(result);
+    bytes += bytesOfResult(result);
   }
   return { page, next: null };
 }
 
-/** Returns the results from a sequence number on, oldest first, and the first one that does not fit. */
-export function resultPage(results: GroupResults, from: number) {
-  return pageOf<StoredResult>(results.oldestFirst(from), bytesOfResult);
-}
-
-/** Like {@link resultPage}, for the ids of a share partition's unfinished jobs from an offset on. */
-export function idPage(results: GroupResults, sharePartition: number, from: number) {
-  const offsets = Float64Array.from(results.offsetsWithIds(sharePartition)).filter((one) =>
-    one >= from
-  ).sort();
-  return pageOf<OpenId>(
-    offsets.values().map((offset) => results.idOf(sharePartition, offset)!),
-    bytesOfId,
-  );
+/**
+ * Returns the ids of a share partition's unfinished jobs from an offset on, and the offset at which
+ * the next page begins. It follows the job table, because the ids are not stored in offset order.
+ */
+export function idPage(
+  results: GroupResults,
+  { number, table }: Pick<SharePartition, "number" | "table">,
+  from: number,
+): { page: OpenId[]; next: number | null } {
+  const page: OpenId[] = [];
+  if (!results.hasIds(number)) return { page, next: null };
+  let [bytes, visitedJobs] = [0, 0];
+  for (const jobs of table.listIn(UNFINISHED, from)) {
+    for (let offset = jobs.from; offset < jobs.to; offset += 1, visitedJobs += 1) {
+      if (bytes >= PAGE_BYTES || visitedJobs >= PAGE_JOBS) return { page, next: offset };
+      const id = results.idOf(number, offset);
+      if (id === null) continue;
+      page.push(id);
+      bytes += bytesOfId(id);
+    }
+  }
+  return { page, next: null };
 }
 
 /**

@@ -1,10 +1,10 @@
 /** These tests check that results and the ids of open jobs survive a restore and a lost server. */
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { THIRD_LEVEL } from "../../../../lib/base/levels.ts";
 import { levelOfBackup } from "../../../../lib/cli/backup/backup_file.ts";
 import { coordinatorPartitionOf } from "../../../../lib/client/connection/coordinators.ts";
-import { restoreResults } from "../../../../lib/coordinator/jobs/results/result_backups.ts";
+import { idPage, restoreResults } from "../../../../lib/coordinator/jobs/results/result_backups.ts";
 import { GroupResults } from "../../../../lib/coordinator/jobs/results/group_results.ts";
 import { WorkTable } from "../../../../lib/coordinator/jobs/table/work_table.ts";
 import { COORDINATOR_TOPIC } from "../../../../lib/protocol/mod.ts";
@@ -80,6 +80,29 @@ Deno.test("a job that a backup saved as unfinished keeps its id and loses its la
   const withIds = new GroupResults();
   restoreResults(withIds, () => table, { results: [], ids: saved }, 9);
   assertEquals(withIds.listIds().map(({ id }) => id), ["1"]);
+});
+
+Deno.test("the pages of ids hold each id once, and visit each job once", () => {
+  const count = 50_000;
+  const jobs = [{ count, state: "waiting", attempts: 0, timestampMs: 0, details: null }];
+  const table = WorkTable.of({ first: 0, finished: 0, lost: 0, jobs, totals: null });
+  for (const step of [1, 30_000]) {
+    const results = new GroupResults();
+    const offsets = Array.from({ length: Math.ceil(count / step) }, (_, at) => at * step);
+    for (const offset of offsets.toReversed()) {
+      results.addId({ sharePartition: 1, offset, id: `${offset}`, enqueuedAtMs: 1 });
+    }
+    const idOf = results.idOf.bind(results);
+    let lookups = 0;
+    results.idOf = (...address) => (lookups += 1, idOf(...address));
+    const pages = [];
+    for (let from = 0; from !== null; from = pages.at(-1).next) {
+      pages.push(idPage(results, { number: 1, table }, from));
+    }
+    assertEquals(pages.flatMap(({ page }) => page.map(({ offset }) => offset)), offsets);
+    assertEquals(lookups, count);
+    assert(pages.length > 2, "no page visits all jobs");
+  }
 });
 
 Deno.test("a server that has missed a checkpoint, and one that restarts from it, have all results", async () => {
