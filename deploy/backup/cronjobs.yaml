@@ -52,7 +52,7 @@ spec:
                 capabilities:
                   drop: [ALL]
               volumeMounts:
-                # It needs room for one whole backup.
+                # It holds restic's cache.
                 - name: scratch
                   mountPath: /var/tmp
                 - name: secret
@@ -105,7 +105,7 @@ spec:
                 capabilities:
                   drop: [ALL]
               volumeMounts:
-                # It needs room for one whole backup.
+                # It holds restic's cache.
                 - name: scratch
                   mountPath: /var/tmp
           volumes:
