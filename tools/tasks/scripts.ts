@@ -137,6 +137,12 @@ export const BENCHMARKS: Scripts = {
       "run a server in 256 MiB with 100 queues, a million waiting jobs and results for " +
       "an hour (--minutes N), and restart it; or with bursts of large requests (--bursts)",
   },
+  "frequent-backups": {
+    script: "tools/bench/frequent_backups.ts",
+    needsBinary: true,
+    description: "measure the latency of workflows beside a backup every minute, and what a lost " +
+      "disk then costs (--only latency,loss --minutes N); needs restic",
+  },
   "python": {
     script: "tools/bench/python/run.ts",
     description: "measure a Python worker's idle cost and processes, and compare it with Celery " +
