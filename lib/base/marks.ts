@@ -46,6 +46,8 @@ export const MARKS = {
   schedules_suspended: "Schedules were suspended because the clock was far ahead.",
   retention_suspended: "Retention by age was suspended because the clock was far ahead.",
   retention_on_full_disk: "A full disk made a broker delete messages without an entry.",
+  checkpoint_awaited_history:
+    "An early checkpoint waited for the history of the jobs that it covers.",
   log_salvaged: "A broker salvaged the intact part of a corrupt log.",
   margin_reached: "A broker refused some writers to keep its disk's margin.",
   disk_full: "A broker found its disk full.",

@@ -87,6 +87,8 @@ export interface ServerLimits {
    * lower value also makes the blocks and the time points smaller.
    */
   readonly historyItems: number;
+  /** The log that an internal partition keeps beyond its checkpoint, unless that is larger. */
+  readonly checkpointLogBytes: number;
 
   /** The entries of one Kafka fetch session, and of all of a broker. Each takes about 400 bytes. */
   readonly entriesPerFetchSession: number;
@@ -155,6 +157,7 @@ export const DEFAULT_LIMITS: ServerLimits = {
   partitionProducersBytes: limits.partitionProducersBytes,
   partitionRequestsBytes: limits.partitionRequestsBytes,
   historyItems: 512,
+  checkpointLogBytes: 4 * MIB,
 
   entriesPerFetchSession: 20_000,
   entriesOfAllFetchSessions: 100_000,

@@ -7,6 +7,7 @@
 
 import { deferred } from "../base/async/deferred.ts";
 import { resolvesWithin } from "../base/async/retry.ts";
+import { StopCheckpoints } from "../consensus/multiraft/snapshots/stop_checkpoints.ts";
 import { toTrilogError, type TrilogError } from "../base/errors.ts";
 import { COORDINATOR_LEVEL, DISK_MARGIN_LEVEL, FIRST_LEVEL } from "../base/levels.ts";
 import { limits } from "../base/limits.ts";
@@ -83,6 +84,8 @@ import type { DiskReport } from "../consensus/net/reports/disk_report.ts";
 const MAX_SERIAL_CLOSES = 100;
 /** A full disk can delay those syncs for ever, and must not keep the leaderships here. */
 const SEGMENT_SYNCS_MS = 3_000;
+/** The time that a stop takes at most for the transfer of leaderships and for checkpoints. */
+const STOP_MS = 2_000;
 
 export class Broker {
   readonly process: ServerProcess;
@@ -452,15 +455,23 @@ export class Broker {
       await resolvesWithin(this.clock, SEGMENT_SYNCS_MS, this.journaledDisk.syncSegments());
     }
     if (this.stopping) return;
+    // The states are frozen before the rates are passed, because snapshots omit those.
+    const checkpoints = new StopCheckpoints(this.process.host.replicas(), this.clock, STOP_MS);
+    if (!checkpoints.isEmpty) {
+      await checkpoints.awaitFrozen();
+      await this.coordinators.flushHistories(checkpoints.preparationLeftMs);
+      if (this.stopping) return;
+    }
     this.coordinators.passRates();
     this.stopBackgroundTasks();
     // New replicas that cannot be synced are removed, and the next start creates them again.
     await this.hosting.startPending().catch(({ message: reason }: Error) => {
       this.options.logger.warn("cannot start new replicas before the shutdown", { reason });
     });
-    await this.process.transferLeaderships(2_000);
+    await this.process.transferLeaderships(STOP_MS);
     // A sole voter transfers nothing, and finds the counters in its log when it starts again.
     await this.coordinators.awaitPassedRates();
+    if (!checkpoints.isEmpty) await checkpoints.finish();
     for (const partition of this.hosting.served()) partition.wakeAll();
     // Segments cannot be deferred too, because they must be durable before the journal is removed.
     if (hasManyLogs) this.syncs.defer(() => this.process.host.stop(), SYNC_MARK_FILE);

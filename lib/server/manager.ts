@@ -16,6 +16,7 @@ import { managerFamilies } from "../manager/manager_metrics.ts";
 import { recordHistorySample } from "../manager/metadata/history.ts";
 import { MetadataMachine } from "../manager/metadata/machine.ts";
 import { holdsRestoredBackup } from "../manager/metadata/restores.ts";
+import { DEFAULT_LIMITS } from "../base/server_limits.ts";
 import { serve } from "../protocol/calls.ts";
 import { checkLinksMethod, metricsMethod, signingKeyMethod } from "../protocol/mod.ts";
 import { Recorder } from "../monitor/dashboard/recorder.ts";
@@ -23,9 +24,11 @@ import { BARRIER_QUERY } from "../manager/leadership.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
 import { MANAGER_EXTENSIONS } from "./manager_extensions.ts";
 
+export type ManagerSizes = Pick<NodeOptions, "segmentBytes" | "earlyCheckpoints" | "spareBytes">;
+
 const SIZES = {
-  /** A checkpoint is taken each time the log has grown by this much. */
   segmentBytes: 16 * 2 ** 20,
+  earlyCheckpoints: { minLogBytes: DEFAULT_LIMITS.checkpointLogBytes },
   /** The reserved disk space. It is enough to delete thousands of topics on a full disk. */
   spareBytes: 2 ** 20,
 };
@@ -64,7 +67,7 @@ export function startManager(
   options: Omit<NodeOptions, "group" | "role" | "machine" | "segmentBytes" | "takeoverMs">,
   settings: ManagerSettings,
   access: Access,
-  sizes: Pick<NodeOptions, "segmentBytes" | "spareBytes"> = SIZES,
+  sizes: ManagerSizes = SIZES,
 ): StartedManager {
   // A node that finds its log corrupt restarts with a new state machine, so this variable may be
   // assigned twice.

@@ -38,7 +38,7 @@ export const librarySnapshotMutants: readonly Mutant[] = [
   {
     name: "library-snapshot-failure-keeps-its-task",
     file: CHECKPOINTS,
-    find: "      this.task?.cancel();\n      this.task = null;\n      if (!this.skipIfHarmless",
+    find: "      this.dropTask();\n      if (!this.skipIfHarmless",
     put: "      if (!this.skipIfHarmless",
     breaks: "After one failed snapshot, a member never takes another.",
     killers: FAILURES,

@@ -21,6 +21,7 @@ import { loadControlMutants } from "./load_control.ts";
 import { jobHistoryMutants } from "./job_history.ts";
 import { joinMutants } from "./joins.ts";
 import { librarySnapshotMutants } from "./library_snapshots.ts";
+import { earlyCheckpointMutants } from "./early_checkpoints.ts";
 import { bridgeMutants } from "./bridges.ts";
 import { certificateMutants } from "./certificates.ts";
 import { clockMutants } from "./clocks.ts";
@@ -78,6 +79,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...followerBatchingMutants,
   ...joinMutants,
   ...librarySnapshotMutants,
+  ...earlyCheckpointMutants,
   ...jobIdMutants,
   ...unreportedMutants,
   ...jobResultMutants,

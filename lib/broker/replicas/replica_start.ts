@@ -36,7 +36,9 @@ import { assert } from "../../base/assert.ts";
 import { StateReader } from "../../consensus/multiraft/snapshots/state_stream.ts";
 import type { Access } from "../../protocol/access/access.ts";
 import type { StoreHosting } from "./store_hosting.ts";
-import type { ServerLimits } from "../../base/server_limits.ts";
+import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
+import type { Marks } from "../../base/marks.ts";
+import { checkpointPolicyOf } from "../../coordinator/checkpoint_policy.ts";
 import type { BrokerMemory } from "../memory/broker_memory.ts";
 import { RaftGroupMemory } from "../memory/raft_group_memory.ts";
 import { referencesLength } from "../../base/encoding/history_references.ts";
@@ -46,6 +48,7 @@ export interface ReplicaStartOptions {
   readonly clock: Clock;
   /** The default is the limits of real servers. */
   readonly limits?: ServerLimits | undefined;
+  readonly marks?: Marks | undefined;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
   readonly assignments: Pick<LatestAssignments, "replica">;
@@ -121,11 +124,18 @@ function startOfItsKind(
   options: ReplicaStartOptions,
 ): ServedReplica {
   if (!isCoordinatorPartition(manifest, options)) return startPartition(manifest, store, options);
+  const { limits = DEFAULT_LIMITS, marks } = options;
+  const earlyCheckpoints = { minLogBytes: limits.checkpointLogBytes };
   if (isStorePartition(manifest)) {
     assert(options.keyValueStore !== undefined, "the broker can host the key-value store");
     return options.keyValueStore.start(
       manifest,
-      (machine) => openReplica(manifest, { machine, store, compaction: "previous" }, options),
+      (machine) =>
+        openReplica(
+          manifest,
+          { machine, store, compaction: "previous", earlyCheckpoints },
+          options,
+        ),
     );
   }
   const machine = new GroupMachine(options.limits, options.memory?.detailsPool);
@@ -134,6 +144,7 @@ function startOfItsKind(
     machine,
     store,
     compaction: "previous",
+    earlyCheckpoints: { ...earlyCheckpoints, ...checkpointPolicyOf(machine, marks) },
     storesDueTimes: true,
     quiescentWritesLevel: QUIESCENT_COORDINATORS_LEVEL,
   } as const;
@@ -145,7 +156,12 @@ function openReplica(
   manifest: ReplicaManifest,
   storage: Pick<
     Parameters<Host["open"]>[0],
-    "machine" | "store" | "compaction" | "storesDueTimes" | "quiescentWritesLevel"
+    | "machine"
+    | "store"
+    | "compaction"
+    | "earlyCheckpoints"
+    | "storesDueTimes"
+    | "quiescentWritesLevel"
   >,
   options: ReplicaStartOptions,
 ): Replica {

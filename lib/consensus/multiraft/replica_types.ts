@@ -5,6 +5,7 @@ import type { Raft } from "../raft/raft.ts";
 import type { Index, Input, LogId, RaftOptions, Ready } from "../raft/types.ts";
 import type { LogStore } from "../storage/store.ts";
 import type { Compaction } from "./snapshots/checkpoints.ts";
+import type { EarlyCheckpointPolicy } from "./snapshots/early_checkpoints.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 /** A command that is committed and applied on this replica. */
@@ -34,6 +35,8 @@ export interface ReplicaOptions {
   readonly store: LogStore;
   readonly raft: Omit<RaftOptions, "id">;
   readonly compaction: Compaction;
+  /** Makes a log with `previous` compaction take checkpoints before its segments are full. */
+  readonly earlyCheckpoints?: EarlyCheckpointPolicy | undefined;
   /**
    * Whether one follower of a busy leader may receive its entries in batches (see
    * `follower_batching.ts`). Groups whose followers serve clients leave this off, because their

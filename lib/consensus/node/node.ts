@@ -42,6 +42,8 @@ import type { AllowedCallers } from "../net/rpc.ts";
 import { type ProcessOptions, ServerProcess } from "../multiraft/process.ts";
 import { raiseBeforeCommand } from "../multiraft/raise_level.ts";
 import { type LeaseOptions, raftOptions } from "../multiraft/raft_options.ts";
+import type { EarlyCheckpointPolicy } from "../multiraft/snapshots/early_checkpoints.ts";
+import { StopCheckpoints } from "../multiraft/snapshots/stop_checkpoints.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { ReplicaObserver } from "../multiraft/replica_types.ts";
 import { NodeResources } from "./resources.ts";
@@ -103,6 +105,8 @@ export interface NodeOptions
   readonly recalledFile?: string;
   /** The size at which a log segment is closed and a checkpoint is taken. */
   readonly segmentBytes: number;
+  /** Makes the node take checkpoints before a segment is full, and at a clean stop. */
+  readonly earlyCheckpoints?: EarlyCheckpointPolicy;
   readonly spareBytes?: OpenOptions["spareBytes"];
   /**
    * Who may call the node's methods for commands, queries and membership changes. The default is
@@ -147,6 +151,9 @@ export interface NodeOptions
   /** Enables logging of every Raft event, and formats the requests in those log lines. */
   readonly events?: RequestFormatter;
 }
+
+/** The time that a stop takes at most for the transfer of its leadership and for a checkpoint. */
+const STOP_MS = 1_000;
 
 export class Node {
   readonly process: ServerProcess;
@@ -383,7 +390,10 @@ export class Node {
     this.stopping = true;
     this.tickTimer?.cancel();
     try {
-      if (!hasFailed) await this.process.transferLeaderships(1_000);
+      const replicas = hasFailed ? [] : this.process.host.replicas();
+      const checkpoints = new StopCheckpoints(replicas, this.options.clock, STOP_MS);
+      if (!hasFailed) await this.process.transferLeaderships(STOP_MS);
+      if (!checkpoints.isEmpty) await checkpoints.finish();
       await this.process.stop();
     } finally {
       await this.resources?.closeAndSettle();
@@ -527,6 +537,7 @@ export class Node {
         store,
         raft: raftOptions(options, options.lease),
         compaction: "previous",
+        earlyCheckpoints: options.earlyCheckpoints,
         observer: this.observer(),
       });
     } catch (thrown) {

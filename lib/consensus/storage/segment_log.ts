@@ -289,7 +289,7 @@ class SegmentLog implements LogStore {
 
   private rollIfFull(): void {
     const { segment: { headerEnd }, segmentFile: { bytes } } = this.active;
-    if (bytes < this.segmentSize.bytesFor(this.limits.retainedBytes) || bytes <= headerEnd) return;
+    if (bytes < this.fullSegmentBytes() || bytes <= headerEnd) return;
     this.reserve.use(() => this.startSegment(null), false);
   }
 
@@ -305,6 +305,10 @@ class SegmentLog implements LogStore {
   isTooOldFor(timeMs: number): boolean {
     const { rollAfterMs } = this.limits;
     return rollAfterMs > 0 && timeMs - (this.firstTimestamp() ?? timeMs) >= rollAfterMs;
+  }
+
+  prepareRoll(): Promise<void> {
+    return this.active.segment.file.releaseJournal?.() ?? Promise.resolve();
   }
 
   roll(): void {
@@ -466,6 +470,10 @@ class SegmentLog implements LogStore {
 
   activeSegmentBytes(): number {
     return this.active.segmentFile.bytes;
+  }
+
+  fullSegmentBytes(): number {
+    return this.segmentSize.bytesFor(this.limits.retainedBytes);
   }
 
   recordBase(base: SnapshotMeta): boolean {

@@ -187,6 +187,8 @@ export interface LogSegments {
   isTooOldFor(timeMs: number): boolean;
   /** Closes the active segment and starts an empty one. Throws like `append`. */
   roll(): void;
+  /** Does in the background most of the disk work for which {@link roll} would block the process. */
+  prepareRoll(): Promise<void>;
   /**
    * Returns every segment that holds entries, in ascending order. The last one is being written,
    * unless an empty segment follows it.
@@ -196,6 +198,8 @@ export interface LogSegments {
   bytes(): number;
   /** Returns the size of the segment that is being written, which may hold no entry. */
   activeSegmentBytes(): number;
+  /** Returns the size at which the active segment is closed. */
+  fullSegmentBytes(): number;
 }
 
 /** Finds the corrupt parts of a log, and fills them with the entries of another replica. */

@@ -144,6 +144,15 @@ export class CoordinatorService {
     return coordinatorFamilies(this.leaderships.all, this.jobMetrics, nowMs, showsReasons);
   }
 
+  /** Waits up to `timeoutMs` for the history entries of the jobs that have finished. */
+  async flushHistories(timeoutMs: number): Promise<void> {
+    await Promise.all(
+      this.leaderships.all.entries().map(([{ machine }, { work }]) =>
+        work?.history.flush(machine.allGroups().map(({ name }) => name), timeoutMs)
+      ),
+    );
+  }
+
   /** Proposes the rate counters for the next leaders. It must precede a clean {@link stop}. */
   passRates(): void {
     for (const partition of this.leaderships.all.keys()) this.leaderships.passRates(partition);

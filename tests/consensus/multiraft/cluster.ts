@@ -10,6 +10,7 @@ import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Membership } from "../../../lib/consensus/raft/types.ts";
 import type { Compaction } from "../../../lib/consensus/multiraft/snapshots/checkpoints.ts";
+import type { EarlyCheckpointPolicy } from "../../../lib/consensus/multiraft/snapshots/early_checkpoints.ts";
 import { Host } from "../../../lib/consensus/multiraft/host.ts";
 import { raftOptions } from "../../../lib/consensus/multiraft/raft_options.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
@@ -70,7 +71,12 @@ type HostSettingKeys =
   | "raft"
   | "batchesFollower"
   | "quiescentWritesLevel";
-type LogSettingKeys = "newMachine" | "segmentBytes" | "compaction" | "sliceBytes";
+type LogSettingKeys =
+  | "newMachine"
+  | "segmentBytes"
+  | "compaction"
+  | "sliceBytes"
+  | "earlyCheckpoints";
 type Settings = Partial<Pick<TestCluster, HostSettingKeys | LogSettingKeys>>;
 
 /** Starts a cluster with one group and waits until it has a leader. */
@@ -96,6 +102,7 @@ export class TestCluster extends VirtualTime {
   batchesFollower = false;
   quiescentWritesLevel = Infinity;
   compaction: Compaction = "previous";
+  earlyCheckpoints: EarlyCheckpointPolicy | undefined;
   /** Overrides of the production Raft settings. */
   readonly raft: Partial<ReturnType<typeof raftOptions>> = {};
   /** How far each node's wall clock is ahead at startup. The default is 0. */
@@ -172,6 +179,7 @@ export class TestCluster extends VirtualTime {
     const settings = {
       raft,
       compaction,
+      earlyCheckpoints: this.earlyCheckpoints,
       sliceBytes,
       observer,
       batchesFollower,

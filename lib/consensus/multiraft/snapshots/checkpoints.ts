@@ -8,7 +8,7 @@
  * relative to the state. This keeps the work and space for checkpoints proportional to the log. A
  * checkpoint is written in slices from a frozen state while commands continue to be applied. Older
  * checkpoints and log segments are deleted only after the new one is durable and has been read
- * back.
+ * back. `early_checkpoints.ts` starts segments before they are full.
  *
  * A crash or a full disk is handled as follows:
  * - Crash while a checkpoint is written: The temporary file is removed, and the older checkpoints
@@ -59,6 +59,9 @@ import { HistoryKeeper } from "./history_keeper.ts";
  */
 export type Compaction = "previous" | "manual";
 
+/** Returns whether a frozen state omits nothing that is still needed at the log's latest time. */
+export type IsComplete = (logTimeMs: number) => boolean;
+
 export interface CheckpointOptions {
   readonly store: LogStore;
   readonly compaction: Compaction;
@@ -78,6 +81,13 @@ export interface CheckpointOptions {
   readonly level: () => number;
   /** Called when a checkpoint may have become due although no entry was applied. */
   readonly onDue: () => void;
+  /**
+   * Is called when a state is frozen, if snapshots omit something that a replay would rebuild. The
+   * checkpoint waits until it is complete, unless a full segment or a full disk has made it due.
+   */
+  readonly watchOmitted?: (() => IsComplete) | undefined;
+  readonly onFrozen: () => void;
+  readonly onStored: () => void;
   /** Called when the log has a new base. */
   readonly onTrimmed: (base: SnapshotMeta) => void;
   /** Called when the disk has failed. */
@@ -172,8 +182,13 @@ export class Checkpoints {
   readonly historyKeeper: HistoryKeeper | undefined;
   /** What each unfinished checkpoint allows to be moved, and the lowest file that it refers to. */
   private readonly histories = new WeakMap<SnapshotMeta, { moves: HistoryMoves; lowest: Index }>();
-  /** Whether the newest checkpoint is much larger than the next one would be. */
-  private isOversized = false;
+  /** Whether the next segment start gets a checkpoint, however short the log before it is. */
+  private isRequested = false;
+  /** The condition for which `task` waits before it is stored, and the function that ends the wait. */
+  private incomplete: { readonly isComplete: IsComplete; readonly resume: () => void } | null =
+    null;
+  /** Is set while frozen states wait for {@link resumeWriting}. */
+  private writeTurn: PromiseWithResolvers<void> | null = null;
   private closed = false;
 
   constructor(private readonly options: CheckpointOptions) {
@@ -182,18 +197,49 @@ export class Checkpoints {
     this.newestStart = this.store.segmentStarts().at(-1)?.first ?? 0;
     this.durableBase = this.store.recovered.snapshot?.last ?? null;
     this.recordedBase = this.durableBase;
-    const onShrunk = () => this.replaceOversized();
+    // The next restart then need not read the history that has been moved.
+    const onShrunk = () => void this.rollForCheckpoint();
     this.historyKeeper = options.history &&
       new HistoryKeeper(options.history, { ...options, onShrunk });
   }
 
-  /** Starts a segment, so that the next restart need not read the history that has been moved. */
-  private replaceOversized(): void {
-    this.isOversized = true;
-    if (!tryWrite(() => this.store.roll())) return;
+  /** Starts a segment, which gets a checkpoint. Returns false if the disk has refused it. */
+  rollForCheckpoint(): boolean {
+    this.isRequested = true;
+    if (!tryWrite(() => this.store.roll())) return false;
     this.detectNewSegments();
     this.dueSegmentStarts.push(this.store.lastIndex() + 1);
     this.options.onDue();
+    return true;
+  }
+
+  /** Makes the states that are frozen from now on wait for {@link resumeWriting}. */
+  suspendWriting(): void {
+    this.writeTurn ??= Promise.withResolvers();
+  }
+
+  resumeWriting(): void {
+    this.writeTurn?.resolve();
+    this.writeTurn = null;
+  }
+
+  /** Whether a segment has been started whose preceding entries are not all applied yet. */
+  get awaitsEntries(): boolean {
+    return this.dueSegmentStarts.length > 0;
+  }
+
+  get isUnfinished(): boolean {
+    return this.isBusy || this.awaitsEntries;
+  }
+
+  /** Whether a checkpoint is being written that waits for no further entry. */
+  get needsOnlyTheDisk(): boolean {
+    return this.task !== null && this.incomplete === null;
+  }
+
+  /** Whether a checkpoint has failed so recently that no segment should be started for another. */
+  get isPaused(): boolean {
+    return this.options.clock.monotonicMs() < this.pause.endMs;
   }
 
   /**
@@ -201,12 +247,29 @@ export class Checkpoints {
    * another segment should be started.
    */
   get isPostponed(): boolean {
-    return this.lacksCheckpoint && this.options.clock.monotonicMs() >= this.pause.endMs;
+    return this.lacksCheckpoint && !this.isPaused;
   }
 
   /** The size of the newest checkpoint, or 0 if there is none. */
   get newestBytes(): number {
     return this.last.bytes;
+  }
+
+  /** The last index that the newest checkpoint covers, or 0 if there is none. */
+  get newestIndex(): Index {
+    return this.last.index;
+  }
+
+  /** The size of the segments that a start would replay, in whole or in part. */
+  get replayedBytes(): number {
+    if (this.store.lastIndex() <= this.last.index) return 0;
+    const starts = this.store.segmentStarts();
+    let bytes = 0;
+    for (let at = starts.length - 1; at >= 0; at -= 1) {
+      bytes += starts[at].bytes;
+      if (starts[at].first <= this.last.index + 1) break;
+    }
+    return bytes;
   }
 
   /**
@@ -357,19 +420,48 @@ export class Checkpoints {
   dueAfter(applied: Index, nowMs: number): boolean {
     // If the core ignored a snapshot and received the entries instead, its state is garbage.
     if (this.preloaded !== null && applied >= this.preloaded.last.index) this.preloaded = null;
+    if (this.incomplete?.isComplete(nowMs)) this.endWait();
     this.detectNewSegments();
     if (this.dueSegmentStarts.length === 0 || this.dueSegmentStarts[0] > applied + 1) return false;
     const atStart = this.dueSegmentStarts.includes(applied + 1);
     this.dueSegmentStarts = this.dueSegmentStarts.filter((start) => start > applied + 1);
+    // A checkpoint that waits must not keep the log from being trimmed for good.
+    if (atStart && this.incomplete !== null && this.replacesIncomplete(applied)) this.cancel();
     const logBytes = this.logBytesUpTo(applied);
     const freesSpace = this.lacksCheckpoint = logBytes > this.last.bytes;
-    if (!atStart || !this.mayBegin || logBytes === 0) return false;
+    // An adopted snapshot may lie in the middle of the segment that has just been closed.
+    const hasNewEntries = logBytes > 0 ||
+      (this.isRequested && this.options.compaction === "previous" && applied > this.last.index);
+    if (!atStart || !this.mayBegin || !hasNewEntries) return false;
     const isDue = logBytes >= MIN_LOG_TO_STATE_RATIO[this.options.compaction] * this.last.bytes ||
-      this.isOversized ||
+      this.isRequested ||
       (freesSpace && this.isShortOfSpace()) ||
       (this.maxIntervalMs > 0 && nowMs - (this.list().at(-1)?.timeMs ?? 0) >= this.maxIntervalMs);
     if (isDue) this.lacksCheckpoint = false;
     return isDue && this.isDeferred?.(applied) !== true;
+  }
+
+  /** Whether the log has to be trimmed, even if the checkpoint omits something that is needed. */
+  private get isForced(): boolean {
+    return this.keepsOnlyNewest() || this.replayedBytes >= this.store.fullSegmentBytes();
+  }
+
+  private replacesIncomplete(applied: Index): boolean {
+    return this.isForced && applied > this.task!.writer.meta.last.index;
+  }
+
+  /** Returns a promise that resolves when the present state is complete, unless it is already. */
+  private whenComplete({ timeMs }: SnapshotMeta): Promise<void> | undefined {
+    const { watchOmitted } = this.options;
+    if (watchOmitted === undefined || this.isForced) return undefined;
+    const isComplete = watchOmitted();
+    if (isComplete(timeMs)) return undefined;
+    return new Promise((resume) => this.incomplete = { isComplete, resume });
+  }
+
+  private endWait(): void {
+    this.incomplete?.resume();
+    this.incomplete = null;
   }
 
   /** Whether a checkpoint is being written or waits for that. */
@@ -420,7 +512,8 @@ export class Checkpoints {
       const moves = history.movesAt(meta.last.index);
       this.histories.set(meta, { moves, lowest: history.lowestFileIndex });
     }
-    this.isOversized = false;
+    this.isRequested = false;
+    this.options.onFrozen();
     return state;
   }
 
@@ -445,15 +538,16 @@ export class Checkpoints {
     try {
       const task = new SnapshotTask(this.store.beginSnapshot(meta), clock);
       this.task = task;
-      this.write(task, stateOf(), this.beforeStore?.()).catch((error) => {
-        task.cancel();
-        if (this.task === task) this.task = null;
-        if (this.skipIfHarmless(error, meta)) this.scheduleWaiting();
-        else onFailed(error);
-      });
+      this.write(task, stateOf(), this.beforeStore?.() ?? this.whenComplete(meta)).catch(
+        (error) => {
+          task.cancel();
+          if (this.task === task) this.dropTask();
+          if (this.skipIfHarmless(error, meta)) this.scheduleWaiting();
+          else onFailed(error);
+        },
+      );
     } catch (error) {
-      this.task?.cancel();
-      this.task = null;
+      this.dropTask();
       if (!this.skipIfHarmless(error, meta)) throw error;
     }
   }
@@ -464,6 +558,9 @@ export class Checkpoints {
     permission: Promise<void> | undefined,
   ): Promise<void> {
     const { writer } = task;
+    if (this.writeTurn !== null && await this.writeTurn.promise.then(() => this.task !== task)) {
+      return;
+    }
     if (!await task.writeAll(state, this.options.sliceBytes)) return;
     if (permission !== undefined && await permission.then(() => this.task !== task)) return;
     const measure = (publish: () => void) => this.options.pacer.run(publish, 0);
@@ -475,6 +572,13 @@ export class Checkpoints {
     this.pause = { endMs: -Infinity, lengthMs: 0 };
     this.scheduleWaiting();
     this.trimToPrevious();
+    this.options.onStored();
+  }
+
+  private dropTask(): void {
+    this.task?.cancel();
+    this.task = null;
+    this.endWait();
   }
 
   private skipIfHarmless(error: unknown, { last: { index } }: SnapshotMeta): boolean {
@@ -511,8 +615,7 @@ export class Checkpoints {
 
   private cancel(): void {
     this.historyKeeper?.cancel();
-    this.task?.cancel();
-    this.task = null;
+    this.dropTask();
     this.options.pacer.cancel(this.startWaiting);
     this.waiting = [];
   }
@@ -523,10 +626,20 @@ export class Checkpoints {
   private trimToPrevious(): void {
     if (this.options.compaction === "manual") return;
     if (this.keepsOnlyNewest()) return void this.trimIfCovered(this.last.index);
+    const previous = this.previous();
+    if (previous !== undefined) this.trimTo(previous);
+  }
+
+  /** Starts the trim that should have followed the newest checkpoint, unless it has been recorded. */
+  resumeTrimToPrevious(): void {
+    if ((this.previous()?.last.index ?? 0) > (this.recordedBase?.index ?? 0)) this.trimToPrevious();
+  }
+
+  /** Returns the second newest checkpoint. */
+  previous(): SnapshotMeta | undefined {
     // A snapshot that was received but never adopted may match this log by now, and may be newer
     // than the last checkpoint.
-    const previous = this.list().findLast(({ last }) => last.index < this.last.index);
-    if (previous !== undefined) this.trimTo(previous);
+    return this.list().findLast(({ last }) => last.index < this.last.index);
   }
 
   /**

@@ -18,6 +18,9 @@ const CHECK_INTERVAL_MS = 1_000;
 /** Smaller differences between the clocks of servers are attributed to the network. */
 const JITTER_MS = MAX_STEP_MS / 2;
 
+/** A leader has read the backdated entries this long after their step, even if it has changed. */
+const CORRECTION_MS = 60_000;
+
 export const NO_STEPS: readonly TimeStep[] = [];
 
 export interface TimeStepsOptions {
@@ -83,6 +86,12 @@ export class TimeSteps {
    */
   get lagMs(): number {
     return this.lag?.lagMs ?? this.ownLagMs;
+  }
+
+  /** Whether a jump is distrusted, or has been followed so recently that its entries are needed. */
+  isJumpRecent(nowMs: LogMs): boolean {
+    const { latest } = this;
+    return this.lagMs > 0 || (latest !== null && Math.abs(nowMs - latest.toMs) < CORRECTION_MS);
   }
 
   private get ownLagMs(): number {

@@ -61,6 +61,8 @@ export interface DiskFile {
   appendBuffered?(position: number, bytes: Uint8Array): void;
   /** Writes the buffered bytes to the file, where other processes can read them. */
   flushBuffer?(): void;
+  /** Syncs the bytes that are durable only in the journal. Only journaled segments have this method. */
+  releaseJournal?(): Promise<void>;
   truncate(size: number): void;
   /** Resolves when all writes made before the call are durable. A failure is `disk_failed`. */
   sync(): Promise<void>;

@@ -110,15 +110,15 @@ export class HistoryCopier {
 
   /**
    * Waits briefly for the entries of the jobs that have finished, before their results or messages
-   * are deleted. It never prevents that deletion, which then leaves a gap.
+   * are deleted, or before a stop. It never prevents that deletion, which then leaves a gap.
    */
-  async flush(groups: Iterable<string>): Promise<void> {
+  async flush(groups: Iterable<string>, timeoutMs: number = FLUSH_MS): Promise<void> {
     const { machine, clock, isOver } = this.options;
     const awaited = [...new Set(groups)].flatMap((name) => {
       const results = machine.results.of(name);
       return results?.cursor ? [{ results, end: results.nextSequence }] : [];
     });
-    const endMs = clock.monotonicMs() + FLUSH_MS;
+    const endMs = clock.monotonicMs() + timeoutMs;
     while (!isOver() && clock.monotonicMs() < endMs) {
       const behind = awaited.filter(({ results, end }) =>
         (results.oldestUncopied?.sequence ?? end) < end && !this.copyingOf(results).failure

@@ -8,12 +8,12 @@ import { Prng } from "../../../base/prng.ts";
 import { Access } from "../../../protocol/access/access.ts";
 import type { Broker } from "../../../broker/broker.ts";
 import { MetadataMachine } from "../../../manager/metadata/machine.ts";
-import type { Node, NodeOptions } from "../../../consensus/node/node.ts";
+import type { Node } from "../../../consensus/node/node.ts";
 import type { ProcessOptions } from "../../../consensus/multiraft/process.ts";
 import { SyncTimes, TimedDisk } from "../../../consensus/storage/disks/timed_disk.ts";
 import { startBroker } from "../../../server/broker.ts";
 import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
-import { type ManagerSettings, startManager } from "../../../server/manager.ts";
+import { type ManagerSettings, type ManagerSizes, startManager } from "../../../server/manager.ts";
 import { type ServerOptions, startServer } from "../../../server/server.ts";
 import { subDisk } from "../disk/sub_disk.ts";
 import { SimHttpAdapter } from "./http.ts";
@@ -226,8 +226,11 @@ function openApi(host: Omit<ClusterApiOptions, "hostNames" | "operations">): Clu
   return api;
 }
 
-function managerSizes(
-  { options }: DeploymentContext,
-): Pick<NodeOptions, "segmentBytes" | "spareBytes"> {
-  return { segmentBytes: options.managerSegmentBytes, spareBytes: options.managerSpareBytes };
+function managerSizes({ options }: DeploymentContext): ManagerSizes {
+  const { checkpointLogBytes } = { ...DEFAULT_LIMITS, ...options.limits };
+  return {
+    segmentBytes: options.managerSegmentBytes,
+    earlyCheckpoints: { minLogBytes: checkpointLogBytes },
+    spareBytes: options.managerSpareBytes,
+  };
 }

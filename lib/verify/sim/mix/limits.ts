@@ -12,7 +12,7 @@ const KIB = 1024;
 
 type Range = readonly [low: number, high: number];
 
-type DrawnName = Exclude<keyof ServerLimits, "historyItems">;
+type DrawnName = Exclude<keyof ServerLimits, "historyItems" | "checkpointLogBytes">;
 
 /** The ranges of the tiny and the small values. Even a tiny value leaves room for one item. */
 const RANGES: Readonly<Record<DrawnName, readonly [tiny: Range, small: Range]>> = {
@@ -81,6 +81,10 @@ function withRelations(drawn: ServerLimits): ServerLimits {
     historyItems: drawn.listedSchedules < DEFAULT_LIMITS.listedSchedules
       ? drawn.listedSchedules
       : drawn.historyItems,
+    // It shares a draw too. The values lie between half a KiB and 8 KiB, so most segments are larger.
+    checkpointLogBytes: drawn.entriesOfAllFetchSessions < DEFAULT_LIMITS.entriesOfAllFetchSessions
+      ? 128 * drawn.entriesOfAllFetchSessions
+      : drawn.checkpointLogBytes,
     // The messages of all holders of keys fit into a read window.
     lookaheadJobs: Math.min(drawn.lookaheadJobs, windowRanges),
     // Signals count towards the size of a job's record, and must leave room for its steps.

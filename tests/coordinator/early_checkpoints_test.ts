@@ -1,0 +1,144 @@
+/**
+ * These tests run simulated servers whose internal logs take early checkpoints. The logs must stay
+ * short, and a restart must lose nothing that a replay would have rebuilt.
+ */
+
+import { assert, assertEquals } from "@std/assert";
+import { TrilogError } from "../../lib/client/mod.ts";
+import { scenario } from "./jobs/results/scenario.ts";
+import { awaitHistory } from "./jobs/history/stored_history.ts";
+
+const KIB = 1024;
+const serversOf = (brokers: number, checkpointLogBytes: number) => ({
+  managers: 1,
+  brokers,
+  segmentBytes: 1024 * KIB,
+  managerSegmentBytes: 1024 * KIB,
+  limits: { checkpointLogBytes },
+});
+
+const deploymentOf = ({ world }) => world.cluster.deployment;
+const checkpointsOf = (context) =>
+  deploymentOf(context).coordinatorsOf("q").map(({ replica }) => replica.checkpoints);
+
+/** Runs jobs that have one step and one error each, and returns their queue. */
+async function runJobs({ client }, count: number) {
+  const queue = client.queue("q", { history: true, steps: true, backoffMs: 10 });
+  const worker = queue.process(async (job) => {
+    await job.step("pad", () => "x".repeat(200));
+    if (job.attempt === 1) throw new Error("the first attempt fails");
+  }, { concurrency: 10, onError() {} });
+  const jobs = await queue.addMany(Array.from({ length: count }, (_, data) => ({ data })));
+  await Promise.all(jobs.map((job) => job.result()));
+  await worker.stop();
+}
+
+async function assertAllDetails({ client }, count: number) {
+  const offsetsOf = (entries) => new Set(entries.map(({ summary }) => summary.offset));
+  const { entries, gaps } = await awaitHistory(
+    client,
+    ({ entries }) => offsetsOf(entries).size >= count,
+  );
+  assertEquals(gaps, []);
+  for (const { summary, details } of entries) {
+    assertEquals([summary.details, details.errors.length, details.steps.length], ["kept", 1, 1]);
+  }
+}
+
+/** Makes the history refuse appends until its brokers restart. */
+function stallHistory(context): void {
+  for (const served of deploymentOf(context).replicasOf("q.history", 0)) {
+    const requireRoom = () => {
+      throw new TrilogError("overloaded", "Cannot append: the test refuses it");
+    };
+    served.memory = Object.create(served.memory, { requireRoom: { value: requireRoom } });
+  }
+}
+
+async function restartAll(context, kind: "clean" | "kill") {
+  const deployment = deploymentOf(context);
+  if (kind === "clean") await Promise.all(deployment.brokers.map(({ broker }) => broker.stop()));
+  for (const machine of deployment.brokers) deployment.crash(machine, "kill", 100);
+  await context.wait(3_000);
+}
+
+for (const brokers of [1, 3]) {
+  for (const kind of ["clean", "kill"] as const) {
+    Deno.test(`a stalled history keeps its details when ${brokers} brokers restart (${kind})`, () =>
+      scenario(
+        async (context) => {
+          await runJobs(context, 40);
+          await assertAllDetails(context, 40);
+          await context.wait(2_000);
+          assert(checkpointsOf(context).every(({ newestIndex }) => newestIndex > 0));
+          stallHistory(context);
+          await runJobs(context, 120);
+          assert(checkpointsOf(context).every(({ isBusy }) => isBusy), "all replicas wait");
+          await restartAll(context, kind);
+          await assertAllDetails(context, 160);
+          await context.wait(3_000);
+          assert(checkpointsOf(context).every(({ replayedBytes }) => replayedBytes < 16 * KIB));
+        },
+        undefined,
+        serversOf(brokers, 8 * KIB),
+      ));
+  }
+}
+
+Deno.test("a clean stop copies the last jobs to their history, and the next start replays none", () =>
+  scenario(
+    async (context) => {
+      await runJobs(context, 100);
+      const [{ machine, replica }] = deploymentOf(context).coordinatorsOf("q");
+      const { appliedIndex } = replica;
+      assert(machine.results.of("q").hasUnfinishedHistory);
+      assertEquals(replica.checkpoints.newestIndex, 0);
+      await restartAll(context, "clean");
+      assert(checkpointsOf(context)[0].newestIndex >= appliedIndex);
+      await assertAllDetails(context, 100);
+    },
+    undefined,
+    serversOf(1, 256 * KIB),
+  ));
+
+Deno.test("a clean stop takes a checkpoint of the managers' log", () =>
+  scenario(
+    async (context) => {
+      const [manager] = deploymentOf(context).currentManagers;
+      for (let at = 0; at < 30; at += 1) {
+        await context.world.cluster.createTopic(`t${at}`.padEnd(200, "x"));
+      }
+      const [{ appliedIndex, checkpoints }] = manager.replicas();
+      assertEquals(checkpoints.newestIndex, 0);
+      await manager.stopGracefully();
+      assert(checkpoints.newestIndex >= appliedIndex);
+    },
+    undefined,
+    serversOf(1, 64 * KIB),
+  ));
+
+for (const brokers of [1, 3]) {
+  Deno.test(`rate counters survive the checkpoints of ${brokers} brokers that stop in turn`, () =>
+    scenario(
+      async (context) => {
+        const { client, wait, coordinatorOf } = context;
+        const queue = client.queue("q", { perKey: { rate: { limit: 5, periodMs: 60_000 } } });
+        await queue.addMany(Array.from({ length: 20 }, () => ({ data: 1, key: "acme" })));
+        let starts = 0;
+        const worker = queue.process(() => void (starts += 1), { onError() {}, concurrency: 100 });
+        await wait(2_000);
+        const leader = coordinatorOf("q");
+        const others = deploymentOf(context).brokers.filter((machine) => machine !== leader);
+        // The followers stop when they have the counters in their logs, and before they can use them.
+        await leader.broker.stop();
+        await Promise.all(others.map(({ broker }) => broker.stop()));
+        await restartAll(context, "kill");
+        assert(checkpointsOf(context).some(({ newestIndex }) => newestIndex > 0));
+        await wait(10_000);
+        assertEquals(starts, 5);
+        await worker.stop();
+      },
+      undefined,
+      serversOf(brokers, 4 * KIB),
+    ));
+}
