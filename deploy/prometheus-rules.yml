@@ -61,6 +61,18 @@ groups:
             The cluster may not survive a second failure. Check the routes and firewalls between
             the two, in both directions.
 
+      - alert: TrilogClustersConflict
+        expr: |
+          max by (job, server) (trilog_cluster_conflict) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Server {{ $labels.server }} has met a second cluster"
+          description: >-
+            Two clusters claim the same server, and both may acknowledge writes. The server's log
+            names the other side. Stop the side that you no longer need.
+
       - alert: TrilogManagersHaveNoLeader
         expr: |
           max by (job) (trilog_manager_has_leader) == 0
@@ -103,29 +115,32 @@ groups:
       - alert: TrilogDiskIsFilling
         expr: |
           min by (job, server, topic) (trilog_disk_full_in_seconds) < 24 * 3600
+          unless on (job, server) trilog_disk_shared_info
         labels:
           severity: warning
         annotations:
           summary: "The disk of {{ $labels.server }} will be full in {{ $value | humanizeDuration }} (topic: {{ $labels.topic }})"
           description: >-
-            At its present growth, a disk will be full within 24 hours. Add space, or limit the
-            topic that causes it.
+            At its present growth, a disk will be full within 24 hours. Add space, or run `trilog
+            explain` to see what fills it.
 
       - alert: TrilogDiskIsNearlyFull
         expr: |
           max by (job, server) (trilog_disk_used_ratio) >= 0.85
+          unless on (job, server) trilog_disk_shared_info
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "The disk of {{ $labels.server }} is nearly full"
           description: >-
-            A broker uses 85 % of the disk space that is available to it. Add space, or run `trilog
-            explain` to see what fills it.
+            The brokers of a disk use 85 % of the space that is available to them. Add space, or
+            run `trilog explain` to see what fills it.
 
       - alert: TrilogDiskIsLow
         expr: |
           min by (job, server) (trilog_disk_free_bytes) < 1 * 2 ^ 30
+          unless on (job, server) trilog_disk_shared_info
         for: 5m
         labels:
           severity: critical
@@ -137,15 +152,24 @@ groups:
 
       - alert: TrilogDiskIsFull
         expr: |
-          max by (job, server) (trilog_disk_full) == 1
+          max by (job, server) (
+            (trilog_disk_full == 1 unless on (job, server) trilog_disk_shared_info)
+            or label_replace(
+              label_replace(
+                trilog_disk_shared_info and on (job, server) trilog_disk_full == 1,
+                "core", "$1", "server", "(.+)"
+              ),
+              "server", "$1", "first_broker", "(.+)"
+            )
+          )
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "Server {{ $labels.server }} has no space for new messages"
           description: >-
-            A broker refuses some or all new messages because its disk is full. Free some space,
-            lower the retention limits of large topics, or delete a topic.
+            A broker refuses some or all new messages because its disk is full. Free some space, or
+            run `trilog explain` to see what has filled it.
 
       - alert: TrilogDiskIsSlow
         expr: |

@@ -372,7 +372,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     disk_full: [
       "A server has no space for the write on its disk, unless the message names its memory or " +
       "a file. Reading continues, and writing resumes when there is space.",
-      "Free disk space, delete a topic, or lower a retention limit with `trilog topic alter`. " +
+      "Free disk space, or run `trilog explain` to see what has filled the disk. " +
       "For memory, see [Memory](../operations/memory.md).",
     ],
     storage_full: [

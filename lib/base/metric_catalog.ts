@@ -63,8 +63,13 @@ const SERVER_METRICS = {
   ),
   trilog_disk_free_bytes: gauge("Free space on the disk of the data directory."),
   trilog_disk_used_ratio: gauge(
-    "Share of its available space that a broker uses for its logs and its spare file. Space that " +
-      "other programs use does not count as available.",
+    "Share of the available space that the brokers of a disk use for their logs and spare files. " +
+      "Space that other programs use does not count as available.",
+  ),
+  trilog_disk_shared_info: gauge(
+    "Always 1. This broker of `--cores` shares the disk of its server's first broker, and reports " +
+      "that broker's margin, forecast and growing topic.",
+    "first_broker",
   ),
   trilog_disk_spare_bytes: gauge("Space that a broker has reserved for cleanup on a full disk."),
   trilog_disk_full: gauge(
@@ -81,13 +86,14 @@ const SERVER_METRICS = {
   ),
   trilog_disk_full_in_seconds: gauge(
     "Time until a broker refuses messages, if its disk has been filling for 15 minutes. The topic " +
-      "is the one that grows most, or empty if other files do.",
+      "is the one that grows most, `trilog.internal.groups` for the internal logs, or empty if " +
+      "other files do. Restores and copies of replicas are not growth.",
     "topic",
   ),
   trilog_disk_recent_growth_bytes: gauge(
     "Growth of the topic that has taken most of the last 1 to 2 % of a broker's disk, apart from " +
-      "its margin. It is absent if other files have taken that space, or if no topic has grown that " +
-      "much since the broker started.",
+      "its margin. It is absent if copies of old messages or other files have taken that space, or " +
+      "if no topic has been seen to grow that much.",
     "topic",
   ),
   trilog_memory_budget_bytes: gauge(

@@ -31,7 +31,8 @@ import { TopicDirectory } from "../client/connection/topic_directory.ts";
 import { CoordinatorPartition } from "../coordinator/coordinator_partition.ts";
 import { CoordinatorService } from "../coordinator/service/coordinator_service.ts";
 import { verifyPartition } from "../coordinator/transactions/transaction_status.ts";
-import { serve } from "../protocol/calls.ts";
+import { callMethod, serve } from "../protocol/calls.ts";
+import { shareDiskMethod } from "../protocol/cluster/shared_disk.ts";
 import {
   type Assignments,
   COORDINATOR_TOPIC,
@@ -76,7 +77,8 @@ import { Reconciler } from "./replicas/reconciler.ts";
 import { type ReplicaClass, ReplicaLookup } from "./replicas/replica_lookup.ts";
 import { requireKnownState } from "./replicas/replica_start.ts";
 import { ServedPartition } from "./served_partition.ts";
-import { DiskSpace, topicSizesOf } from "./space/disk_space.ts";
+import { DiskSpace } from "./space/disk_space.ts";
+import { logSamplesOf } from "./space/log_samples.ts";
 import { WorkTopics } from "./space/work_topics.ts";
 import type { DiskReport } from "../consensus/net/reports/disk_report.ts";
 
@@ -86,6 +88,8 @@ const MAX_SERIAL_CLOSES = 100;
 const SEGMENT_SYNCS_MS = 3_000;
 /** The time that a stop takes at most for the transfer of leaderships and for checkpoints. */
 const STOP_MS = 2_000;
+/** It is long, because the growth in a response that comes too late counts as that of other files. */
+const SHARE_DISK_TIMEOUT_MS = 10_000;
 
 export class Broker {
   readonly process: ServerProcess;
@@ -284,8 +288,9 @@ export class Broker {
   }
 
   private newDiskSpace(): DiskSpace {
-    const { disk, clock, logger, marks } = this.options;
+    const { name, disk, clock, logger, marks } = this.options;
     return new DiskSpace({
+      name,
       disk,
       marks,
       clock,
@@ -294,7 +299,10 @@ export class Broker {
       hasUnopened: () => this.hosting.hasUnopened,
       marginBytes: this.options.diskMarginBytes,
       needsMargin: () => this.level >= DISK_MARGIN_LEVEL && this.workTopics.hasWork(),
-      topicSizes: () => topicSizesOf(this.hosting.served()),
+      logs: () => logSamplesOf(this.hosting.served()),
+      sharing: this.options.diskSharing,
+      askCore: (address, request) =>
+        callMethod(this.process.caller, address, shareDiskMethod, request, SHARE_DISK_TIMEOUT_MS),
       onChange: () => this.process.peers.pingAll(),
       onFailed: (error) => this.fatal(error),
     });
@@ -520,6 +528,7 @@ export class Broker {
       else if (users !== null) this.access.setUsers(version, users);
       return { version: this.access.version };
     }, "peers");
+    serve(rpc, shareDiskMethod, (request) => this.space.decisions.share(request), "peers");
     this.coordinators.serve();
     serveBrokerDelegated(rpc);
     serve(rpc, metricsMethod, async (_, call) => ({ families: await this.metricFamilies(call) }));

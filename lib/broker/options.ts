@@ -7,6 +7,7 @@ import type { Access } from "../protocol/access/access.ts";
 import type { CoordinatorServiceOptions } from "../coordinator/service/leaderships.ts";
 import type { MemoryOptions } from "./memory/broker_memory.ts";
 import type { StoreHosting } from "./replicas/store_hosting.ts";
+import type { DiskSharing } from "./space/disk_decisions.ts";
 
 export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onMembership"> {
   /** The addresses of one or more managers. */
@@ -40,6 +41,8 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
   readonly journalBytes?: number;
   /** The free space that streams leave for jobs and keys. By default it follows from the disk's size. */
   readonly diskMarginBytes?: number | undefined;
+  /** It is set if the broker is one of several cores of a server. */
+  readonly diskSharing?: DiskSharing | undefined;
   /** The default is the limits of real servers. */
   readonly limits?: ServerLimits | undefined;
   /** The default is an unlimited budget. */

@@ -79,6 +79,7 @@ import { DEFAULT_LIMITS, type ServerLimits } from "../base/server_limits.ts";
 import { concatBytes, EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import { encodeReferences, referencesLength } from "../base/encoding/history_references.ts";
 import type { PagedList } from "./history/paged_list.ts";
+import type { NewMessages } from "./new_messages.ts";
 import { PartitionHistory } from "./history/partition_history.ts";
 
 /**
@@ -137,6 +138,8 @@ export class PartitionMachine implements StateMachine {
    * replicated state.
    */
   trimmedTo = 0;
+  /** It is told of the batches of producers and of compaction, and is not part of the state either. */
+  newMessages: NewMessages | null = null;
   /**
    * The log append times of the entries applied since the process started. They are not part of the
    * replicated state.
@@ -623,6 +626,7 @@ export class PartitionMachine implements StateMachine {
     }
     const baseOffset = this.index.append(context.index, header.count);
     this.timeIndex.append(context.index, header.sizeBytes, header.maxTimestampMs);
+    this.newMessages?.note(timeMs, header.sizeBytes);
     if (hasProducerId) senders.accept(header, baseOffset, timeMs);
     if (header.isTransactional) this.transactionState.recordBatch(header, baseOffset, timeMs);
     return { baseOffset, timeMs, duplicate: false };
@@ -897,7 +901,9 @@ export class PartitionMachine implements StateMachine {
     context: ApplyContext,
   ): void {
     const { index, timeMs } = context;
-    const compactedBatch = compactedBatchOf(headerOf(batch, context), index, newestMs);
+    const header = headerOf(batch, context);
+    const compactedBatch = compactedBatchOf(header, index, newestMs);
+    this.newMessages?.note(timeMs, header.sizeBytes);
     const { from, to } = compactedBatch;
     if (!this.index.replaceWithCompacted(compactedBatch)) {
       // The offset range no longer starts and ends at batch boundaries.

@@ -3,6 +3,7 @@
  * binary has one set of permissions for all commands, so it starts with both.
  */
 
+import { loadStatvfs } from "../base/platform/deno_block_size.ts";
 import { loadSystemLibraries } from "../base/platform/deno_win32.ts";
 import type { Permission } from "./command.ts";
 import { loadSocketCalls } from "../base/platform/deno_no_delay.ts";
@@ -14,6 +15,7 @@ export function keepOnlyPermissions(kept: readonly Permission[]): void {
   if (hasAllPermissions()) return;
   loadSystemLibraries();
   loadSocketCalls();
+  loadStatvfs();
   for (const name of PERMISSIONS) {
     if (!kept.includes(name)) Deno.permissions.revokeSync({ name });
   }

@@ -241,19 +241,47 @@ Deno.test("the printed remedy spares the topic that was written last if another 
   await send("archive", 12 * MIB);
   await grow("logs", 9);
   await leave(0.9 * MARGIN);
-  assertMatch((await finding("disk_refuses_data")).command, /topic alter archive/);
+  assertMatch((await finding("disk_refuses_data")).command, /topic describe archive/);
 });
 
-Deno.test("a restarted broker gets the remedy of the other full disks", async () => {
-  const { cluster, machines, leave, findings } = await startBesideArchive(3);
+Deno.test("a restarted broker still names the topic that has filled its disk", async () => {
+  const { cluster, machines, send, leave, findings } = await startBesideArchive(1);
+  await assertRejects(() => send("logs", 5 * MIB), Error, "margin");
   await leave(0.9 * MARGIN);
   cluster.deployment.crash(machines[0], "kill", 100);
   await cluster.run(8_000);
+  assertMatch((await findings("disk_refuses_data"))[0].command, /topic alter logs/);
+});
+
+Deno.test("a broker that has caught up on a runaway topic gets the remedy of the other full disks", async () => {
+  const { cluster, machines, send, leave, findings } = await start(3);
+  cluster.deployment.crash(machines[0], "kill", 60_000);
+  await cluster.run(8_000);
+  await send("logs", 7 * MIB);
+  await cluster.run(60_000);
+  await leave(0.9 * MARGIN);
+  assertEquals(machines[0].broker.space.decisions.current.grower, null);
   const commands = (await findings("disk_refuses_data")).map(({ command }) => command);
   assertEquals(
     commands.map((command) => /topic alter (\w+)/.exec(command)[1]),
     Array(3).fill("logs"),
   );
+});
+
+Deno.test("the rebuilt replicas of a dead server are not growth", async () => {
+  const { cluster, machines, send, leave, findings } = await start(4, {
+    maintenance: { replaceAfterMs: 20_000, rebalancing: false },
+  });
+  const logOf = (machine) => machine.broker.servedReplica("logs", 0)?.replica;
+  const spare = machines.find((machine) => logOf(machine) === undefined);
+  await send("logs", 7 * MIB);
+  cluster.deployment.crash(machines.find(logOf), "kill", 3_600_000);
+  await cluster.run(20_000);
+  await cluster.until("the replica is rebuilt", () => logOf(spare)?.store.bytes() > 7 * MIB);
+  await cluster.run(5_000);
+  await leave(0.9 * MARGIN, [spare]);
+  const [{ advice, command }] = await findings("disk_refuses_data");
+  assertMatch(`${advice} ${command}`, /^(?!.*--retention).*topic describe logs/);
 });
 
 Deno.test("explain says when a growing topic will have filled the disk", async () => {

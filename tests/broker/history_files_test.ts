@@ -59,6 +59,30 @@ Deno.test("damaged and missing files are harmless and rebuilt, even on a full di
   assert(verifyDirectory(disk).length < 3);
 });
 
+Deno.test("scrubbing rebuilds damaged and missing files that no client reads", async () => {
+  const { cluster, machine: { disk }, sendUneven, filesOf, restart } = await startWith();
+  await sendUneven(60);
+  const paths = filesOf(".history");
+  await restart(() => {
+    for (const path of paths.slice(1)) disk.corrupt(path, 30, 0xff);
+    disk.removeDurably(paths[0]);
+  });
+  await cluster.run(15_000);
+  assertEquals([verifyDirectory(disk), filesOf(".history")], [[], paths]);
+});
+
+Deno.test("scrubbing reports a file that it cannot rebuild, and the partition keeps running", async () => {
+  const { cluster, machine, sendUneven, filesOf, restart } = await startWith();
+  await sendUneven(60);
+  const origin = filesOf(".snapshot")[2];
+  const paths = filesOf("").filter((path) => path.startsWith(origin.split("-")[0]));
+  await restart(() => paths.forEach((path) => machine.disk.corrupt(path, 30, 0xff)));
+  await cluster.run(15_000);
+  const families = await cluster.settle(machine.broker.metricFamilies());
+  assertEquals(families.find(({ name }) => name === "trilog_replica_corrupt")?.samples.length, 1);
+  await sendUneven(1);
+});
+
 Deno.test("a salvage loses nothing if a file and its checkpoint are both damaged", async () => {
   const world = await startWith();
   const { machine: { disk }, filesOf } = world;

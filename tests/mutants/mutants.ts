@@ -15,6 +15,7 @@ import { eventMutants } from "./events.ts";
 import { searchMutants } from "./search.ts";
 import { foundByMixMutants } from "./found_by_mix.ts";
 import { keyPromiseMutants } from "./key_promises.ts";
+import { diskAdviceMutants } from "./disk_advice.ts";
 import { fullDiskMutants } from "./full_disks.ts";
 import { livenessMutants } from "./liveness.ts";
 import { loadControlMutants } from "./load_control.ts";
@@ -76,6 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...certificateMutants,
   ...firstBatchMutants,
   ...fullDiskMutants,
+  ...diskAdviceMutants,
   ...followerBatchingMutants,
   ...joinMutants,
   ...librarySnapshotMutants,

@@ -51,6 +51,16 @@ function lasting(metric: string, bad: number, good: number, labels: string): Ale
   return { fires, labels, silent: [...silent, { [metric]: justNow(good, bad) }] };
 }
 
+const SECOND_CORE = { 'trilog_disk_shared_info{server="s2",first_broker="s1"}': always(1) };
+
+/** Adds the situation in which a second core reports the same of the same disk. */
+function oncePerDisk(alertCase: AlertCase): AlertCase {
+  const { fires, alsoFires = [] } = alertCase;
+  const [[metric, values]] = Object.entries(fires);
+  const both = { ...fires, ...SECOND_CORE, [`${metric}{server="s2"}`]: values };
+  return { ...alertCase, alsoFires: [...alsoFires, both] };
+}
+
 function expiresSoon(metric: string): AlertCase {
   const { fires, labels, silent } = threshold(metric, 21 * 86_400 - 1, 21 * 86_400, SERVER);
   return { fires, labels, silent: [...silent, { [metric]: always(0) }] };
@@ -197,15 +207,19 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     silent: [{ trilog_groups: always(1) }],
   },
   TrilogLogLinesWereDropped: threshold("trilog_log_since_drop_seconds", 3_599, 3_600, SERVER),
-  TrilogDiskIsLow: lasting("trilog_disk_free_bytes", 2 ** 29, 2 ** 30, SERVER),
-  TrilogDiskIsNearlyFull: lasting("trilog_disk_used_ratio", 0.85, 0.84, SERVER),
-  TrilogDiskIsFilling: threshold(
-    "trilog_disk_full_in_seconds",
-    86_399,
-    86_400,
-    `${SERVER},topic="t"`,
+  TrilogDiskIsLow: oncePerDisk(lasting("trilog_disk_free_bytes", 2 ** 29, 2 ** 30, SERVER)),
+  TrilogDiskIsNearlyFull: oncePerDisk(lasting("trilog_disk_used_ratio", 0.85, 0.84, SERVER)),
+  TrilogDiskIsFilling: oncePerDisk(
+    threshold("trilog_disk_full_in_seconds", 86_399, 86_400, `${SERVER},topic="t"`),
   ),
-  TrilogDiskIsFull: lasting("trilog_disk_full", 1, 0, SERVER),
+  TrilogDiskIsFull: oncePerDisk({
+    ...lasting("trilog_disk_full", 1, 0, SERVER),
+    alsoFires: [{
+      ...SECOND_CORE,
+      trilog_disk_full: always(0),
+      'trilog_disk_full{server="s2"}': always(1),
+    }],
+  }),
   TrilogMemoryIsNearlyFull: lasting(
     'trilog_memory_fill_ratio{share="store"}',
     0.85,
@@ -226,6 +240,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
       'trilog_peer_event_loop_delay_seconds{server="s3",peer="s1"}': always(0.3),
     }],
   },
+  TrilogClustersConflict: lasting("trilog_cluster_conflict", 1, 0, SERVER),
   TrilogLinkIsBroken: lasting('trilog_link_broken{peer="s2"}', 1, 0, `${SERVER},peer="s2"`),
   TrilogCompactionLacksSpace: lasting(
     "trilog_partition_compaction_missing_bytes",

@@ -29,6 +29,7 @@ Deno.test("a misspelt metric or label is found", () => {
   assertEquals(check("trilog_commit_seconds"), ["trilog_commit_seconds"]);
   assertEquals(check('trilog_up{topic!="a"}'), ["trilog_up topic"]);
   assertEquals(check("sum by (job, queue) (trilog_jobs)"), ["trilog_jobs queue"]);
+  assertEquals(check("trilog_jobs unless on (topic) trilog_up", "{{state}}"), ["trilog_up topic"]);
   assertEquals(check("trilog_up", "{{ $labels.group }}"), ["trilog_up group"]);
 });
 

@@ -54,7 +54,8 @@ export function labelsOf(series: string): string[] | null {
 
 /**
  * Returns the metrics and labels of a query that do not exist. A label in a selector must belong to
- * that selector's metric, and any other label to all metrics of the query.
+ * that selector's metric, and any other label to all metrics of the query. A metric that follows
+ * `unless on (LABELS)` gives the result no labels, so it needs only those.
  */
 export function unknownNames({ expression, template }: Omit<Query, "name">): string[] {
   const selectors = [...expression.matchAll(/\b(trilog_\w+|up)\b(?:\{([^}]*)\})?/g)];
@@ -62,10 +63,11 @@ export function unknownNames({ expression, template }: Omit<Query, "name">): str
   const lists = [...expression.matchAll(/\b(?:by|without|on|ignoring) \(([^)]*)\)/g)];
   const shown = [...template.matchAll(/\{\{ ?(?:\$labels\.)?(\w+) ?\}\}/g)];
   const shared = [...lists, ...shown].flatMap(([, names]) => names.split(", "));
-  return selectors.flatMap(([, metric, matchers = ""]) => {
+  return selectors.flatMap(({ 1: metric, 2: matchers = "", index }) => {
     const labels = labelsOf(metric);
     if (labels === null) return [metric];
-    const used = [...shared, ...matchers.match(/\w+(?=(=~?|![=~])")/g) ?? []];
+    const joined = /\bunless on \(([^)]*)\) $/.exec(expression.slice(0, index))?.[1].split(", ");
+    const used = [...joined ?? shared, ...matchers.match(/\w+(?=(=~?|![=~])")/g) ?? []];
     return used.filter((label) => !labels.includes(label)).map((label) => `${metric} ${label}`);
   });
 }

@@ -1,5 +1,6 @@
 /** This module implements the file operations of a disk with Deno's own API. */
 
+import { blockBytesOf } from "./deno_block_size.ts";
 import { type FileSystem, fileSystem } from "./deno_file_system.ts";
 import { privateFiles } from "./deno_private_files.ts";
 import {
@@ -33,6 +34,7 @@ export function denoFiles(system: FileSystem = fileSystem): RuntimeFiles {
       return isLocked ? new DenoFile(file) : null;
     },
     mayMeasureSpace: () => true,
+    blockBytesOf,
     isInUse: (thrown) => system.isInUse(thrown),
     isNotShared: (thrown) => system.isNotShared(thrown),
     isDenied: (thrown) =>

@@ -46,6 +46,8 @@ export interface RuntimeFiles {
   openLocked(path: string): RuntimeFile | null;
   /** Whether the process is permitted to ask for the free space. */
   mayMeasureSpace(): boolean;
+  /** Returns the unit of the block counts of `statfs`, or null if the runtime cannot tell it. */
+  blockBytesOf(directory: string): number | null;
   /** Whether a rename or removal failed because another program has the file open. */
   isInUse(thrown: unknown): boolean;
   /** Whether an open failed because another program does not share the file. */

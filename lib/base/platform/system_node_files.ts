@@ -44,6 +44,7 @@ export function nodeFiles(thread: SyncThread): RuntimeFiles {
       return descriptor === null ? null : new NodeFile(descriptor, thread);
     },
     mayMeasureSpace: () => true,
+    blockBytesOf: () => null,
     isInUse,
     isNotShared,
     isDenied: (thrown) => hasCode(thrown, ["EACCES", "EPERM"]),

@@ -14,6 +14,7 @@ import { raftOptions } from "../../consensus/multiraft/raft_options.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import { GroupMachine } from "../../coordinator/machine.ts";
 import { isCoordinatorSnapshot, requireKnownSnapshot } from "../../coordinator/snapshot_format.ts";
+import { NewMessages } from "../../partition/new_messages.ts";
 import { PartitionMachine } from "../../partition/machine.ts";
 import { COORDINATOR_TOPIC, isStorePartition } from "../../protocol/mod.ts";
 import { raftGroupName, type ReplicaManifest } from "./replica_manifest.ts";
@@ -181,6 +182,7 @@ function startPartition(
   options: ReplicaStartOptions,
 ): ServedPartition {
   const machine = new PartitionMachine(options.limits);
+  machine.newMessages = new NewMessages(options.clock);
   // The log holds the messages, so only retention may delete its entries.
   const storage = {
     machine,

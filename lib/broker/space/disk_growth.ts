@@ -4,15 +4,18 @@
  *
  * The present growth is the lowest of the last three periods, so a burst no longer than one period
  * counts for nothing. A topic grows only where it exceeds its recent peak, because under retention
- * its size rises most of the time, and falls by a segment at once.
+ * its size rises most of the time, and falls by a segment at once. Copies of old messages come to an
+ * end by themselves, so they are no growth.
  */
 
 const PERIOD_MS = 5 * 60_000;
 const PERIODS = 3;
 /** A peak is remembered for between one and two of these. */
 const PEAK_MS = 86_400_000;
-/** The name that stands for everything on the disk but topics. */
+/** The name that stands for everything on the disk but logs. */
 const OTHER_FILES = "";
+/** The indexes and checkpoints that accompany copies take at most this share of their size. */
+const COPY_OVERHEAD_SHARE = 1 / 8;
 
 type Sizes = ReadonlyMap<string, number>;
 
@@ -29,7 +32,7 @@ export interface Forecast {
 
 export class DiskGrowth {
   private periods: Period[] = [];
-  private last: { readonly atMs: number; readonly freeBytes: number } | null = null;
+  private last: Readonly<Record<"atMs" | "freeBytes" | "copiedBytes", number>> | null = null;
   private peaks: Sizes = new Map();
   private earlierPeaks: Sizes = new Map();
   private peaksSinceMs = -Infinity;
@@ -38,9 +41,11 @@ export class DiskGrowth {
     return this.last === null || nowMs - this.last.atMs >= PERIOD_MS;
   }
 
-  record(atMs: number, freeBytes: number, topics: Sizes): void {
+  /** The sizes in `topics` exclude all copies, whose total is `copiedBytes`. */
+  record(atMs: number, freeBytes: number, topics: Sizes, copiedBytes = 0): void {
     // Only differences matter, so the size of the other files may lack that of the disk.
-    const otherBytes = topics.values().reduce((rest, bytes) => rest - bytes, -freeBytes);
+    const otherBytes = topics.values().reduce((rest, bytes) => rest - bytes, -freeBytes) -
+      copiedBytes;
     const sizes = new Map(topics).set(OTHER_FILES, otherBytes);
     const [grownBytes, peaks] = [new Map<string, number>(), new Map<string, number>()];
     for (const [name, bytes] of sizes) {
@@ -50,12 +55,14 @@ export class DiskGrowth {
       peaks.set(name, Math.max(peak, bytes));
     }
     if (this.last !== null) {
+      const overheadBytes = (copiedBytes - this.last.copiedBytes) * COPY_OVERHEAD_SHARE;
+      if ((grownBytes.get(OTHER_FILES) ?? 0) <= overheadBytes) grownBytes.delete(OTHER_FILES);
       const totalBytes = grownBytes.values().reduce((sum, bytes) => sum + bytes, 0);
       const lostBytes = Math.min(totalBytes, this.last.freeBytes - freeBytes);
       const period = { bytesPerMs: lostBytes / (atMs - this.last.atMs), grownBytes };
       this.periods = [...this.periods, period].slice(-PERIODS);
     }
-    this.last = { atMs, freeBytes };
+    this.last = { atMs, freeBytes, copiedBytes };
     if (atMs - this.peaksSinceMs < PEAK_MS) this.peaks = peaks;
     else [this.earlierPeaks, this.peaks, this.peaksSinceMs] = [peaks, sizes, atMs];
   }

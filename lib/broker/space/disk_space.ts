@@ -5,13 +5,10 @@
  * See "Full disks" in DESIGN.md.
  */
 
-import type { Clock } from "../../base/time/clock.ts";
-import type { Logger } from "../../base/logging/logger.ts";
 import { labelledMetric, metric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { DiskReport } from "../../consensus/net/reports/disk_report.ts";
-import type { Disk } from "../../consensus/storage/disks/disk.ts";
 import { SpareDisk } from "../../consensus/storage/disks/spare_disk.ts";
 import { type DiskUsage, SPARE_SHARE, UNKNOWN_USAGE } from "../../protocol/cluster/disk_room.ts";
 import type { Marks } from "../../base/marks.ts";
@@ -21,11 +18,8 @@ import {
   type Writer,
   WRITERS,
 } from "../../protocol/cluster/disk_writers.ts";
-import { DiskGrowth } from "./disk_growth.ts";
-import { MarginSize } from "./margin_size.ts";
-import { RecentGrowth } from "./recent_growth.ts";
-import { COORDINATOR_TOPIC } from "../../protocol/mod.ts";
-import type { ServedReplica } from "../../partition/replica/served_replica.ts";
+import type { BrokerUsage } from "../../protocol/cluster/shared_disk.ts";
+import { DiskDecisions, type DiskDecisionsOptions } from "./disk_decisions.ts";
 
 const MIB = 1024 * 1024;
 /** A broker that stores less has too little to free, and needs a spare file only for jobs and keys. */
@@ -55,27 +49,18 @@ const REFUSAL_WARNINGS: Readonly<Record<Writer, string>> = {
   transit: "the disk is full; new messages and keys are refused until space is freed",
 };
 
-export interface DiskSpaceOptions {
-  readonly disk: Disk;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface DiskSpaceOptions extends DiskDecisionsOptions {
   readonly marks?: Marks | undefined;
   readonly replicas: () => Iterable<Replica>;
-  /** Whether a replica still waits to be opened, so that `replicas` omits some of the stored data. */
-  readonly hasUnopened: () => boolean;
-  /** The configured margin. By default it follows from the size of the disk. */
-  readonly marginBytes: number | undefined;
   /** Whether the cluster has work groups or keys, and a feature level with margins. */
   readonly needsMargin: () => boolean;
-  /** Returns the size of each topic's logs on this broker. */
-  readonly topicSizes: () => ReadonlyMap<string, number>;
   /** Called when {@link DiskSpace.refusedCount} has changed. */
   readonly onChange: () => void;
-  readonly onFailed: (error: unknown) => void;
 }
 
 export class DiskSpace {
   readonly disk: SpareDisk;
+  readonly decisions: DiskDecisions;
   /** How many of the {@link WRITERS} are refused. */
   refusedCount = 0;
   /** The number of writes so far. */
@@ -85,9 +70,6 @@ export class DiskSpace {
   private wantedSpareBytes = 0;
   private writtenBytes = 0;
   private hasChanged = true;
-  private readonly margin: MarginSize;
-  private growth = new DiskGrowth();
-  private readonly recentGrowth = new RecentGrowth();
   private protectsWork = false;
   /** The free space as of the last comparison with the margin, and the bytes written since. */
   private compared = { freeBytes: Infinity, writtenBytes: 0 };
@@ -104,22 +86,30 @@ export class DiskSpace {
   private state: "starting" | "idle" | "check_scheduled" | "stopped" = "starting";
 
   constructor(private readonly options: DiskSpaceOptions) {
-    this.margin = new MarginSize(options.disk, options.clock, options.marginBytes);
+    this.decisions = new DiskDecisions(options, {
+      usage: () => this.ownUsage(),
+      reading: () => ({
+        nowMs: options.clock.monotonicMs(),
+        freeBytes: this.disk.freeBytes(),
+        promisedBytes: this.promisedBytes,
+      }),
+    });
     this.disk = new SpareDisk(options.disk, {
       onWritten: (bytes) => {
         this.writeCount += 1;
         this.writtenBytes += bytes;
-        this.recentGrowth.noteWrite(bytes);
+        this.decisions.noteWrite(bytes);
         this.recentRoom.bytes -= bytes;
         this.unwrittenBytes = Math.max(0, this.unwrittenBytes - bytes);
         if (this.hasGrown) this.checkSoon();
         // A follower admits nothing, and its leaders must hear of its margin before that is used up.
         this.compared.writtenBytes += bytes;
-        const stepBytes = this.margin.bytes * WRITTEN_BETWEEN_COMPARISONS;
+        const stepBytes = this.marginBytes * WRITTEN_BETWEEN_COMPARISONS;
         if (stepBytes > 0 && this.compared.writtenBytes > stepBytes) this.updateRefusals();
       },
       onRemoved: () => {
         this.hasChanged = true;
+        this.decisions.expireMeasurement();
         // The spare file takes the freed space before other writes do.
         if (this.disk.isSpent) this.checkSoon();
       },
@@ -138,15 +128,15 @@ export class DiskSpace {
   }
 
   get hasMargin(): boolean {
-    return this.margin.bytes > 0;
+    return this.marginBytes > 0;
   }
 
   get isNearMargin(): boolean {
-    return this.hasMargin && (this.isShort || this.compared.freeBytes < 3 * this.margin.bytes);
+    return this.hasMargin && (this.isShort || this.compared.freeBytes < 3 * this.marginBytes);
   }
 
   get isInMargin(): boolean {
-    return this.compared.freeBytes < this.margin.bytes;
+    return this.compared.freeBytes < this.marginBytes;
   }
 
   /** Call it once the replicas are open, because their size determines that of the spare file. */
@@ -157,21 +147,20 @@ export class DiskSpace {
 
   stop(): void {
     this.state = "stopped";
+    this.decisions.stop();
   }
 
   /** Adjusts the spare file, and notices space that has become free. Call it regularly. */
   check(): void {
     if (this.state === "stopped") return;
-    const { clock, needsMargin, topicSizes } = this.options;
-    const isNeeded = needsMargin();
-    const protectsWork = isNeeded || this.hasMargin;
+    const { clock, needsMargin } = this.options;
+    const protectsWork = needsMargin() || this.hasMargin;
     this.hasChanged ||= protectsWork !== this.protectsWork;
     this.protectsWork = protectsWork;
     if (this.hasChanged || this.hasGrown) this.measure();
     try {
       if (this.disk.resize(this.allowedSpareBytes())) this.checkSoon();
-      const usedBytes = this.storedBytes + this.writtenBytes + this.disk.targetBytes;
-      this.margin.update(isNeeded, usedBytes, isNeeded ? this.freeBesideSpare() : 0);
+      this.decisions.update();
     } catch (thrown) {
       return this.options.onFailed(thrown);
     }
@@ -179,13 +168,6 @@ export class DiskSpace {
     for (const [writer, { bytes, untilMs }] of this.shortages) {
       if (this.roomFor(writer) >= bytes || nowMs >= untilMs) this.shortages.delete(writer);
     }
-    // A peak that has filled the disk would hide all growth until the disk is full again.
-    if (this.isShort) this.growth = new DiskGrowth();
-    const freeBytes = !this.isShort && this.growth.isDue(nowMs) ? this.disk.freeBytes() : null;
-    if (freeBytes !== null) {
-      this.growth.record(nowMs, freeBytes + this.disk.sizeBytes, topicSizes());
-    }
-    if (this.recentGrowth.isDue) this.recordRecentGrowth();
     this.admissible.bytes = 0;
     // A proposal that has failed is never written.
     this.unwrittenBytes = 0;
@@ -240,12 +222,10 @@ export class DiskSpace {
   }
 
   metricFamilies(): MetricFamily[] {
-    const usedBytes = sizesOf(this.options.replicas()).storedBytes + this.disk.sizeBytes;
-    const roomBytes = this.roomFor("streams");
-    const forecast = this.isShort || roomBytes === Infinity
-      ? null
-      : this.growth.forecast(roomBytes);
-    const grower = this.recentGrowth.grower(this.options.topicSizes());
+    const { firstBroker, current } = this.decisions;
+    const { marginBytes, marginMissingBytes, grower } = current;
+    const usedBytes = this.options.sharing ? current.usedBytes : this.exactUsedBytes();
+    const forecast = this.isShort ? null : current.forecast;
     return [
       metric("trilog_disk_used_ratio", usedBytes / Math.max(1, usedBytes + this.freeBytes())),
       metric("trilog_disk_spare_bytes", this.disk.sizeBytes),
@@ -254,25 +234,37 @@ export class DiskSpace {
         "trilog_disk_refuses",
         WRITERS.map((writer) => [[writer], Number(isAmongFirst(this.refusedCount, writer))]),
       ),
-      metric("trilog_disk_margin_bytes", this.margin.bytes),
-      metric("trilog_disk_margin_missing_bytes", this.margin.missingBytes),
-      ...forecast === null ? [] : [
-        labelledMetric("trilog_disk_full_in_seconds", [[
-          [forecast.topic],
-          Math.round(forecast.fullInMs / 1_000),
-        ]]),
-      ],
+      metric("trilog_disk_margin_bytes", marginBytes),
+      metric("trilog_disk_margin_missing_bytes", marginMissingBytes),
+      ...firstBroker === null
+        ? []
+        : [labelledMetric("trilog_disk_shared_info", [[[firstBroker], 1]])],
+      ...forecast === null
+        ? []
+        : [labelledMetric("trilog_disk_full_in_seconds", [[[forecast.topic], forecast.seconds]])],
       ...grower === null
         ? []
         : [labelledMetric("trilog_disk_recent_growth_bytes", [[[grower.topic], grower.bytes]])],
     ];
   }
 
-  /** What is written into the margin has not filled the disk, so a refusal ends the records. */
-  private recordRecentGrowth(): void {
-    if (this.isShort || this.options.hasUnopened()) return;
-    const freeBytes = (this.disk.freeBytes() ?? 0) + this.disk.sizeBytes;
-    this.recentGrowth.record(this.options.topicSizes(), freeBytes);
+  private exactUsedBytes(): number {
+    return sizesOf(this.options.replicas()).storedBytes + this.disk.sizeBytes;
+  }
+
+  /** An estimate suffices for the margin, but the sum of shared disks is also exported. */
+  private ownUsage(): BrokerUsage {
+    const estimatedBytes = this.storedBytes + this.writtenBytes + this.disk.targetBytes;
+    return {
+      usedBytes: this.options.sharing ? this.exactUsedBytes() : estimatedBytes,
+      spareBytes: this.disk.sizeBytes,
+      needsMargin: this.options.needsMargin(),
+      isShort: this.isShort,
+    };
+  }
+
+  private get marginBytes(): number {
+    return this.decisions.current.marginBytes;
   }
 
   private freeBytes(): number {
@@ -280,7 +272,7 @@ export class DiskSpace {
   }
 
   private keptBytes(writer: Writer): number {
-    return this.margin.bytes * KEPT_MARGIN[writer];
+    return this.marginBytes * KEPT_MARGIN[writer];
   }
 
   private roomFor(writer: Writer): number {
@@ -289,8 +281,12 @@ export class DiskSpace {
   }
 
   /** The spare file grows in steps, so some of the free space may be meant for it. */
+  private get promisedBytes(): number {
+    return Math.max(0, this.disk.targetBytes - this.disk.sizeBytes);
+  }
+
   private freeBesideSpare(): number {
-    return Math.max(0, this.freeBytes() - Math.max(0, this.disk.targetBytes - this.disk.sizeBytes));
+    return Math.max(0, this.freeBytes() - this.promisedBytes);
   }
 
   /** The file's target rises after the data has, and must not take the margin that the data has left. */
@@ -353,14 +349,16 @@ export class DiskSpace {
     if (this.state === "starting") return;
     const freeBytes = this.hasMargin ? this.freeBesideSpare() : Infinity;
     this.compared = { freeBytes, writtenBytes: 0 };
-    const resumingBytes = this.isShort ? this.margin.bytes * RESUMING_SHARE : 0;
+    const resumingBytes = this.isShort ? this.marginBytes * RESUMING_SHARE : 0;
     const last = WRITERS.findLastIndex((writer) =>
       this.disk.isSpent || this.shortages.has(writer) ||
       freeBytes < this.keptBytes(writer) + (writer === "streams" ? resumingBytes : 0)
     );
     if (last + 1 === this.refusedCount) return;
-    this.recordRecentGrowth();
     this.refusedCount = last + 1;
+    // The growth up to the first refusal must be measured before anything is written into the margin.
+    this.decisions.expireMeasurement();
+    this.decisions.update();
     const { logger, marks, onChange } = this.options;
     if (this.isShort) {
       if (this.isFull) marks?.reach("disk_full");
@@ -380,12 +378,4 @@ function sizesOf(replicas: Iterable<Replica>) {
     for (const { bytes } of store.segmentStarts()) segmentBytes = Math.max(segmentBytes, bytes);
   }
   return { storedBytes, segmentBytes, checkpointBytes };
-}
-
-export function topicSizesOf(replicas: Iterable<ServedReplica>): Map<string, number> {
-  const sizes = new Map<string, number>();
-  for (const { topic, replica: { store } } of replicas) {
-    if (topic !== COORDINATOR_TOPIC) sizes.set(topic, (sizes.get(topic) ?? 0) + store.bytes());
-  }
-  return sizes;
 }

@@ -1,83 +1,107 @@
 /**
- * PURE. This module finds the topic that has taken the space which a disk has lost last. That need
- * not be the largest, which may have been stored for years.
+ * PURE. The topic that has taken the space which a disk has lost last need not be the largest, which
+ * may have been stored for years. It is the only topic from which `explain` offers to delete.
  *
- * It looks back by space instead of time, over one or two steps of growth. The answer therefore
- * holds for any rate, and soon forgets a restore or a new replica.
+ * The search looks back by space instead of time, over one or two steps of growth, so the answer
+ * holds for any rate. No topic is named if copies or other files have taken the last step.
  */
+
+import type { Grower } from "../../protocol/cluster/shared_disk.ts";
 
 /** The growth between two remembered states, as a share of the disk. */
 const STEP_SHARE = 0.01;
 /** Limiting a topic that has grown by less would relieve no disk. */
 const MIN_STEP_BYTES = 4 * 2 ** 20;
-/** The topics are measured again when this share of a step has been written. */
-const WRITTEN_BETWEEN_RECORDS = 1 / 4;
 /**
- * A topic is not the cause if it has taken less of the lost space than this. The share is low, because
- * its other replicas may be on the same disk.
+ * Other files are the cause if they take more than this multiple of the topics' growth. It is high,
+ * because the other replicas of a growing topic may be on the same disk.
  */
-const MIN_SHARE_OF_LOSS = 0.1;
+const OTHER_BYTES_PER_GROWN_BYTE = 9;
 
 type Sizes = ReadonlyMap<string, number>;
 
-interface DiskState {
-  readonly topics: Sizes;
-  readonly totalBytes: number;
-  readonly freeBytes: number;
-}
-
-export interface Grower {
-  readonly topic: string;
-  readonly bytes: number;
+/** What has happened on a disk since the last record. */
+export interface SpaceTaken {
+  readonly grownBytes: Sizes;
+  /** These are negative if space was freed. `otherBytes` includes the internal logs. */
+  readonly copiedBytes: number;
+  readonly otherBytes: number;
 }
 
 export class RecentGrowth {
-  private states: { readonly earlier: DiskState; readonly later: DiskState } | null = null;
-  /** It stays until something else takes the space, because a first limit may not be enough. */
-  private cause: Grower | null = null;
-  private stepBytes = MIN_STEP_BYTES;
-  private writtenBytes = Infinity;
+  stepBytes = MIN_STEP_BYTES;
+  private earlier: Sizes = new Map();
+  private later = new Map<string, number>();
+  /** How much more copies and other files have taken lately than the topics' growth accounts for. */
+  private excess = { copiedBytes: 0, otherBytes: 0 };
 
-  noteWrite(bytes: number): void {
-    this.writtenBytes += bytes;
+  /** `cause` stays until something else takes the space, because a first limit may not be enough. */
+  constructor(private cause: Grower | null = null) {}
+
+  resize(diskBytes: number): void {
+    this.stepBytes = Math.max(MIN_STEP_BYTES, diskBytes * STEP_SHARE);
   }
 
-  get isDue(): boolean {
-    return this.writtenBytes >= this.stepBytes * WRITTEN_BETWEEN_RECORDS;
-  }
-
-  record(topics: Sizes, freeBytes: number): void {
-    const totalBytes = topics.values().reduce((sum, bytes) => sum + bytes, 0);
-    const now = { topics, totalBytes, freeBytes };
-    this.writtenBytes = 0;
-    this.stepBytes = Math.max(MIN_STEP_BYTES, (totalBytes + freeBytes) * STEP_SHARE);
-    // The space that was taken since the earlier state has become free again.
-    if (this.states === null || totalBytes < this.states.earlier.totalBytes) {
-      this.states = { earlier: now, later: now };
-    } else if (totalBytes >= this.states.later.totalBytes + this.stepBytes) {
-      this.states = { earlier: this.states.later, later: now };
+  record(taken: SpaceTaken, freeBytes: number): void {
+    const grownBytes = sumOf(taken.grownBytes);
+    const { copiedBytes, otherBytes } = this.excess;
+    this.excess = {
+      copiedBytes: Math.max(0, copiedBytes + taken.copiedBytes - grownBytes),
+      otherBytes: Math.max(
+        0,
+        otherBytes + taken.otherBytes - OTHER_BYTES_PER_GROWN_BYTE * grownBytes,
+      ),
+    };
+    if (this.excess.copiedBytes + this.excess.otherBytes >= this.stepBytes) return this.reset();
+    if (grownBytes === 0) return;
+    for (const [topic, bytes] of taken.grownBytes) {
+      this.later.set(topic, bytes + (this.later.get(topic) ?? 0));
     }
-    const { earlier } = this.states;
-    const lostBytes = earlier.freeBytes - freeBytes;
-    const most = mostGrown(earlier.topics, topics);
-    if (lostBytes >= this.stepBytes && most.bytes < lostBytes * MIN_SHARE_OF_LOSS) {
-      this.cause = null;
-      this.states = { earlier: now, later: now };
-    } else if (most.bytes >= this.stepBytes / 2) this.cause = most;
+    const most = this.mostGrown();
+    const isStepOver = sumOf(this.later) >= this.stepBytes;
+    if (most.bytes >= this.stepBytes / 2) this.cause = { ...most, freeBytes };
+    else if (isStepOver) this.cause = null;
+    if (isStepOver) this.endStep();
   }
 
-  /** Returns the cause as of the last record, unless little of it is left in `topics`. */
+  /** Forgets a topic that has left the disk, because a later one may get the same name. */
+  forget(topic: string): void {
+    if (this.cause?.topic === topic) this.cause = null;
+    this.earlier = new Map(this.earlier.entries().filter(([name]) => name !== topic));
+    this.later.delete(topic);
+  }
+
+  /** Returns the cause, unless little of it is left in `topics`. */
   grower(topics: Sizes): Grower | null {
     const { cause } = this;
     return cause !== null && (topics.get(cause.topic) ?? 0) >= this.stepBytes / 2 ? cause : null;
   }
+
+  /** A burst may be many steps long, and must not outweigh the growth that follows it. */
+  private endStep(): void {
+    const factor = this.stepBytes / sumOf(this.later);
+    this.earlier = new Map(
+      this.later.entries().map(([topic, bytes]) => [topic, Math.floor(bytes * factor)]),
+    );
+    this.later = new Map();
+  }
+
+  private reset(): void {
+    this.cause = null;
+    [this.earlier, this.later] = [new Map(), new Map()];
+    this.excess = { copiedBytes: 0, otherBytes: 0 };
+  }
+
+  private mostGrown(): { readonly topic: string; readonly bytes: number } {
+    let most = { topic: "", bytes: 0 };
+    for (const topic of new Set([...this.earlier.keys(), ...this.later.keys()])) {
+      const bytes = (this.earlier.get(topic) ?? 0) + (this.later.get(topic) ?? 0);
+      if (bytes > most.bytes) most = { topic, bytes };
+    }
+    return most;
+  }
 }
 
-function mostGrown(before: Sizes, after: Sizes): Grower {
-  let most: Grower = { topic: "", bytes: 0 };
-  for (const [topic, sizeBytes] of after) {
-    const bytes = sizeBytes - (before.get(topic) ?? 0);
-    if (bytes > most.bytes) most = { topic, bytes };
-  }
-  return most;
+export function sumOf(sizes: Sizes): number {
+  return sizes.values().reduce((sum, bytes) => sum + bytes, 0);
 }

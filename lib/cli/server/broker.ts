@@ -12,6 +12,7 @@ import { exitStatus } from "../../terminal/program.ts";
 import { withDirectoryAdvice } from "./default_checks.ts";
 import { prepareStart } from "./deno_default_start.ts";
 import { planNode } from "./node_defaults.ts";
+import { deviceOf } from "../../consensus/storage/disks/deno_disk.ts";
 import { descriptorBudget, processOptions, restrictBroker } from "./deno_server_setup.ts";
 import { flagsMetric } from "./reported_flags.ts";
 import {
@@ -77,8 +78,10 @@ export async function runBroker(context: Context<typeof brokerCommandFlags>): Pr
   const managers = plan.peers.map(({ address }) => address);
   return await serve(terminal, signal, async (fail) => {
     const onFatal = (error: unknown) => fail(withDirectoryAdvice(plan, error));
-    const settings = { ...brokerSettings(flags, data), ...memory };
     const server = flags.server ?? "";
+    const isCore = server !== "" && addresses.siblings.size > 0;
+    const diskSharing = isCore ? { device: deviceOf(data) } : undefined;
+    const settings = { ...brokerSettings(flags, data), ...memory, diskSharing };
     const startOptions = { ...options, ...settings, ...addresses, onFatal, managers, rack, server };
     await prepareBroker(startOptions);
     const broker = startBroker(startOptions);

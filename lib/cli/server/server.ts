@@ -13,7 +13,11 @@ import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { isWildcard } from "../../consensus/net/addresses/address.ts";
 import { errorInDirectory, inDirectory } from "../../consensus/storage/recovery/corrupt_file.ts";
-import { createDataDirectories, DenoDisk } from "../../consensus/storage/disks/deno_disk.ts";
+import {
+  createDataDirectories,
+  DenoDisk,
+  deviceOf,
+} from "../../consensus/storage/disks/deno_disk.ts";
 import { readIdentity } from "../../consensus/storage/directory/identity.ts";
 import { prepareBroker } from "../../server/broker.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
@@ -119,8 +123,7 @@ export function runServer(
     await prepareBroker({ ...options, disk: brokerDisk.disk }).catch((thrown) => {
       throw errorInDirectory("broker", thrown);
     });
-    restrictBroker({ startsBrokers: hasOtherCores(count, flags.data) });
-    const siblings = new Map<string, string>();
+    const { siblings, diskSharing } = prepareFirstCore(count, flags.data, data.broker);
     const { address, broker, stop } = startServer({
       ...options,
       maxClientBufferBytes: clientLimits.maxClientBufferBytes,
@@ -130,7 +133,7 @@ export function runServer(
       disks: { manager: { disk, syncTimes }, broker: brokerDisk },
       join,
       manager,
-      broker: { ...brokerSettings(flags, data.broker), rack, publicAddress, memory },
+      broker: { ...brokerSettings(flags, data.broker), rack, publicAddress, memory, diskSharing },
       openHttp: (host) =>
         new ClusterHttp({
           ...httpSettings(flags, descriptorShares, options.tls),
@@ -161,6 +164,19 @@ export function runServer(
     if (json) void printAddress(terminal, address, join.length > 0 ? null : broker.registering);
     return { address, loopDelay: broker.process.loopDelay, stop: () => cores.stop().then(stop) };
   });
+}
+
+/**
+ * Restricts this process, and returns what its broker needs to know of the other cores. The caller
+ * fills `siblings` once the server listens, beginning with this process.
+ */
+function prepareFirstCore(count: number, data: string, brokerData: string) {
+  const startsBrokers = hasOtherCores(count, data);
+  restrictBroker({ startsBrokers });
+  const siblings = new Map<string, string>();
+  const otherCores = () => [...siblings.keys()].slice(1);
+  const diskSharing = startsBrokers ? { device: deviceOf(brokerData), otherCores } : undefined;
+  return { siblings, diskSharing };
 }
 
 /**

@@ -63,6 +63,13 @@ export interface StateHistory {
   movesAt(index: Index): HistoryMoves;
   /** The lowest index of a file that the current state uses, or `Infinity`. */
   readonly lowestFileIndex: Index;
+  /** The files that the current state uses. */
+  readonly references: readonly HistoryFile[];
+  /**
+   * Reads a whole file, unless the state has ceased to use it, and rebuilds it if it is damaged.
+   * Throws `corrupt` if that is impossible.
+   */
+  verify(file: HistoryFile): void;
 }
 
 export interface StateMachine {

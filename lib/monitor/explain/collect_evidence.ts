@@ -16,6 +16,7 @@ import {
   metricsMethod,
 } from "../../protocol/mod.ts";
 import { backupRoutineIn } from "./findings/backup_findings.ts";
+import { hasClusterConflictIn } from "./findings/conflict_findings.ts";
 import { corruptGroupsIn } from "./findings/corruption_findings.ts";
 import { diskUsageIn } from "./reports/disk_reports.ts";
 import type { Contact, ReplicaLag } from "./evidence.ts";
@@ -173,6 +174,7 @@ export function reportsIn(
     store: storeUsageIn(families),
     backups: backupRoutineIn(families),
     tls: tlsReportIn(families),
+    hasClusterConflict: hasClusterConflictIn(families),
     corruptGroups: corruptGroupsIn(families),
     droppedLines: droppedLinesIn(families),
     loopDelays: loopDelaysIn(id, families),

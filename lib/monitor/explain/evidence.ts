@@ -33,6 +33,8 @@ export interface Contact {
   readonly disk?: DiskUsage;
   readonly memory?: MemoryUsage | undefined;
   readonly hasSlowDisk?: boolean;
+  /** Whether another cluster claims this server, or the address of one of its peers. */
+  readonly hasClusterConflict?: boolean;
   /** The delay of the server's event loop, and those of its overloaded peers. */
   readonly loopDelays?:
     | readonly { readonly server: string; readonly delayMs: number }[]

@@ -56,6 +56,15 @@ export class PartitionHistory implements StateHistory {
     return Math.min(...this.owner.lists().map(({ spans }) => spans[0]?.file.index ?? Infinity));
   }
 
+  verify({ index, checksum, size }: HistoryFile): void {
+    for (const list of this.owner.lists()) {
+      const span = list.spans.find(({ file }) =>
+        file.index === index && file.checksum === checksum
+      );
+      if (span !== undefined) list.read(span, 0, size);
+    }
+  }
+
   movesAt(index: number): HistoryMoves {
     const { owner } = this;
     // A salvaged state knows later entries, whose files would outlive this checkpoint.

@@ -15,7 +15,13 @@ Deno.test("a log that grows faster than it is scrubbed does not starve the other
     const read = (index: number) => (reads.push(`${group} ${index}`), [{ index }]);
     return [
       group,
-      { group, store, repair: { read }, corruptIndexes: new Set() } as unknown as Replica,
+      {
+        group,
+        store,
+        machine: {},
+        repair: { read },
+        corruptIndexes: new Set(),
+      } as unknown as Replica,
     ] as const;
   };
   const groups = new Map([

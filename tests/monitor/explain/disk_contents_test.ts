@@ -22,6 +22,11 @@ const CASES = [
   ["kept", /stay when they are finished/, "topic alter kept --until-done on"],
   ["waiting", /1 unfinished job/, "explain waiting"],
   ["stream", /stream \(16MiB$/, "topic alter stream --retention-bytes 4MiB"],
+  ["stream", /stream \(16MiB$/, "topic describe stream", { hasGrown: false }],
+  ["plain", /4 dead jobs/, "topic describe plain", { hasGrown: false }],
+  ["flows", /4 dead jobs/, "topic describe flows", { hasGrown: false }],
+  ["kept", /stay when they are finished/, "topic describe kept", { hasGrown: false }],
+  ["waiting", /1 unfinished job/, "explain waiting", { hasGrown: false }],
   ["stream", /hold only 16/, undefined, { freeMib: 900 }],
   ["plain", /hold only 1/, undefined, { sizeMib: 1, freeMib: 0, isFull: true }],
   ["plain", /plain \(60MiB$/, "explain plain", { sizeMib: 60, isFull: true }],
@@ -50,13 +55,13 @@ Deno.test("a filling disk is explained by its largest topic, with a complete com
   const reported = await cluster.settle(readContacts(status, client.askServer.bind(client)));
   const contact = reported.get("b1");
   for (const [topic, holds, expected, state = {}] of CASES) {
-    const { sizeMib = 8, freeMib = 4, isFull = false, coordinator } = state;
+    const { sizeMib = 8, freeMib = 4, isFull = false, hasGrown = true, coordinator } = state;
     const isReported = coordinator === undefined;
     const partitions = status.partitions.map((one) => {
       if (one.topic === topic) return { ...one, sizeBytes: sizeMib * MIB };
       return isReported ? one : { ...one, leader: coordinator };
     });
-    const disk = { ...contact.disk, isFull };
+    const disk = { ...contact.disk, isFull, growingTopic: hasGrown ? topic : undefined };
     const contacts = new Map([["b1", { ...contact, disk, freeBytes: freeMib * MIB }]]);
     const observed = { contacts, jobs: allJobReports(isReported ? [contact] : []) };
     const [{ fact, advice, command }] = explainDisks(

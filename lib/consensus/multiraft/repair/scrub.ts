@@ -1,7 +1,8 @@
 /**
  * This module scrubs logs: it reads closed segments in the background, so that corruption is found
  * while other replicas still have intact copies. Otherwise old entries are read only when a
- * follower or consumer requests them, because opening a log trusts the index files.
+ * follower or consumer requests them, because opening a log trusts the index files. It then reads the
+ * history files, each of which can be rebuilt only while a certain checkpoint is intact.
  *
  * The scrubber reads one range of one group at a time, at a low rate, and pauses while the
  * process's timers are late. Corrupt entries are repaired from other members (see repair.ts), or
@@ -9,6 +10,7 @@
  * which hides corruption on the disk until the pages are read from it again.
  */
 
+import type { HistoryFile } from "../../../base/encoding/history_references.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { Index } from "../../raft/types.ts";
 import type { Replica } from "../replica.ts";
@@ -47,6 +49,8 @@ export class Scrubber {
   private currentGroup: string | null = null;
   /** The number of steps since the last successful read of the current log. */
   private waitedSteps = 0;
+  /** The history files that remain of the current group, or null until its segments have been read. */
+  private historyFiles: HistoryFile[] | null = null;
 
   constructor(
     private readonly context: ReplicaContext<Replica>,
@@ -77,14 +81,42 @@ export class Scrubber {
       this.nextIndex = 0;
       this.endIndex = null;
       this.waitedSteps = 0;
+      this.historyFiles = null;
     }
     const replica = this.currentGroup === null ? undefined : this.groups.get(this.currentGroup);
     if (replica === undefined || !this.read(replica)) this.currentGroup = null;
     return this.currentGroup !== null || this.remainingGroups.length > 0;
   }
 
+  /** Returns false if this pass has finished the group. */
+  private read(replica: Replica): boolean {
+    if (this.historyFiles === null && this.readEntries(replica)) return true;
+    this.historyFiles ??= [...replica.machine.history?.references ?? []];
+    if (this.historyFiles.length > 0 && this.readHistory(replica, this.historyFiles.at(-1)!)) {
+      this.historyFiles.pop();
+    }
+    return this.historyFiles.length > 0;
+  }
+
+  /** Reads one file, which is about as large as one range. Returns false if it must be read again. */
+  private readHistory({ group, machine, corruptIndexes }: Replica, file: HistoryFile): boolean {
+    try {
+      machine.history!.verify(file);
+    } catch (thrown) {
+      const { code, message: reason } = toTrilogError(thrown);
+      if (code === "disk_full") return false;
+      if (code !== "corrupt") throw thrown;
+      corruptIndexes.add(file.index);
+      this.context.logger.error("a history file is corrupt, and its checkpoint cannot rebuild it", {
+        group,
+        reason,
+      });
+    }
+    return true;
+  }
+
   /** Reads the next range of one log. Returns false if this pass has finished the log. */
-  private read({ group, store, repair, corruptIndexes }: Replica): boolean {
+  private readEntries({ group, store, repair, corruptIndexes }: Replica): boolean {
     const newest = store.segmentStarts().at(-1)?.first ?? 0;
     this.endIndex = Math.min(this.endIndex ?? newest, newest);
     const from = Math.max(this.nextIndex, store.firstIndex());

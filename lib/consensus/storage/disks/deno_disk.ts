@@ -17,6 +17,11 @@ export function createDataDirectories(
   createDurableDirectories(roots, denoFiles(system));
 }
 
+/** Returns a name that is the same for all directories on one file system of this machine. */
+export function deviceOf(directory: string): string {
+  return String(Deno.statSync(directory).dev);
+}
+
 export class DenoDisk extends FileDisk {
   constructor(
     root: string,

@@ -71,6 +71,7 @@ export class FileDisk implements Disk {
   private isWarned = false;
   /** The normalized root, followed by a separator. */
   private readonly prefix: string;
+  private blockBytes: number | null = null;
 
   /**
    * `warn` is called once if the file system cannot sync directories, as with some shared folders.
@@ -214,7 +215,9 @@ export class FileDisk implements Disk {
     try {
       const stats = statfsSync(this.root);
       // A file system without a fixed size, such as ramfs and some FUSE mounts, reports only zeros.
-      return stats.blocks === 0 ? null : stats.bavail * stats.bsize;
+      if (stats.blocks === 0) return null;
+      this.blockBytes ??= this.system.blockBytesOf(this.root) ?? stats.bsize;
+      return stats.bavail * this.blockBytes;
     } catch {
       return null;
     }

@@ -61,6 +61,19 @@ export const CLUSTER_FINDINGS = {
         "firewalls between the two, in both directions.",
     },
   },
+  cluster_conflict: {
+    level: "trouble",
+    meaning: "Two clusters claim the same server, and both may acknowledge writes.",
+    alert: {
+      name: "TrilogClustersConflict",
+      expression: ["max by (job, server) (trilog_cluster_conflict) == 1"],
+      duration: "1m",
+      severity: "critical",
+      summary: "Server {{ $labels.server }} has met a second cluster",
+      description: "Two clusters claim the same server, and both may acknowledge writes. The " +
+        "server's log names the other side. Stop the side that you no longer need.",
+    },
+  },
   no_majority: {
     level: GROUP_SEVERITIES.no_majority,
     meaning: "The managers, or the nodes of a bank or a key-value store, have no majority.",

@@ -11,9 +11,15 @@ const NEARLY_FULL_STORE_RATIO = 0.9;
 const NEARLY_FULL_MEMORY_RATIO = 0.85;
 const RECENT_DROP_SECONDS = 3_600;
 
+/** The other brokers of a shared disk report the same figures as the first, and raise no alerts. */
+const UNLESS_SHARED = "unless on (job, server) trilog_disk_shared_info";
+
 const LOW_DISK_ALERT: AlertRule = {
   name: "TrilogDiskIsLow",
-  expression: [`min by (job, server) (trilog_disk_free_bytes) < ${LOW_DISK_GIB} * 2 ^ 30`],
+  expression: [
+    `min by (job, server) (trilog_disk_free_bytes) < ${LOW_DISK_GIB} * 2 ^ 30`,
+    UNLESS_SHARED,
+  ],
   duration: "5m",
   severity: "critical",
   summary: "Server {{ $labels.server }} has {{ $value | humanize1024 }}B of free disk space",
@@ -43,6 +49,7 @@ export const RESOURCE_FINDINGS = {
       name: "TrilogDiskIsFilling",
       expression: [
         `min by (job, server, topic) (trilog_disk_full_in_seconds) < ${FILLING_DISK_HOURS} * 3600`,
+        UNLESS_SHARED,
       ],
       // The metric already ignores bursts, and a change of its topic would restart a duration.
       duration: null,
@@ -51,7 +58,7 @@ export const RESOURCE_FINDINGS = {
         " (topic: {{ $labels.topic }})",
       description:
         `At its present growth, a disk will be full within ${FILLING_DISK_HOURS} hours. ` +
-        "Add space, or limit the topic that causes it.",
+        "Add space, or run `trilog explain` to see what fills it.",
     },
   },
   disk_margin_missing: {
@@ -60,18 +67,22 @@ export const RESOURCE_FINDINGS = {
   },
   disk_nearly_full: {
     level: "warning",
-    meaning: `A broker uses ${
+    meaning: `The brokers of a disk use ${
       100 * NEARLY_FULL_DISK_RATIO
-    } % of the disk space that is available to it.`,
+    } % of the space that is available to them.`,
     threshold: NEARLY_FULL_DISK_RATIO,
     alert: {
       name: "TrilogDiskIsNearlyFull",
-      expression: [`max by (job, server) (trilog_disk_used_ratio) >= ${NEARLY_FULL_DISK_RATIO}`],
+      expression: [
+        `max by (job, server) (trilog_disk_used_ratio) >= ${NEARLY_FULL_DISK_RATIO}`,
+        UNLESS_SHARED,
+      ],
       duration: "5m",
       severity: "warning",
       summary: "The disk of {{ $labels.server }} is nearly full",
-      description: `A broker uses ${100 * NEARLY_FULL_DISK_RATIO} % of the disk space that is ` +
-        "available to it. Add space, or run `trilog explain` to see what fills it.",
+      description:
+        `The brokers of a disk use ${100 * NEARLY_FULL_DISK_RATIO} % of the space that is ` +
+        "available to them. Add space, or run `trilog explain` to see what fills it.",
     },
   },
   disk_low: {
@@ -91,13 +102,24 @@ export const RESOURCE_FINDINGS = {
     meaning: "A broker has no space for new messages, and keeps the rest for jobs or for cleanup.",
     alert: {
       name: "TrilogDiskIsFull",
-      expression: ["max by (job, server) (trilog_disk_full) == 1"],
+      expression: [
+        "max by (job, server) (",
+        `  (trilog_disk_full == 1 ${UNLESS_SHARED})`,
+        "  or label_replace(",
+        "    label_replace(",
+        "      trilog_disk_shared_info and on (job, server) trilog_disk_full == 1,",
+        '      "core", "$1", "server", "(.+)"',
+        "    ),",
+        '    "server", "$1", "first_broker", "(.+)"',
+        "  )",
+        ")",
+      ],
       duration: "1m",
       severity: "critical",
       summary: "Server {{ $labels.server }} has no space for new messages",
       description:
         "A broker refuses some or all new messages because its disk is full. Free some " +
-        "space, lower the retention limits of large topics, or delete a topic.",
+        "space, or run `trilog explain` to see what has filled it.",
     },
   },
   disk_slow: {

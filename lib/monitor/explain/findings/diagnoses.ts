@@ -18,14 +18,21 @@ import { explainLogs } from "./log_findings.ts";
 import { explainGroups } from "./missed_messages.ts";
 import { explainClocks, explainSchedules } from "./time_findings.ts";
 import { explainTls } from "./tls_findings.ts";
+import { explainClusterConflicts } from "./conflict_findings.ts";
 import { explainCorruption } from "./corruption_findings.ts";
+import { diskNameOf } from "../reports/shared_disks.ts";
 import { explainMemory } from "./memory_findings.ts";
 
-/** Each returns findings whose subject is the name of a server. */
-const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
+/** Each returns findings whose subject is the name of the first server on a disk. */
+const DISK_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
   explainDisks,
   explainDiskGrowth,
   explainMissingMargins,
+];
+
+/** Each returns findings whose subject is the name of a server. */
+const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
+  explainClusterConflicts,
   explainMemory,
   explainSlowDisks,
   explainOverloads,
@@ -46,9 +53,11 @@ const TOPIC_DIAGNOSES: readonly ((evidence: Evidence, topic?: string) => Finding
 ];
 
 export function explainServerMetrics(evidence: Evidence, server?: string): Finding[] {
+  const disks = DISK_DIAGNOSES.flatMap((diagnose) => diagnose(evidence))
+    .filter(({ subject }) => server === undefined || subject === diskNameOf(server, evidence));
   const findings = SERVER_DIAGNOSES.flatMap((diagnose) => diagnose(evidence))
     .filter(({ subject }) => subject === (server ?? subject));
-  return [...explainLinks(evidence, server), ...findings];
+  return [...explainLinks(evidence, server), ...disks, ...findings];
 }
 
 export function explainTopicMetrics(evidence: Evidence, topic?: string): Finding[] {

@@ -7,6 +7,8 @@ import { diskContentsOf } from "../remedies/disk_contents.ts";
 import type { Contact, Evidence, Finding } from "../evidence.ts";
 import { deadServersOf, listNames } from "../reports/growth.ts";
 import { oldFilesAdvice } from "../remedies/recovery_room.ts";
+import { disksOf } from "../reports/shared_disks.ts";
+import { COORDINATOR_TOPIC } from "../../../protocol/mod.ts";
 import type { Writer } from "../../../protocol/cluster/disk_writers.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
 
@@ -34,11 +36,12 @@ export function hasFullDisk(contact: Contact | undefined): boolean {
 }
 
 export function explainDisks(evidence: Evidence): Finding[] {
-  return [...evidence.contacts].flatMap(([id, contact]): Finding[] => {
+  return disksOf(evidence).flatMap((disk): Finding[] => {
+    const { name: id, reporter, contact } = disk;
     const problem = worstProblemOf(id, contact);
     if (problem === null) return [];
     // No topic can be changed while the managers have no majority.
-    const contents = evidence.stale ? null : diskContentsOf(id, evidence);
+    const contents = evidence.stale ? null : diskContentsOf(disk, evidence);
     // Moving replicas takes time and space, and up to three servers each hold all the data.
     const mayGrow = contents !== null && !hasFullDisk(contact) &&
       evidence.status.brokers.length >= 3;
@@ -50,7 +53,7 @@ export function explainDisks(evidence: Evidence): Finding[] {
       ...codeAndLevel(problem.code),
       subject: id,
       text: problem.text,
-      fact: `${id} reported this in its metrics${contents ? `, and ${contents.fact}` : ""}`,
+      fact: `${reporter} reported this in its metrics${contents ? `, and ${contents.fact}` : ""}`,
       ageMs: contact.ageMs,
       advice: oldFilesAdvice(evidence.status) + (stopsPipelines(contact) ? PIPELINE_ADVICE : "") +
         advice,
@@ -63,28 +66,45 @@ function stopsPipelines({ disk }: Contact): boolean {
   return disk?.lastRefused === "steps" || (disk?.lastRefused === "transit" && disk.marginBytes > 0);
 }
 
-export function explainDiskGrowth({ contacts, status }: Evidence): Finding[] {
-  return [...contacts].flatMap(([id, { disk, ageMs }]): Finding[] => {
+export function explainDiskGrowth(evidence: Evidence): Finding[] {
+  return disksOf(evidence).flatMap(({ name, reporter, contact: { disk, ageMs } }): Finding[] => {
     if (!disk?.forecast || disk.forecast.seconds >= FINDINGS.disk_filling.threshold) return [];
-    const { seconds, topic } = disk.forecast;
+    const { cause, ...remedy } = causeOfGrowth(disk.forecast.topic, evidence);
+    const time = roundedDuration(1_000 * disk.forecast.seconds);
     return [{
       ...codeAndLevel("disk_filling"),
-      subject: id,
+      subject: name,
       text:
-        `The disk of ${id} will be full in ${roundedDuration(1_000 * seconds)} at its present ` +
-        `growth, mostly because of ${topic === "" ? "files other than topics" : `topic ${topic}`}`,
-      fact: `${id} reported this in its metrics`,
+        `The disk of ${name} will be full in ${time} at its present growth, mostly because of ` +
+        cause,
+      fact: `${reporter} reported this in its metrics`,
       ageMs,
-      advice: topic === ""
-        ? "Find out what else writes to the disk, or enlarge it"
-        : `Enlarge the disk, or check the producers, workers and limits of ${topic}. To see its limits`,
-      command: topic === "" ? null : clientCommand(status, `topic describe ${argumentWord(topic)}`),
+      ...remedy,
     }];
   });
 }
 
-export function explainMissingMargins({ contacts }: Evidence): Finding[] {
-  return [...contacts].flatMap(([id, { disk, ageMs }]): Finding[] =>
+function causeOfGrowth(topic: string, { status }: Evidence): Remedy & { readonly cause: string } {
+  if (topic === "") {
+    const advice = "Find out what else writes to the disk, or enlarge it";
+    return { cause: "files other than topics", advice, command: null };
+  }
+  if (topic === COORDINATOR_TOPIC) {
+    const advice =
+      "Enlarge the disk. These logs are trimmed by themselves, but their checkpoints " +
+      "grow with unfinished jobs, results and keys";
+    return { cause: "the internal logs of jobs, groups and keys", advice, command: null };
+  }
+  return {
+    cause: `topic ${topic}`,
+    advice:
+      `Enlarge the disk, or check the producers, workers and limits of ${topic}. To see its limits`,
+    command: clientCommand(status, `topic describe ${argumentWord(topic)}`),
+  };
+}
+
+export function explainMissingMargins(evidence: Evidence): Finding[] {
+  return disksOf(evidence).flatMap(({ name: id, contact: { disk, ageMs } }): Finding[] =>
     !disk?.marginMissingBytes || disk.isFull ? [] : [{
       ...codeAndLevel("disk_margin_missing"),
       subject: id,

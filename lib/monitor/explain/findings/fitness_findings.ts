@@ -3,6 +3,7 @@
 import { limits } from "../../../base/limits.ts";
 import { listed } from "../../../base/text/listed.ts";
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
+import { disksOf } from "../reports/shared_disks.ts";
 import { codeAndLevel } from "../catalog/mod.ts";
 import type { Contact, Evidence, Finding, Impairment } from "../evidence.ts";
 import { MIN_WRITABLE_BYTES } from "./outage.ts";
@@ -82,7 +83,9 @@ export function impairmentsOf({ contacts }: Pick<Evidence, "contacts">): Impairm
     level: codeAndLevel("link_broken").level,
     text: `the link between ${listed(ends)} is broken`,
   }));
-  const disks = [...contacts].flatMap(([id, { disk, freeBytes, hasSlowDisk }]) => {
+  const disks = disksOf({ contacts }).flatMap(({ name: id, servers, contact }) => {
+    const { disk, freeBytes } = contact;
+    const hasSlowDisk = servers.some((server) => contacts.get(server)!.hasSlowDisk);
     if (!disk?.isFull && (freeBytes ?? Infinity) < MIN_WRITABLE_BYTES) {
       const text = `the disk of ${id} has no free space`;
       return [{ level: codeAndLevel("disk_full").level, text }];

@@ -1,14 +1,18 @@
-/** PURE. This module names the topics that fill a broker's disk, and the command that bounds their growth. */
+/**
+ * PURE. This module names the topics that fill a disk, and the command that bounds their growth. Only
+ * a topic that a broker has seen grow gets a command that deletes anything.
+ */
 
 import { limits } from "../../../base/limits.ts";
 import { listed } from "../../../base/text/listed.ts";
 import { counted, formatSize, roundedSize } from "../../../base/text/units.ts";
 import { groupLabel } from "../../../protocol/jobs/queue_terms.ts";
-import { COORDINATOR_PARTITIONS } from "../../../protocol/mod.ts";
+import { COORDINATOR_PARTITIONS, type PartitionStatus } from "../../../protocol/mod.ts";
 import { isUserPartition } from "../cluster_state.ts";
 import { clientCommand } from "./commands.ts";
 import type { Contact, Evidence } from "../evidence.ts";
 import type { QueueReport } from "../reports/job_reports.ts";
+import type { ReportedDisk } from "../reports/shared_disks.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
 
 const MIB = 2 ** 20;
@@ -33,19 +37,26 @@ interface Remedy {
   readonly action: string;
   /** The arguments of the `trilog` commands, in their order. */
   readonly commands: readonly string[];
+  /** Whether the commands only print something. All others count as deleting. */
+  readonly isReadOnly?: true;
 }
 
 /** Returns null if the server stores no messages, as a manager does. */
 export function diskContentsOf(
-  server: string,
+  { servers, contact }: ReportedDisk,
   evidence: Evidence,
 ): { readonly fact: string; readonly advice: string; readonly command: string | null } | null {
-  const [stored, contact] = [topicsOn(server, evidence), evidence.contacts.get(server)!];
+  const partitions = partitionsOn(servers, evidence);
+  const stored = topicsOf(partitions.filter(isUserPartition));
   if (stored.length === 0) return null;
   const storedBytes = stored.reduce((sum, { bytes }) => sum + bytes, 0);
+  const internalBytes = partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, -storedBytes);
+  const internal = internalBytes > Math.max(MIN_STORED_BYTES, stored[0].bytes)
+    ? `, and its internal logs hold ${roundedSize(internalBytes)}`
+    : "";
   const roomBytes = (contact.freeBytes ?? 0) - (contact.disk?.marginBytes ?? 0);
   if (storedBytes < Math.max(MIN_STORED_BYTES, roomBytes)) {
-    const fact = `its topics hold only ${roundedSize(storedBytes)}`;
+    const fact = `its topics hold only ${roundedSize(storedBytes)}${internal}`;
     return { fact, advice: "Free some disk space, or enlarge the disk", command: null };
   }
   const topics = stored.slice(0, MAX_NAMED_TOPICS)
@@ -55,28 +66,48 @@ export function diskContentsOf(
   );
   // A limit on a topic that merely is large would delete its messages, and leave the cause.
   const growingTopic = growingTopicOf(contact, evidence);
-  const growing = stored.slice(1).find(({ name }) => name === growingTopic);
-  const { action, commands } = growing ? remedyFor(growing, contact, evidence) : topics[0];
-  const cause = growing ? `, but ${growing.name} has taken the most space lately` : "";
+  const growing = stored.find(({ name }) => name === growingTopic);
+  const { action, commands } = growing === undefined
+    ? withoutDeletion(topics[0])
+    : remedyFor(growing, contact, evidence);
+  const cause = growing === undefined
+    ? ", but no topic has been seen to take the last of its space"
+    : growing === stored[0]
+    ? ""
+    : `, but ${growing.name} has taken the most space lately`;
+  const largest = topics.length === 1 ? "topic is" : "topics are";
   return {
-    fact: `its largest ${topics.length === 1 ? "topic is" : "topics are"} ${listed(sizes)}${cause}`,
+    fact: `its largest ${largest} ${listed(sizes)}${internal}${cause}`,
     advice: `Free some disk space, or ${action}`,
     command: commands.map((args) => clientCommand(evidence.status, args)).join(" && "),
   };
 }
 
-/** A restart makes a server forget the topic, which has probably filled the other full disks too. */
+function withoutDeletion(largest: StoredTopic & Remedy): Remedy {
+  return largest.isReadOnly ? largest : {
+    action: "enlarge the disk. Copies of replicas, a restore or other files may have filled it. " +
+      `To see the size and the limits of ${largest.name}`,
+    commands: [`topic describe ${argumentWord(largest.name)}`],
+  };
+}
+
+/** A server that has only caught up on a topic has not seen it grow, but another full one may have. */
 function growingTopicOf({ disk }: Contact, { contacts }: Evidence): string | undefined {
   return disk?.growingTopic ??
     contacts.values().find((other) => other.disk?.isFull && other.disk.growingTopic !== undefined)
       ?.disk?.growingTopic;
 }
 
+function partitionsOn(servers: readonly string[], { status }: Evidence): PartitionStatus[] {
+  const replicaIds = status.brokers.filter(({ id }) => servers.includes(id))
+    .map(({ replicaId }) => replicaId);
+  return status.partitions.filter(({ voters, sizeBytes }) =>
+    sizeBytes > 0 && replicaIds.some((id) => voters.includes(id))
+  );
+}
+
 /** Returns the largest topic first. */
-function topicsOn(server: string, { status }: Evidence): StoredTopic[] {
-  const replicaId = status.brokers.find(({ id }) => id === server)?.replicaId ?? "";
-  const stored = status.partitions.filter(isUserPartition)
-    .filter(({ voters, sizeBytes }) => sizeBytes > 0 && voters.includes(replicaId));
+function topicsOf(stored: readonly PartitionStatus[]): StoredTopic[] {
   return [...Map.groupBy(stored, ({ topic }) => topic)].map(([name, partitions]) => ({
     name,
     bytes: partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
@@ -112,6 +143,7 @@ function remedyFor(topic: StoredTopic, contact: Contact, evidence: Evidence): Re
       `let every group of ${name} finish its jobs, and delete the groups that you no longer ` +
       "use. To see what they wait for",
     commands: [`explain ${argumentWord(name)}`],
+    isReadOnly: true,
   };
 }
 
@@ -122,6 +154,7 @@ function remedyWithoutGroups(topic: StoredTopic, evidence: Evidence): Remedy {
       holds: "jobs that no group has started",
       action: `start the workers of ${name}, or delete it if nothing needs it. For details`,
       commands: [`explain ${argumentWord(name)}`],
+      isReadOnly: true,
     };
   }
   if (knowsAllQueues(evidence)) return sizeLimit(topic, evidence);

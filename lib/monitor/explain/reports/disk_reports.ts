@@ -4,6 +4,8 @@ import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
 import { type Writer, WRITERS } from "../../../protocol/cluster/disk_writers.ts";
 
 export interface DiskUsage {
+  /** The first broker of its server, if it shares that broker's disk. */
+  readonly firstBroker?: string | undefined;
   /** Whether the broker refuses any new messages. */
   readonly isFull: boolean;
   /** The last of the writers that it refuses. Releases up to 0.8.0 refuse all or none. */
@@ -39,6 +41,8 @@ export function diskUsageIn(families: readonly MetricFamily[]): DiskUsage {
   const refused = samplesOf("trilog_disk_refuses").filter(({ value }) => value === 1)
     .map(({ labels }) => labelOf(labels, "writer"));
   return {
+    firstBroker: samplesOf("trilog_disk_shared_info")
+      .map(({ labels }) => labelOf(labels, "first_broker")).at(0),
     isFull: samplesOf("trilog_disk_full")[0]?.value === 1,
     lastRefused: WRITERS.findLast((writer) => refused.includes(writer)),
     marginBytes: samplesOf("trilog_disk_margin_bytes")[0]?.value ?? 0,

@@ -617,6 +617,7 @@ const internalRows: readonly Row[] = [
     "broker.kept_positions",
     "broker.log_start",
     "broker.offer_users",
+    "broker.share_disk",
     "group.commands",
     "group.propose",
     "group.queries",

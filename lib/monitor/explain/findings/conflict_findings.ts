@@ -1,0 +1,25 @@
+/** PURE. A server that two clusters claim keeps running, although both may acknowledge writes. */
+
+import type { MetricFamily } from "../../../base/metrics.ts";
+import { codeAndLevel } from "../catalog/mod.ts";
+import type { Evidence, Finding } from "../evidence.ts";
+
+export function hasClusterConflictIn(families: readonly MetricFamily[]): boolean {
+  return families.find(({ name }) => name === "trilog_cluster_conflict")?.samples[0]?.value === 1;
+}
+
+export function explainClusterConflicts({ contacts }: Evidence): Finding[] {
+  return [...contacts].flatMap(([id, { hasClusterConflict, ageMs }]): Finding[] =>
+    !hasClusterConflict ? [] : [{
+      ...codeAndLevel("cluster_conflict"),
+      subject: id,
+      text:
+        `${id} has met a second cluster that claims the same server, and both may acknowledge writes`,
+      fact: `${id} reported this in its metrics, and its log names the other side`,
+      ageMs,
+      advice: "Stop the side that you no longer need " +
+        "(see docs/operations/replace-a-disk.md#a-second-cluster)",
+      command: null,
+    }]
+  );
+}
