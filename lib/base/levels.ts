@@ -273,6 +273,9 @@ export const SNAPSHOT_VALUES_LEVEL = NINTH_LEVEL;
 /** A store can leave a gap in its revisions without ending its locks and watches. */
 export const REVISION_GAPS_LEVEL = NINTH_LEVEL;
 
+/** A lone server that has started on a copy skips the values that the original may have used. */
+export const COPY_JUMP_LEVEL = NINTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 9;
 

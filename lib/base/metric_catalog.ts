@@ -41,6 +41,11 @@ const SERVER_METRICS = {
   trilog_up: gauge("Whether the server answered in time."),
   trilog_build_info: gauge("Always 1. The label is the version of trilog.", "version"),
   trilog_data_info: gauge("Always 1. The label is the broker's data directory.", "directory"),
+  trilog_since_copy_start_seconds: gauge(
+    "Time since a lone server last started on a copy of its data. The state is `recovered`, or " +
+      "`suspected` if the server has only warned. It is absent if the server never has.",
+    "state",
+  ),
   trilog_flag_info: gauge(
     "Always 1. The labels are a flag with which the server was started, and its value.",
     "flag",

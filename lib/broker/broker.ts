@@ -71,6 +71,8 @@ import { collectOffsetMetrics } from "./monitoring/offset_metrics.ts";
 import type { BrokerOptions } from "./options.ts";
 import { JobIds } from "./produce/job_ids.ts";
 import { newValidationMutex } from "./produce/large_batches.ts";
+import { BrokerJump } from "./recovery/copy_jump.ts";
+import { isMarkedAsCopied } from "../consensus/storage/directory/copied_mark.ts";
 import { Hosting } from "./replicas/hosting.ts";
 import { LatestAssignments } from "./replicas/latest_assignments.ts";
 import { Reconciler } from "./replicas/reconciler.ts";
@@ -138,6 +140,8 @@ export class Broker {
    */
   private registration: PromiseWithResolvers<void> | null = deferred();
   private readonly metricsThrottle: ResponseThrottle;
+  /** The jump after a start on a copy, until it is done. */
+  private jump: BrokerJump | null = null;
   private stopping = false;
 
   private constructor(private readonly options: BrokerOptions) {
@@ -398,7 +402,8 @@ export class Broker {
     const broker = new Broker(options);
     try {
       broker.users?.load();
-      broker.hosting.openAll();
+      if (isMarkedAsCopied(options.disk)) broker.awaitJump();
+      else broker.hosting.openAll();
       broker.space.start();
       broker.serve();
     } catch (thrown) {
@@ -410,12 +415,30 @@ export class Broker {
     return broker;
   }
 
+  /** Keeps the replicas closed, and puts off all work on them, until they have jumped. */
+  private awaitJump(): void {
+    const { hosting, assignments, clock, process, options: { name, disk, logger, marks } } = this;
+    hosting.scan();
+    this.replicas.isJumping = true;
+    this.jump = new BrokerJump({
+      ...{ hosting, assignments, clock, disk, logger, marks, caller: process.caller },
+      self: process.directory.replicaId,
+      node: () => ({ name, address: process.address }),
+      onDone: () => {
+        this.jump = null;
+        this.replicas.isJumping = false;
+        this.reconciler.start(process.host.idleMode);
+        this.maintenance.start();
+      },
+    });
+  }
+
   /**
-   * A promise that resolves when this broker has registered and has received the feature level and
-   * its assignments. The value is null once that has happened.
+   * A promise that resolves when this broker has registered, has received the feature level and
+   * its assignments, and has made a copy consistent. The value is null once that has happened.
    */
   get registering(): Promise<void> | null {
-    return this.registration?.promise ?? null;
+    return this.jump?.done ?? this.registration?.promise ?? null;
   }
 
   /** The address at which other processes connect to this broker. */
@@ -549,14 +572,14 @@ export class Broker {
   private serve(): void {
     this.registerHandlers();
     this.process.listen();
-    this.reconciler.start(this.process.host.idleMode);
+    if (this.jump === null) this.reconciler.start(this.process.host.idleMode);
     void this.managerLink.run();
     // The links of a server that has a manager are checked by that manager's pings.
     if (this.options.neighbour === undefined && !this.options.server) this.managerProbes.start();
     void this.users?.run();
     this.userOffers.start();
     this.memory.start();
-    this.maintenance.start();
+    if (this.jump === null) this.maintenance.start();
   }
 
   /**
@@ -646,7 +669,8 @@ export class Broker {
       if (!directory.peerRecord(id).superseded) this.process.supersede(id);
     }
     const hasSamePeers = this.assignments.changeOnlyTopics(assignments);
-    this.reconciler.applyAssignments(assignments);
+    if (this.jump === null) this.reconciler.applyAssignments(assignments);
+    else if (this.assignments.update(assignments)) this.jump.begin();
     if (!hasSamePeers) setPeerAddresses(this.process, this.hosting, this.assignments, assignments);
   }
 
@@ -662,6 +686,7 @@ export class Broker {
   private stopBackgroundTasks(): void {
     this.silentPeers.stop();
     this.stopping = true;
+    this.jump?.stop();
     this.space.stop();
     this.memory.stop();
     this.managerLink.stop();

@@ -10,6 +10,7 @@ import { replicationFactorOf } from "./metadata/replication_factor.ts";
 import { replicaCountOf } from "./metadata/replica_count.ts";
 import { brokerStatuses, brokersView, partitionStatuses, topicsView } from "./metadata/views.ts";
 import type * as protocol from "../protocol/mod.ts";
+import { ROLLBACK_ADVICE } from "../protocol/cluster/copy_consequences.ts";
 import type { BrokerService } from "./broker_service.ts";
 import type { DefaultRetention } from "./default_retention.ts";
 import type { ManagerNode, ServiceContext } from "./leadership.ts";
@@ -28,6 +29,8 @@ export interface ClusterViewsOptions extends ServiceContext {
 const MAX_CHEAP_PARTITIONS = 64;
 
 export class ClusterViews {
+  private hasWarnedOfNewerClient = false;
+
   constructor(private readonly options: ClusterViewsOptions) {}
 
   /** Returns the cluster metadata for clients. */
@@ -83,6 +86,7 @@ export class ClusterViews {
     const { topics, consistency, knownVersion, changesSince } = request;
     await this.options.leadership.barrier(call, consistency);
     const { machine, responseThrottle } = this.options;
+    if (machine.state.version < knownVersion) this.warnOfNewerClient(knownVersion, call);
     if (machine.state.version <= knownVersion) return { metadata: null, changedTopics: null };
     const changes = () => machine.state.topicChanges.since(changesSince);
     if (this.partitionsOf(topics.concat(changes() ?? [])) > MAX_CHEAP_PARTITIONS) {
@@ -91,6 +95,18 @@ export class ClusterViews {
     // More topics may have changed during the wait.
     const changedTopics = changes();
     return { metadata: this.metadataOf(topics.concat(changedTopics ?? []), call), changedTopics };
+  }
+
+  /** The only manager of a cluster has every version that was ever issued, unless its data is older. */
+  private warnOfNewerClient(knownVersion: number, { from }: Call): void {
+    const { leadership, node, machine, logger } = this.options;
+    if (this.hasWarnedOfNewerClient || leadership.term === null) return;
+    if (node.status().members.length > 1) return;
+    this.hasWarnedOfNewerClient = true;
+    logger.warn(
+      `a client knows newer metadata than this server. ${ROLLBACK_ADVICE}`,
+      { from, knownVersion, version: machine.state.version },
+    );
   }
 
   /** Returns the cluster status for operators. It is complete only on the leader. */

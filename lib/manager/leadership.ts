@@ -100,6 +100,8 @@ export class Leadership {
   readonly commitTimes = new Histogram();
   /** The number of elections that this manager has won since it started. */
   electionsWon = 0;
+  /** Whether commands and reads are refused until the jump of `copy_jump.ts` is done. */
+  isJumping = false;
 
   constructor(
     readonly node: ManagerNode,
@@ -160,6 +162,7 @@ export class Leadership {
     requestId = "",
     call?: Call,
   ): Promise<Reply> {
+    this.refuseWhileJumping();
     if (requestId !== "" && call?.principal.kind === "user") {
       this.countUserRequest(call.principal.name);
     }
@@ -238,7 +241,14 @@ export class Leadership {
 
   /** Resolves when the local state includes every change that was acknowledged before the call. */
   async barrier(call?: Call, consistency: Consistency = "linearizable"): Promise<void> {
+    this.refuseWhileJumping();
     await this.node.service.query(BARRIER_QUERY, consistency === "stale", timeoutFor(call));
+  }
+
+  private refuseWhileJumping(): void {
+    if (!this.isJumping) return;
+    const reason = "the server has started on a copy, which it is making consistent";
+    throw new TrilogError("unavailable", `Cannot use the metadata yet: ${reason}`);
   }
 
   /**

@@ -284,6 +284,11 @@ export function hasOtherCores(count: number, data: string): boolean {
   return count > 1 || storedCores(data).length > 0;
 }
 
+/** Returns the existing directories of the additional brokers. */
+export function coreDirectories(data: string): string[] {
+  return storedCores(data).map((number) => join(data, `broker-${number}`));
+}
+
 /** Returns the numbers of the cores that have a directory. */
 function storedCores(data: string): number[] {
   if (!exists(data)) return [];

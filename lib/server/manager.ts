@@ -10,6 +10,8 @@ import { serveRaftView } from "../consensus/node/raft_view.ts";
 import type { Disk } from "../consensus/storage/disks/disk.ts";
 import { type Access, CLUSTER } from "../protocol/access/access.ts";
 import { copySigningKey } from "../manager/stored_signing_key.ts";
+import { isMarkedAsCopied } from "../consensus/storage/directory/copied_mark.ts";
+import { ManagerJump } from "../manager/copy_jump.ts";
 import { Client } from "../client/client.ts";
 import { Manager, type ManagerOptions } from "../manager/manager.ts";
 import { managerFamilies } from "../manager/manager_metrics.ts";
@@ -88,19 +90,13 @@ export function startManager(
   if (settings.startsClosed) warnIfClosingIsDisabled(options);
   // The manager needs a client of the brokers, because they host the coordinator partitions.
   const brokerClient = Client.unconnected({ bootstrap: [address], caller, clock, random });
-  const dependencies = {
-    node,
-    machine,
-    rpc,
-    clock,
-    logger,
-    access,
-    token: options.token,
-    storedSigningKey: options.storedSigningKey,
-    levels: node.levels,
-    homes: brokerClient,
-  };
-  const manager = new Manager({ ...settings, ...dependencies, extensions: MANAGER_EXTENSIONS });
+  const { token, storedSigningKey } = options;
+  const dependencies = { node, machine, rpc, clock, logger, access, token, storedSigningKey };
+  const services = { levels: node.levels, homes: brokerClient, extensions: MANAGER_EXTENSIONS };
+  const manager = new Manager({ ...settings, ...dependencies, ...services });
+  const jump = isMarkedAsCopied(options.disk)
+    ? new ManagerJump({ ...options, node, leadership: manager.leadership })
+    : null;
   const keyTimer = copySigningKey(
     options,
     access,
@@ -125,6 +121,7 @@ export function startManager(
       await node.service.query(BARRIER_QUERY, false, deadlineMs);
     },
     async stop() {
+      jump?.stop();
       recorder?.stop();
       keyTimer?.cancel();
       manager.stop();

@@ -66,6 +66,12 @@ function expiresSoon(metric: string): AlertCase {
   return { fires, labels, silent: [...silent, { [metric]: always(0) }] };
 }
 
+function copyStart(state: string, otherState: string): AlertCase {
+  const metric = (label: string) => `trilog_since_copy_start_seconds{state="${label}"}`;
+  const { fires, labels, silent } = threshold(metric(state), 86_399, 86_400, SERVER);
+  return { fires, labels, silent: [...silent, { [metric(otherState)]: always(1) }] };
+}
+
 function backupAge(values: string, labels = ""): Situation {
   return {
     [`trilog_backup_age_seconds${labels}`]: values,
@@ -207,6 +213,8 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     silent: [{ trilog_groups: always(1) }],
   },
   TrilogLogLinesWereDropped: threshold("trilog_log_since_drop_seconds", 3_599, 3_600, SERVER),
+  TrilogServerStartedOnCopy: copyStart("recovered", "suspected"),
+  TrilogServerMayRunOnCopy: copyStart("suspected", "recovered"),
   TrilogDiskIsLow: oncePerDisk(lasting("trilog_disk_free_bytes", 2 ** 29, 2 ** 30, SERVER)),
   TrilogDiskIsNearlyFull: oncePerDisk(lasting("trilog_disk_used_ratio", 0.85, 0.84, SERVER)),
   TrilogDiskIsFilling: oncePerDisk(

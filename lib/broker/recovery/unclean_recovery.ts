@@ -39,11 +39,12 @@ import type { Replica } from "../../consensus/multiraft/replica.ts";
  * neither the survivor nor the managers know about, and Kafka clients ignore a leader whose epoch
  * is lower than one that they have seen.
  */
-const SKIPPED_TERMS = 1_000;
+export const SKIPPED_TERMS = 1_000;
 
 /**
  * Creates the replica of the assigned epoch from the replica of an older epoch. A corrupt log is
- * salvaged, because a recovery that the managers have recorded cannot be withdrawn.
+ * salvaged, because a recovery that the managers have recorded cannot be withdrawn. A `disposable`
+ * log is removed after a complete copy, even if the disk has room for it.
  */
 export async function continueInNewEpoch(
   { self, hosting, clock, node, assignments, logger, marks }: BrokerContext & {
@@ -51,6 +52,7 @@ export async function continueInNewEpoch(
   },
   hosted: HostedReplica,
   assigned: AssignedReplica,
+  intactLog: "complete" | "disposable" = "complete",
 ): Promise<void> {
   const { leaderTerm, recovery, settings } = assigned;
   const membership = { ...NO_MEMBERS, voters: [self], nodes: { [self]: node() } };
@@ -97,7 +99,7 @@ export async function continueInNewEpoch(
   try {
     if (hosted.manifest.state === "open") {
       const open = () => hosting.openLogOf(hosted);
-      return await hosting.continueInNewEpoch(hosted, initial, open, copyIntact, "complete");
+      return await hosting.continueInNewEpoch(hosted, initial, open, copyIntact, intactLog);
     }
   } catch (thrown) {
     if (!isCorrupt(thrown) || hosting.get(assigned.raftGroupId) !== hosted) throw thrown;

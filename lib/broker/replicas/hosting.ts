@@ -189,6 +189,17 @@ export class Hosting {
    * replica of that group could then vote twice in one term.
    */
   openAll(): void {
+    this.scan();
+    for (const hosted of this.groups.values()) this.tryOpen(hosted);
+    reopenStranded(this.groups.values(), {
+      close: (hosted) => this.close(hosted, true),
+      endFirstTerms: (all) => this.files.endFirstTerms(all),
+      open: (hosted) => this.tryOpen(hosted),
+    });
+  }
+
+  /** Does the same as {@link openAll}, but leaves the replicas closed. */
+  scan(): void {
     const { disk, identity } = this.options;
     // Remove unfinished log copies. No Raft group depends on them yet.
     for (const name of disk.list(GROUPS_DIRECTORY)) {
@@ -224,12 +235,6 @@ export class Hosting {
     // and its logs must be upgraded (see `first_terms.ts`).
     if (identity.groups === null) this.files.endFirstTerms(this.groups.values());
     this.tryWriteGroupList();
-    for (const hosted of this.groups.values()) this.tryOpen(hosted);
-    reopenStranded(this.groups.values(), {
-      close: (hosted) => this.close(hosted, true),
-      endFirstTerms: (all) => this.files.endFirstTerms(all),
-      open: (hosted) => this.tryOpen(hosted),
-    });
   }
 
   /**
@@ -528,20 +533,21 @@ export class Hosting {
   /**
    * Continues a replica's log in a new epoch after an unclean recovery. `copy` fills the new log
    * from the result of `openSource`. The old files are set aside, but those of a `complete` copy are
-   * removed if space is short. `unclean_recovery.ts` describes the outcome of a crash.
+   * removed if space is short, and `disposable` ones always. `unclean_recovery.ts` describes the outcome of a crash.
    */
   async continueInNewEpoch<Source extends LogSource>(
     superseded: HostedReplica,
     initial: InitialState,
     openSource: () => Source | Promise<Source>,
     copy: (from: Source, to: LogStore) => Promise<void>,
-    extent: "complete" | "salvaged",
+    extent: "complete" | "disposable" | "salvaged",
   ): Promise<void> {
     this.close(superseded, true);
     const bytes = sizeOfLog(this.logDirectoryOf(superseded));
     await this.copyRoom.run(initial.raftGroupId, bytes, async () => {
       const hosted = await this.replaceByCopy(superseded, initial, openSource, copy);
-      if (extent === "salvaged" || this.copyRoom.mayKeepOldLog(this.sizeOfOpenLogs())) {
+      const mayKeep = extent === "complete" && this.copyRoom.mayKeepOldLog(this.sizeOfOpenLogs());
+      if (extent === "salvaged" || mayKeep) {
         this.files.setAside(superseded);
       } else {
         this.files.setState(superseded, "deleting");

@@ -19,6 +19,9 @@ import type { LatestAssignments } from "./latest_assignments.ts";
 export type ReplicaClass<Served> = abstract new (...parameters: never[]) => Served;
 
 export class ReplicaLookup {
+  /** Whether no replica may be used until the jump of `recovery/copy_jump.ts` is done. */
+  isJumping = false;
+
   constructor(
     private readonly brokerName: string,
     private readonly hosting: Hosting,
@@ -27,6 +30,7 @@ export class ReplicaLookup {
 
   /** Returns this broker's open replica of a topic partition, or undefined if it has none. */
   servedReplica(topic: string, partition: number): ServedReplica | undefined {
+    if (this.isJumping) return undefined;
     const assigned = this.assignments.replicaOf(topic, partition);
     const served = this.hosting.get(assigned?.raftGroupId ?? "")?.partition ?? undefined;
     // A replica of an obsolete epoch stays open for a moment after the new assignment has arrived.
@@ -43,6 +47,10 @@ export class ReplicaLookup {
     epoch: number,
     kind: ReplicaClass<Served>,
   ): Served {
+    if (this.isJumping) {
+      const reason = "the server has started on a copy, which it is making consistent";
+      throw new TrilogError("unavailable", `Cannot serve ${raftGroupId} yet: ${reason}`);
+    }
     const hosted = this.hosting.get(raftGroupId);
     const partition = hosted?.partition instanceof kind ? hosted.partition : null;
     if (partition?.epoch === epoch) return partition;
@@ -69,7 +77,7 @@ export class ReplicaLookup {
   /** A restarted broker serves its replicas before a manager has sent it their assignments. */
   openCoordinatorPartitions(): CoordinatorPartition[] {
     const assigned = this.coordinatorPartitions();
-    if (assigned.length > 0) return assigned;
+    if (assigned.length > 0 || this.isJumping) return assigned;
     return [...this.hosting.served()].filter((served) => served instanceof CoordinatorPartition);
   }
 

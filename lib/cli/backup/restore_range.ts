@@ -5,14 +5,13 @@
 
 import { createHash } from "node:crypto";
 import { isUntilDone, LAST_RANGE, rangeOf } from "../../protocol/mod.ts";
+import { laterRange } from "../../protocol/topics/epoch_offsets.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { BackedUpTopic } from "./backup_file.ts";
 import type { BackupSummary } from "./restore_summary.ts";
 
 /** A cluster may see many restores of single queues, and knows which ranges they have taken. */
 const CHOICES = { ofCluster: 100, ofTopics: 10 };
-/** A restore uses up at most this share of the remaining ranges, so that later ones find some too. */
-const MAX_SHARE = 0.2;
 
 export interface TargetCluster {
   readonly clusterId: string;
@@ -50,7 +49,6 @@ export function drawRange(summary: BackupSummary, target: TargetCluster): number
   const highest = Math.max(highestRangeOf(summary), target.offsetRange);
   if (highest >= LAST_RANGE) return 0;
   const most = summary.only ? CHOICES.ofTopics : CHOICES.ofCluster;
-  const choices = Math.min(most, (LAST_RANGE - highest) * MAX_SHARE);
   const fraction = createHash("sha256").update(target.clusterId).digest().readUInt32BE() / 2 ** 32;
-  return highest + 1 + Math.floor(fraction * choices);
+  return laterRange(highest, most, fraction);
 }

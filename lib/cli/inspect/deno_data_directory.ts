@@ -54,7 +54,7 @@ export function existingDataDirectory(directory: string): Disk {
 /** The subdirectories of the data directory of `trilog server`. */
 export const SERVER_SUBDIRECTORIES = ["manager", "broker"];
 
-function hasIdentity(directory: string): boolean {
+export function hasIdentity(directory: string): boolean {
   // `existsSync` throws for a path below a regular file.
   return existsSync(directory, { isDirectory: true }) && existsSync(join(directory, IDENTITY_FILE));
 }

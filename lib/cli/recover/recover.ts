@@ -23,6 +23,7 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { existingDataDirectory } from "../inspect/deno_data_directory.ts";
+import { isServerDirectory, recoverServer } from "./recover_server.ts";
 
 const SEGMENT_BYTES = 16 * 2 ** 20;
 /** The Raft group id of the nodes of `trilog kv`. */
@@ -41,6 +42,9 @@ export async function recoverDirectory(
     RequiredArgs<"directory">
   >,
 ): Promise<number> {
+  if (isServerDirectory(args.directory)) {
+    return await recoverServer(args.directory, flags.acceptLoss, output);
+  }
   const disk = existingDataDirectory(args.directory);
   if (!flags.acceptLoss) {
     const node = nodeObject(readStoredNode(disk));

@@ -21,7 +21,15 @@ import {
 import { readIdentity } from "../../consensus/storage/directory/identity.ts";
 import { prepareBroker } from "../../server/broker.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
-import { checkPorts, coreAddresses, Cores, hasOtherCores } from "../../server/deno_cores.ts";
+import {
+  checkPorts,
+  coreAddresses,
+  coreDirectories,
+  Cores,
+  hasOtherCores,
+} from "../../server/deno_cores.ts";
+import { systemCopySigns } from "../../server/copies/deno_copy_signs.ts";
+import { ServerRun, type ServerRunOptions } from "../../server/copies/server_run.ts";
 import { nameOfAddress, startServer } from "../../server/server.ts";
 import { parentExited } from "../../terminal/children.ts";
 import type { Context } from "../../terminal/command.ts";
@@ -118,6 +126,7 @@ export function runServer(
   if (!flags.insecure) warnOfForeignDirectories([flags.data, data.broker], options.logger);
   const files = descriptorShares.files - managerFiles;
   const { memory, ...clientLimits } = processMemory(flags.memory, count, options.logger);
+  const run = newRun(flags, data, { ...options, manager: disk });
   return serve(terminal, signal, async (onFatal) => {
     const brokerDisk = serverDisk(data.broker, { files }, options.logger);
     await prepareBroker({ ...options, disk: brokerDisk.disk }).catch((thrown) => {
@@ -131,8 +140,7 @@ export function runServer(
       siblings,
       onFatal,
       disks: { manager: { disk, syncTimes }, broker: brokerDisk },
-      join,
-      manager,
+      ...{ join, run, manager },
       broker: { ...brokerSettings(flags, data.broker), rack, publicAddress, memory, diskSharing },
       openHttp: (host) =>
         new ClusterHttp({
@@ -163,6 +171,23 @@ export function runServer(
     options.tls?.onRenewal(() => cores.reload());
     if (json) void printAddress(terminal, address, join.length > 0 ? null : broker.registering);
     return { address, loopDelay: broker.process.loopDelay, stop: () => cores.stop().then(stop) };
+  }).catch((thrown) => Promise.reject(run.withRemedy(thrown)));
+}
+
+function newRun(
+  { data: directory, join = [], listen, advertise = listen }: Context<
+    typeof serverCommandFlags
+  >["flags"],
+  data: { readonly manager: string; readonly broker: string },
+  options: Pick<ServerRunOptions, "manager" | "maxLevel" | "clock" | "logger">,
+): ServerRun {
+  const brokers = [data.broker, ...coreDirectories(directory)];
+  return new ServerRun({
+    ...options,
+    directory,
+    brokers: brokers.map((path) => new DenoDisk(path)),
+    signs: systemCopySigns(data.manager, brokers),
+    joinsOthers: join.some((address) => address !== advertise),
   });
 }
 

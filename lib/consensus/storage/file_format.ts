@@ -55,6 +55,7 @@ export const Magic = {
   opened: "trilogOP",
   clockJump: "trilogCJ",
   replayMark: "trilogRM",
+  run: "trilogRN",
   users: "trilogUS",
   journal: "trilogJO",
   creation: "trilogCR",

@@ -205,7 +205,8 @@ export class Leaderships {
   ): WorkGroupCoordinator {
     const { replica } = coordinatorPartition;
     const { limits, refresh } = this.tableLimits.budgetOf(coordinatorPartition);
-    const source = new QueueMessages(this.options.client, limits, this.options.fetchLocally);
+    const { client, fetchLocally, logger } = this.options;
+    const source = new QueueMessages(client, limits, fetchLocally, logger);
     const messages = this.options.wrapMessages?.(source, this.options.clock) ?? source;
     const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),

@@ -53,6 +53,7 @@ import {
   nextGroupGeneration,
   refuseFrozenGroupCommand,
 } from "./compat/frozen_groups.ts";
+import { jumpAfterCopy } from "./copy_jump.ts";
 import { skipVersions } from "./recovery_skip.ts";
 import { applyPlannedMoves, movePartition } from "./moves.ts";
 import { recover } from "./recoveries.ts";
@@ -107,6 +108,7 @@ const commandList: readonly AnyCommand[] = [
   applyPlannedMoves,
   recover,
   skipVersions,
+  jumpAfterCopy,
   numberNodes,
   setMinReplicas,
   setReplicaCount,

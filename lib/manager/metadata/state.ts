@@ -308,7 +308,7 @@ export class MetadataState extends LevelOneGroupState {
   /** The id of the cluster whose clients may continue with this one; see `restores.ts`. */
   restoredFrom: string | null = null;
   readonly topicOrigins = new Map<string, TopicOrigin>();
-  /** The highest range of offsets that a finished restore has chosen, or 0. */
+  /** The highest range of offsets that a finished restore or a jump has chosen, or 0. */
   offsetRange = 0;
   /** Whether the cluster refuses applications. It is set only together with the cluster id. */
   isClosed = false;

@@ -25,6 +25,7 @@ import { identitiesIn } from "./findings/identities.ts";
 import { joinListIn } from "./findings/join_lists.ts";
 import { jobReportsIn } from "./reports/job_reports.ts";
 import { lagsIn } from "./findings/lagging.ts";
+import { copyStartIn } from "./findings/copy_findings.ts";
 import { droppedLinesIn } from "./findings/log_findings.ts";
 import { contactFailure } from "../../consensus/diagnosis/member_contacts.ts";
 import { groupsMissingMessagesOf } from "./findings/missed_messages.ts";
@@ -176,6 +177,7 @@ export function reportsIn(
     tls: tlsReportIn(families),
     hasClusterConflict: hasClusterConflictIn(families),
     corruptGroups: corruptGroupsIn(families),
+    copyStart: copyStartIn(families),
     droppedLines: droppedLinesIn(families),
     loopDelays: loopDelaysIn(id, families),
     ...timeReportsIn(families),

@@ -68,6 +68,7 @@ export interface Contact {
   readonly backups?: RoutineStatus | null;
   readonly tls?: TlsReport;
   readonly droppedLines?: DroppedLines;
+  readonly copyStart?: CopyStart | undefined;
   /** The Raft groups in whose logs the server has found corruption that cannot be repaired. */
   readonly corruptGroups?: readonly string[];
 }
@@ -86,6 +87,13 @@ export interface DroppedLines {
   /** The time since the server last dropped a log line, which is infinite if it never has. */
   readonly sinceMs: number;
   readonly auditRecords: number;
+}
+
+/** The last start of a server on a copy of its data. */
+export interface CopyStart {
+  readonly sinceMs: number;
+  /** Whether the server has made the copy consistent. Otherwise it has only warned. */
+  readonly isRecovered: boolean;
 }
 
 export interface OverdueSchedule {

@@ -19,6 +19,18 @@ const EPOCH_OFFSETS = 1_000_000_000_000;
  */
 export const LAST_RANGE = 950;
 
+/** A draw uses up at most this share of the remaining ranges, so that later ones find some too. */
+const MAX_DRAWN_SHARE = 0.2;
+
+/**
+ * Draws one of at most `choices` ranges above `highest`, with a random `fraction` in [0, 1). From
+ * {@link LAST_RANGE} on, the result is the next range.
+ */
+export function laterRange(highest: number, choices: number, fraction: number): number {
+  const left = Math.max(0, LAST_RANGE - highest);
+  return highest + 1 + Math.floor(fraction * Math.min(choices, left * MAX_DRAWN_SHARE));
+}
+
 export function rangeOf(offset: number): number {
   return Math.floor(offset / EPOCH_OFFSETS);
 }

@@ -11,6 +11,8 @@
  *     time-steps                           the jumps that logs follow late (time_step_file.ts)
  *     replay-mark                          a library node's confirmed history (replay_mark.ts)
  *     recalled                             forbids the start of a second cluster (other_clusters.ts)
+ *     run                                  whether a server is running (server/copies/run_file.ts)
+ *     copied                               orders the jump after a start on a copy (copied_mark.ts)
  *     spare                                a broker's space for cleanup (spare_disk.ts)
  *     margin                               the size of a broker's disk margin (margin_size.ts)
  *     journal/1, journal/2                 copies of unsynced segment writes (journal_batch.ts)
@@ -41,6 +43,8 @@ export const CLOCK_JUMP_FILE = "clock-jump";
 export const TIME_STEPS_FILE = "time-steps";
 export const REPLAY_MARK_FILE = "replay-mark";
 export const RECALLED_FILE = "recalled";
+export const RUN_FILE = "run";
+export const COPIED_FILE = "copied";
 export const GROUPS_DIRECTORY = "groups";
 export const CREATIONS_DIRECTORY = "creations";
 export const JOURNAL_DIRECTORY = "journal";

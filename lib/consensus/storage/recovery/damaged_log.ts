@@ -80,15 +80,25 @@ export class DamagedLog {
   /** Reads all files of the log, and calls `yieldNow` after each mebibyte. */
   static async scan(logDir: LogDirectory, yieldNow: () => Promise<void>): Promise<DamagedLog> {
     const log = new DamagedLog(logDir);
+    for (const _ of log.scanFiles()) await yieldNow();
+    return log;
+  }
+
+  /** Like {@link scan}, but blocks the process. */
+  static scanNow(logDir: LogDirectory): DamagedLog {
+    const log = new DamagedLog(logDir);
+    for (const _ of log.scanFiles());
+    return log;
+  }
+
+  private *scanFiles(): Generator<void, void, void> {
+    const { logDir } = this;
     const mark = unlessCorrupt(() => readSyncMark(logDir));
     const segments = listSegments(logDir.disk, logDir.directory);
     const lacksEnd = mark !== null && endsBefore(logDir, segments.at(-1), mark);
-    for (const segment of segments) {
-      for (const _ of log.scanSegment(segment)) await yieldNow();
-    }
-    for (const _ of log.findCheckpoint()) await yieldNow();
-    log.hasInvalidEnd ||= lacksEnd;
-    return log;
+    for (const segment of segments) yield* this.scanSegment(segment);
+    yield* this.findCheckpoint();
+    this.hasInvalidEnd ||= lacksEnd;
   }
 
   /** Returns the ranges of intact entries in ascending order. No two of them are adjacent. */

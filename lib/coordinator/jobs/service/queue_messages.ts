@@ -30,6 +30,9 @@ import type { SharePartition } from "../table/work_group.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import type { LostRange } from "../../../protocol/topics/epoch_offsets.ts";
 import { sentence } from "../../../base/text/sentence.ts";
+import type { Logger } from "../../../base/logging/logger.ts";
+import { ROLLBACK_ADVICE } from "../../../protocol/cluster/copy_consequences.ts";
+import { partitionLabel } from "../../../protocol/topics/partition_label.ts";
 import { topicNoun } from "../../../protocol/nouns.ts";
 
 /**
@@ -47,11 +50,15 @@ export type LocalFetch = (
 ) => Promise<FetchResponse> | null;
 
 export class QueueMessages implements MessageSource {
+  /** The Raft group ids of the partitions about whose end a warning has been logged. */
+  private warnedOf: Set<string> | undefined;
+
   /** `scanBytes` is the number of bytes to read from a partition in one request. */
   constructor(
     private readonly client: Client,
     private readonly limits: Pick<ServerLimits, "scanBytes"> = DEFAULT_LIMITS,
     private readonly fetchLocally?: LocalFetch,
+    private readonly logger?: Logger,
   ) {}
 
   async partitions(topic: string): Promise<PartitionRef[]> {
@@ -160,8 +167,20 @@ export class QueueMessages implements MessageSource {
   private async startAfter(topicPartition: PartitionRef, offset: number, thrown: unknown) {
     if (toTrilogError(thrown).code !== "offset_out_of_range") throw thrown;
     const startOffset = await this.offset(topicPartition, "earliest");
-    if (startOffset <= offset) throw thrown;
-    return startOffset;
+    if (startOffset > offset) return startOffset;
+    this.warnOfEnd(topicPartition, offset);
+    throw thrown;
+  }
+
+  /** A group reads only offsets that its partition has had, so the partition's log is older than its own. */
+  private warnOfEnd(topicPartition: PartitionRef, offset: number): void {
+    if (this.logger === undefined || this.warnedOf?.has(topicPartition.raftGroupId)) return;
+    (this.warnedOf ??= new Set()).add(topicPartition.raftGroupId);
+    this.logger.warn(
+      "a work group is beyond the end of its partition, so new jobs there may be skipped. " +
+        ROLLBACK_ADVICE,
+      { partition: partitionLabel(topicPartition), offset },
+    );
   }
 
   private fetch(

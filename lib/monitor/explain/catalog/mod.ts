@@ -6,6 +6,7 @@
 import { BACKUP_FINDINGS } from "./backups.ts";
 import { CLUSTER_FINDINGS } from "./cluster.ts";
 import { CONSUMER_GROUP_FINDINGS } from "./consumer_groups.ts";
+import { COPY_FINDINGS } from "./copies.ts";
 import type { Severity } from "../../../consensus/diagnosis/definition.ts";
 import { HISTORY_FINDINGS } from "./job_history.ts";
 import { JOB_FINDINGS } from "./jobs.ts";
@@ -22,6 +23,7 @@ export const FINDING_GROUPS = {
     ...CLOCK_FINDINGS,
     ...TLS_FINDINGS,
     ...BACKUP_FINDINGS,
+    ...COPY_FINDINGS,
   },
   "trilog-consumer-groups": CONSUMER_GROUP_FINDINGS,
   "trilog-jobs": { ...JOB_FINDINGS, ...STEP_FINDINGS, ...HISTORY_FINDINGS, ...SCHEDULE_FINDINGS },

@@ -21,6 +21,7 @@ import { explainTls } from "./tls_findings.ts";
 import { explainClusterConflicts } from "./conflict_findings.ts";
 import { explainCorruption } from "./corruption_findings.ts";
 import { diskNameOf } from "../reports/shared_disks.ts";
+import { explainCopies } from "./copy_findings.ts";
 import { explainMemory } from "./memory_findings.ts";
 
 /** Each returns findings whose subject is the name of the first server on a disk. */
@@ -40,6 +41,7 @@ const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
   explainClocks,
   explainTls,
   explainLogs,
+  explainCopies,
 ];
 
 /** Each returns the findings about `topic`, or about all topics if that is undefined. */

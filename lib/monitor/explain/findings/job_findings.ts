@@ -9,6 +9,7 @@ import { JOB_STATES } from "../../../protocol/jobs/jobs.ts";
 import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
 import { eventOfGroup } from "../../../protocol/groups/subscriptions.ts";
 import type { FindingDefinition } from "../../../consensus/diagnosis/definition.ts";
+import { recentCopyStart } from "./copy_findings.ts";
 import { codeAndLevel, FINDINGS } from "../catalog/mod.ts";
 import { clientCommand } from "../remedies/commands.ts";
 import type { Evidence, Finding } from "../evidence.ts";
@@ -257,14 +258,15 @@ function workerAdvice({ group, topic }: QueueReport, command: CommandLine) {
 function lostJobs(
   queue: QueueReport,
   command: CommandLine,
-  { status, jobs }: Evidence,
+  { status, jobs, contacts }: Evidence,
 ): Statement | null {
   const { topic, lost, sinceLossMs } = queue;
   if (sinceLossMs >= FINDINGS.jobs_lost.threshold * 1_000) return null;
   const loss =
     `${termsOf(queue).leading} has lost ${counted(lost, "job")}${inTopic(queue)}, most recently ` +
     `${roundedDuration(sinceLossMs)} ago`;
-  const wasRecovered = status.partitions.some((one) => one.topic === topic && one.epoch > 1);
+  const wasRecovered = status.partitions.some((one) => one.topic === topic && one.epoch > 1) ||
+    contacts.values().some((contact) => recentCopyStart(contact) !== undefined);
   if (wasRecovered && !jobs?.retention.some((limit) => limit.topic === topic)) {
     return {
       ...codeAndLevel("jobs_lost"),

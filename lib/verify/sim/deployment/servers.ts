@@ -14,6 +14,7 @@ import { SyncTimes, TimedDisk } from "../../../consensus/storage/disks/timed_dis
 import { startBroker } from "../../../server/broker.ts";
 import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
 import { type ManagerSettings, type ManagerSizes, startManager } from "../../../server/manager.ts";
+import { type CopySigns, ServerRun } from "../../../server/copies/server_run.ts";
 import { type ServerOptions, startServer } from "../../../server/server.ts";
 import { subDisk } from "../disk/sub_disk.ts";
 import { SimHttpAdapter } from "./http.ts";
@@ -138,6 +139,8 @@ export class ServerMachine extends BrokerMachine {
   mayFoundAgain = false;
   node: Node | null = null;
   api: ClusterApi | null = null;
+  /** Lets the server look for a copy. Its syncs would change the timing of the stored plans. */
+  copySigns: CopySigns | null = null;
   protected override readonly roots = ["broker", "manager"];
 
   protected override launch({ disk, ...options }: ProcessOptions): Program {
@@ -145,8 +148,17 @@ export class ServerMachine extends BrokerMachine {
     disk.syncDirectory("");
     const [broker, manager] = this.roots
       .map((root) => timed({ disk: subDisk(disk, root), clock: options.clock }));
+    const run = this.copySigns === null ? undefined : new ServerRun({
+      ...options,
+      directory: this.name,
+      manager: manager.disk,
+      brokers: [broker.disk],
+      signs: this.copySigns,
+      joinsOthers: false,
+    });
     const started = startServer({
       ...options,
+      run,
       disks: { manager, broker },
       ...this.commandLine(),
       manager: { ...managerSettings(this.world), recordsHistory: true },

@@ -374,6 +374,11 @@ export class SimDisk implements Disk {
     return { cached: node.bytes(), durable: node.durableBytes() };
   }
 
+  /** Returns an object that stays the same for the life of a file, as its inode does. */
+  inodeOf(path: string): object | null {
+    return this.directoryTree.find(path);
+  }
+
   /** Makes all unsynced data durable. */
   flush(): void {
     this.directoryTree.makeAllDurable();

@@ -1,0 +1,24 @@
+/**
+ * The empty file `copied` in the root of a data directory orders its manager or broker to make the
+ * jump that follows a start on a copy (`lib/server/copies/DESIGN.md`). It is removed last, so an
+ * interrupted jump is repeated.
+ */
+
+import { type Disk, withFile } from "../disks/disk.ts";
+import { COPIED_FILE } from "./layout.ts";
+
+export function isMarkedAsCopied(disk: Disk): boolean {
+  return disk.exists(COPIED_FILE);
+}
+
+/** Creates the file durably. Throws `disk_full`. */
+export function markAsCopied(disk: Disk): void {
+  withFile(disk, COPIED_FILE, "either", (file) => file.syncNow());
+  disk.syncDirectory("");
+}
+
+/** Removes the file durably, because a mark that reappeared would make a crash look like a copy. */
+export function clearCopiedMark(disk: Disk): void {
+  disk.remove(COPIED_FILE);
+  disk.syncDirectory("");
+}

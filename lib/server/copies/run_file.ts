@@ -1,0 +1,61 @@
+/**
+ * The file `run` in a server's manager directory says whether the server is running or has stopped
+ * cleanly. It also holds its own birth time and inode number, which a copy of the file does not have.
+ * It is a small checksummed file (`file_format.ts`), and counts as missing if it is corrupt.
+ */
+
+import * as t from "../../base/encoding/codec.ts";
+import { pack, unpack } from "../../base/encoding/msgpack.ts";
+import { RUN_FILE } from "../../consensus/storage/directory/layout.ts";
+import { type Disk, tryWrite, withFile } from "../../consensus/storage/disks/disk.ts";
+import { encodeChecked, Magic, readChecked } from "../../consensus/storage/file_format.ts";
+import { unlessCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
+
+const fileStamp = t.record({
+  /** The birth time, or null if the file system reports none that can be trusted. */
+  bornAtMs: t.nullable(t.whole),
+  /** It is text because the number may have 64 bits. */
+  inode: t.text,
+  /** Whether the file system is known to keep these values across a power failure and a remount. */
+  isReliable: t.flag,
+});
+/** The properties that distinguish a file from its copies. */
+export type FileStamp = t.Decoded<typeof fileStamp>;
+
+const copyRecord = t.record({ atMs: t.whole, state: t.word("recovered", "suspected") });
+/** The last start on a copy. A copy stays `suspected` if the server has only warned. */
+export type CopyRecord = t.Decoded<typeof copyRecord>;
+
+const runRecord = t.record({
+  state: t.word("running", "stopped"),
+  stamp: fileStamp,
+  lastCopy: t.nullable(copyRecord),
+});
+export type RunRecord = t.Decoded<typeof runRecord>;
+
+export function readRun(disk: Disk): RunRecord | null {
+  if (!disk.exists(RUN_FILE)) return null;
+  const payload = unlessCorrupt(() => readChecked(disk, RUN_FILE, Magic.run, 0));
+  return payload === null ? null : runRecord.decode(unpack(payload), RUN_FILE);
+}
+
+/**
+ * Replaces the file durably, and returns false if the disk is full. The old file is removed first, so
+ * a crash or a full disk leaves no record at all, which is never taken for a copy.
+ */
+export function writeRun(
+  disk: Disk,
+  content: Omit<RunRecord, "stamp">,
+  stampOfRunFile: () => FileStamp,
+): boolean {
+  const isWritten = tryWrite(() => {
+    disk.remove(RUN_FILE);
+    withFile(disk, RUN_FILE, "create", (file) => {
+      const payload = pack(runRecord.encode({ ...content, stamp: stampOfRunFile() }));
+      file.writeAt(0, encodeChecked(Magic.run, 0, payload));
+      file.syncNow();
+    });
+  });
+  tryWrite(() => disk.syncDirectory(""));
+  return isWritten;
+}

@@ -1,0 +1,162 @@
+/**
+ * A run of `trilog server` begins by finding out whether its directory is a copy of a running server's.
+ * If so, it marks the directories of the manager and of all brokers, which then jump. See DESIGN.md.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { COPY_JUMP_LEVEL, HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
+import type { Logger } from "../../base/logging/logger.ts";
+import { labelledMetric } from "../../base/metric_catalog.ts";
+import type { MetricFamily } from "../../base/metrics.ts";
+import { shellWord } from "../../base/text/shell_words.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
+import { isMarkedAsCopied, markAsCopied } from "../../consensus/storage/directory/copied_mark.ts";
+import { readIdentity } from "../../consensus/storage/directory/identity.ts";
+import { COPIED_FILE, LOCK_FILE } from "../../consensus/storage/directory/layout.ts";
+import type { Disk } from "../../consensus/storage/disks/disk.ts";
+import { isCorrupt, unlessCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
+import { removeFilesAheadOfSegments } from "../../consensus/storage/recovery/torn_copy.ts";
+import { COPY_CONSEQUENCES, COPY_RISKS } from "../../protocol/cluster/copy_consequences.ts";
+import { type CopyRecord, type FileStamp, readRun, type RunRecord, writeRun } from "./run_file.ts";
+import { type StartKind, startKindOf } from "./start_kind.ts";
+import { readStoredCluster } from "./stored_cluster.ts";
+
+/** What the file system knows beyond the content of the files. */
+export interface CopySigns {
+  stampOfRunFile(): FileStamp;
+  /** Returns whether a broker has a journal, and an identity file that was born after its last change. */
+  hasCopiedJournal(): boolean;
+}
+
+export interface ServerRunOptions {
+  /** The server's data directory, for the commands in messages. */
+  readonly directory: string;
+  readonly manager: Disk;
+  /** The disks of the brokers of all cores. */
+  readonly brokers: readonly Disk[];
+  readonly signs: CopySigns;
+  /** Whether `--join` names another server. */
+  readonly joinsOthers: boolean;
+  readonly maxLevel?: number | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const WRITE_RETRY_MS = 10_000;
+
+export class ServerRun {
+  private kind: StartKind = "unknown";
+  private lastCopy: CopyRecord | null = null;
+  private isCopy = false;
+  private writeTimer: Timer | null = null;
+
+  /**
+   * Call it before any directory of the server is opened. It changes files only in a copy. Throws
+   * `data_directory_locked`, `disk_full`, or `invalid_argument` if `maxLevel` forbids the jump.
+   */
+  constructor(private readonly options: ServerRunOptions) {
+    const lock = options.manager.lock(LOCK_FILE);
+    try {
+      // The manager itself reports or repairs a corrupt identity.
+      const identity = unlessCorrupt(() => readIdentity(options.manager));
+      if (identity !== null) this.examine(levelOf(identity));
+    } finally {
+      lock.release();
+    }
+  }
+
+  private examine(storedLevel: number): void {
+    const { manager, signs, joinsOthers, clock, logger } = this.options;
+    const last = readRun(manager);
+    this.lastCopy = last?.lastCopy ?? null;
+    if (last !== null) this.kind = startKindOf(last, signs.stampOfRunFile());
+    if (isMarkedAsCopied(manager)) return this.prepareJump();
+    // Below this level, a release that does not know the file `run` may have used the directory.
+    const hasOldSign = storedLevel < COPY_JUMP_LEVEL && signs.hasCopiedJournal();
+    if (joinsOthers || !(this.kind === "copy" || this.kind === "possible_copy" || hasOldSign)) {
+      return;
+    }
+    const cluster = readStoredCluster(manager);
+    if (cluster === null || cluster.others.length > 0) return;
+    if (this.kind === "copy" && cluster.level >= COPY_JUMP_LEVEL) return this.prepareJump();
+    this.isCopy = true;
+    this.lastCopy = { atMs: Math.floor(clock.wallMs()), state: "suspected" };
+    logger.warn(
+      `the data directory looks like a copy of a running server's. If it is one, ${COPY_RISKS}. ` +
+        "In that case stop the server, run this command, and start it again",
+      { command: this.recoverCommand },
+    );
+  }
+
+  /** The manager's mark comes first, because the brokers' marks are written again while it exists. */
+  private prepareJump(): void {
+    const { directory, manager, brokers, maxLevel = HIGHEST_LEVEL, clock, logger } = this.options;
+    if (maxLevel < COPY_JUMP_LEVEL) {
+      const reason = `making its copied data consistent needs feature level ${COPY_JUMP_LEVEL}. ` +
+        `Start it without that flag. If \`trilog recover\` was a mistake, delete ${directory}/` +
+        `manager/${COPIED_FILE} instead`;
+      const message = `Cannot start the server with --max-level ${maxLevel}: ${reason}`;
+      throw new TrilogError("invalid_argument", message);
+    }
+    for (const disk of [manager, ...brokers]) {
+      markAsCopied(disk);
+      removeFilesAheadOfSegments(disk);
+    }
+    this.isCopy = true;
+    this.lastCopy = { atMs: Math.floor(clock.wallMs()), state: "recovered" };
+    logger.warn(
+      "the data directory is a copy, which the server makes consistent before it serves. " +
+        COPY_CONSEQUENCES,
+      { directory },
+    );
+  }
+
+  private get recoverCommand(): string {
+    return `trilog recover ${shellWord(this.options.directory)} --accept-loss`;
+  }
+
+  /** Adds the remedy to an error of the start, if a torn copy explains it. */
+  withRemedy(thrown: unknown): unknown {
+    if (!this.isCopy || !isCorrupt(thrown)) return thrown;
+    const remedy = "The data directory is a copy whose files do not fit together. Run " +
+      `\`${this.recoverCommand}\`, and start the server again`;
+    return new TrilogError("corrupt", `${thrown.message}. ${remedy}`, { cause: thrown });
+  }
+
+  /** Records that the server runs. Call it once the server has started, and before it answers. */
+  begin(hasOtherManagers: boolean): void {
+    this.recordRunning();
+    if (this.isCopy || hasOtherManagers || (this.kind !== "crash" && this.kind !== "move")) return;
+    const event = this.kind === "move"
+      ? "the data directory has moved"
+      : "the last stop was unclean";
+    this.options.logger.info(
+      `${event}. If this is a return to a snapshot or an older copy, stop the server and run this ` +
+        "command, so that no address of a job is used twice",
+      { command: this.recoverCommand },
+    );
+  }
+
+  /** Records a clean stop. Call it when the brokers have stopped, while the manager has its lock. */
+  end(): void {
+    this.writeTimer?.cancel();
+    this.write("stopped");
+  }
+
+  metricFamilies(): MetricFamily[] {
+    if (this.lastCopy === null) return [];
+    const { atMs, state } = this.lastCopy;
+    const seconds = Math.max(0, this.options.clock.wallMs() - atMs) / 1_000;
+    return [labelledMetric("trilog_since_copy_start_seconds", [[[state], seconds]])];
+  }
+
+  private recordRunning(): void {
+    if (this.write("running")) return;
+    this.writeTimer = this.options.clock.after(WRITE_RETRY_MS, () => this.recordRunning());
+  }
+
+  private write(state: RunRecord["state"]): boolean {
+    const { manager, signs } = this.options;
+    return writeRun(manager, { state, lastCopy: this.lastCopy }, () => signs.stampOfRunFile());
+  }
+}

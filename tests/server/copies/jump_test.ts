@@ -1,0 +1,170 @@
+/** These tests start a simulated lone server on copies of its disk. The slow test has more seeds. */
+
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { COPY_JUMP_LEVEL } from "../../../lib/base/levels.ts";
+import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
+import { readEvidence, serversOptions } from "../virtual_servers.ts";
+import { CopiedServer } from "./copied_server.ts";
+import {
+  addressesDoNotRepeat,
+  crashesAndMovesDoNotJump,
+  jumpsFromAnyMixture,
+} from "./invariants.ts";
+
+const DAY_MS = 86_400_000;
+
+async function findingsOf({ cluster }: CopiedServer): Promise<string[]> {
+  const findings = explainSubject("cluster", await cluster.settle(readEvidence(cluster)));
+  return findings.map(({ code }) => code).filter((code) => code.includes("copy"));
+}
+
+/** Starts the server on a copy in which only the files that `isOld` selects are from an earlier moment. */
+async function startOnMixture(server: CopiedServer, isOld: (path: string) => boolean) {
+  const [old, , recent] = await server.momentsUnderLoad(3);
+  server.machine.stop("kill");
+  const files = [...old.entries().filter(([path]) => isOld(path))];
+  server.unpack(new Map([...files, ...recent.entries().filter(([path]) => !isOld(path))]));
+  server.machine.start();
+  await server.untilReady();
+}
+
+/** Returns whether a path is in the directory of a replica of the topic. */
+function isOfTopic({ machine }: CopiedServer, topic: string) {
+  const { hosting } = machine.broker!;
+  return (path: string) =>
+    hosting.all().some(({ directory, manifest }) =>
+      manifest.topic.includes(topic) && path.startsWith(`broker/${directory}/`)
+    );
+}
+
+Deno.test("a jump mends a queue, a coordinator, the managers or a broker that is older than the rest", async () => {
+  for (const part of ["invoices", "__", "manager/", "broker/"]) {
+    const server = await CopiedServer.start(1);
+    const isOld = part.endsWith("/") ? (path) => path.startsWith(part) : isOfTopic(server, part);
+    await startOnMixture(server, isOld);
+    await server.assertWorks();
+  }
+});
+
+Deno.test("segments that are older than their marks and the journal need no salvage", async () => {
+  const server = await CopiedServer.start(1, { segmentBytes: 2 ** 24 });
+  const [old, , recent] = await server.momentsUnderLoad(3);
+  server.machine.stop("kill");
+  const isAhead = (path: string) => /journal|synced/.test(path);
+  server.unpack(
+    new Map(
+      old.entries().map(([path, bytes]) => [path, isAhead(path) && recent.get(path) || bytes]),
+    ),
+  );
+  server.machine.start();
+  await server.untilReady();
+  assertEquals(
+    server.machine.disk.list("broker").filter((name) => name.startsWith("set-aside")),
+    [],
+  );
+  await server.assertWorks();
+});
+
+Deno.test("new jobs run after an interrupted jump from a random mixture of moments", async () => {
+  for (const seed of [1, 2]) await jumpsFromAnyMixture(seed);
+});
+
+Deno.test("no address repeats after returns to one moment", () => addressesDoNotRepeat(1));
+
+Deno.test("crashes and moves cause no jump, and end no lock", () => crashesAndMovesDoNotJump(1));
+
+Deno.test("a broker accepts nothing before its jump, and a later crash causes none", async () => {
+  const server = await CopiedServer.start(1);
+  const { machine, cluster } = server;
+  const { client } = server.newProgram();
+  const queue = client.queue("mail");
+  await cluster.settle(queue.add("first"));
+  const copy = server.moment();
+  machine.stop("kill");
+  server.unpack(copy);
+  // A slow disk leaves the running client time to reach the replica before it has advanced.
+  machine.disk.setSlow(20);
+  machine.start();
+  const added = Promise.all(Array.from({ length: 100 }, async (_, number) => {
+    await new Promise<void>((resolve) => cluster.program.clock.after(100 * number, resolve));
+    return await queue.add("later").then(
+      ({ address }) => Number(/\d+$/.exec(address)),
+      () => Infinity,
+    );
+  }));
+  const offsets = await cluster.settle(added, 300_000);
+  assert(Math.min(...offsets) > 1e12 && Math.min(...offsets) < Infinity, offsets.join());
+  machine.disk.setSlow(0);
+  const range = server.offsetRange;
+  machine.stop("lost");
+  machine.start();
+  await server.untilReady();
+  assertEquals(server.offsetRange, range);
+});
+
+Deno.test("explain reports a start on a copy for a day, also after a restart", async () => {
+  const server = await CopiedServer.start(1);
+  const { machine, cluster } = server;
+  assertEquals(await findingsOf(server), []);
+  await startOnMixture(server, () => false);
+  for (const [skippedMs, findings] of [[DAY_MS - 60_000, ["started_on_copy"]], [60_000, []]]) {
+    await cluster.settle(machine.stopGracefully());
+    machine.jumpClock(skippedMs);
+    machine.start();
+    await server.untilReady();
+    assertEquals(await findingsOf(server), findings);
+  }
+});
+
+Deno.test("on a file system without reliable stamps, the server only warns", async () => {
+  const server = await CopiedServer.start(1);
+  server.isReliable = false;
+  await startOnMixture(server, () => false);
+  assertEquals([server.offsetRange, await findingsOf(server)], [0, ["copy_suspected"]]);
+});
+
+Deno.test("below the jump's level, the server warns until recover, and then raises the level", async () => {
+  const server = await CopiedServer.start(1, {}, COPY_JUMP_LEVEL - 1);
+  const { machine, cluster } = server;
+  machine.maxLevel = COPY_JUMP_LEVEL;
+  await startOnMixture(server, isOfTopic(server, "invoices"));
+  assertEquals([server.offsetRange, await findingsOf(server)], [0, ["copy_suspected"]]);
+  await assertRejects(() => server.recover(), Error, "locked");
+  await cluster.settle(machine.stopGracefully());
+  await server.recover();
+  machine.maxLevel = COPY_JUMP_LEVEL - 1;
+  machine.start();
+  assertStringIncludes(server.exits.pop()!.message, "Start it without that flag");
+  machine.maxLevel = COPY_JUMP_LEVEL;
+  machine.start();
+  await server.untilReady();
+  assertEquals(machine.node!.replica!.level, COPY_JUMP_LEVEL);
+  assertEquals(await findingsOf(server), ["started_on_copy"]);
+  await server.assertWorks();
+});
+
+Deno.test("recover salvages a managers' log whose oldest files vanished during the copy", async () => {
+  const server = await CopiedServer.start(1, { managerSegmentBytes: 2_048 });
+  const files = new Map((await server.momentsUnderLoad(4)).at(-1));
+  server.machine.stop("kill");
+  const snapshots = [...files.keys()].filter((path) => /^manager.*snapshot$/.test(path)).sort();
+  assert(snapshots.length > 1);
+  files.delete(snapshots[0]);
+  server.unpack(files);
+  assert(await server.startWithRemedy());
+  await server.untilReady();
+  await server.assertWorks();
+});
+
+Deno.test("one of three servers neither jumps nor accepts recover", async () => {
+  const server = await CopiedServer.start(1, serversOptions(3));
+  const { machine, cluster } = server;
+  await cluster.run(5_000);
+  const copy = server.moment();
+  machine.stop("kill");
+  server.unpack(copy);
+  await assertRejects(() => server.recover(), Error, "its cluster also has");
+  machine.start();
+  await server.untilReady();
+  assertEquals([server.offsetRange, await findingsOf(server)], [0, []]);
+});
