@@ -365,6 +365,29 @@ groups:
             Its servers started without data. Restore the latest backup, or run `trilog cluster
             open` if this is a first installation.
 
+      - alert: TrilogServerStartedOnCopy
+        expr: |
+          min by (job, server) (trilog_since_copy_start_seconds{state="recovered"}) < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "Server {{ $labels.server }} has started on a copy"
+          description: >-
+            Whatever the copy lacks is lost. Jobs may run twice and repeat their messages,
+            transactions may be partial, locks are void, and consumers report a gap in the offsets.
+
+      - alert: TrilogServerMayRunOnCopy
+        expr: |
+          min by (job, server) (trilog_since_copy_start_seconds{state="suspected"}) < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "Server {{ $labels.server }} may run on a torn copy"
+          description: >-
+            If its data is a copy of a running server's, new jobs may be skipped, their messages
+            may be dropped, and a new topic may contain old messages. Stop the server, and run
+            `trilog recover DIRECTORY --accept-loss`.
+
   - name: trilog-consumer-groups
     rules:
       - alert: TrilogConsumersLag

@@ -26,6 +26,7 @@ jobs:
           - suites/restic suites/bad-week suites/tenants suites/node-frameworks
           - suites/django suites/python-hosts python-install
           - suites/previous-release
+          - suites/archives
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:

@@ -2,6 +2,7 @@
 
 import { unreportedMutants } from "./unreported.ts";
 import { backupMutants } from "./backups.ts";
+import { copyMutants } from "./copies.ts";
 import { debounceMutants } from "./debounce.ts";
 import { deadLetterMutants } from "./dead_letters.ts";
 import { failureDetectorMutants } from "./failure_detector.ts";
@@ -103,6 +104,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobOperationMutants,
   ...jobSupplyMutants,
   ...debounceMutants,
+  ...copyMutants,
   ...ticketMutants,
   ...requestPathMutants,
   ...workerMutants,

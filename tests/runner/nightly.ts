@@ -122,6 +122,7 @@ function stepsOf(seed: number): [name: string, words: string[]][] {
     "suites/openapi": ["task", "suite", "openapi"],
     "suites/relay": ["task", "suite", "relay"],
     "suites/tenants": ["task", "suite", "tenants"],
+    "suites/archives": ["task", "suite", "archives"],
     "suites/restic": ["task", "suite", "restic"],
     "suites/bad-week": ["task", "suite", "bad-week", "--seed", seed],
     "suites/django": ["task", "suite", "django"],

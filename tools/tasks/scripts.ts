@@ -222,6 +222,19 @@ export const BENCHMARKS: Scripts = {
     description: "count the syncs of three servers on a disk like a Mac's, beside the build in " +
       "another checkout: deno task bench syncs FOLDER (--rounds N)",
   },
+  archives: {
+    script: "tests/integration/copies/archives.ts",
+    needsBinary: true,
+    description:
+      "start a server on copies that tar and rsync have made under load, of this build " +
+      "and of 0.9.0 (--count N --release COMMIT or BINARY --cores N)",
+  },
+  "file-systems": {
+    script: "tests/integration/copies/file_systems.ts",
+    needsBinary: true,
+    description: "check on ext4, XFS, Btrfs, an overlay and FUSE that only a copy counts as one " +
+      "([NAME...]); needs root",
+  },
   "peers": {
     script: "tools/bench/peers/run.ts",
     needsBinary: true,

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { COPY_JUMP_LEVEL } from "../../../lib/base/levels.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
+import { rangeOf } from "../../../lib/protocol/mod.ts";
 import { readEvidence, serversOptions } from "../virtual_servers.ts";
 import { CopiedServer } from "./copied_server.ts";
 import {
@@ -67,6 +68,23 @@ Deno.test("segments that are older than their marks and the journal need no salv
 
 Deno.test("new jobs run after an interrupted jump from a random mixture of moments", async () => {
   for (const seed of [1, 2]) await jumpsFromAnyMixture(seed);
+});
+
+Deno.test("the next start completes the work after a crash in the middle of the jump", async () => {
+  const server = await CopiedServer.start(1);
+  const { machine, cluster } = server;
+  const [files] = await server.momentsUnderLoad(1);
+  machine.stop("kill");
+  server.unpack(files);
+  machine.start();
+  await cluster.until("a replica is open", () => machine.broker!.hosting.served().some(() => true));
+  machine.stop("kill");
+  machine.start();
+  await server.untilReady();
+  for (const partition of machine.broker!.hosting.partitions()) {
+    assertEquals(rangeOf(partition.machine.endOffset), server.offsetRange, partition.label);
+  }
+  await server.assertWorks();
 });
 
 Deno.test("no address repeats after returns to one moment", () => addressesDoNotRepeat(1));

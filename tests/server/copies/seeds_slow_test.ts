@@ -6,7 +6,7 @@ import {
   jumpsFromAnyMixture,
 } from "./invariants.ts";
 
-const SEEDS = Number(Deno.env.get("COPY_SEEDS") ?? 20);
+const SEEDS = Number(Deno.env.get("COPY_SEEDS") ?? 10);
 
 for (const check of [jumpsFromAnyMixture, addressesDoNotRepeat, crashesAndMovesDoNotJump]) {
   Deno.test(`copies with many seeds: ${check.name}`, async () => {

@@ -1,0 +1,128 @@
+/** These mutants let a server that has started on a copy go wrong, or take a crash for a copy. */
+
+import type { Mutant } from "./mutant.ts";
+
+const COMMAND = "lib/manager/metadata/copy_jump.ts";
+const BROKER = "lib/broker/recovery/copy_jump.ts";
+const RUN = "lib/server/copies/server_run.ts";
+const killers = ["tests/server/copies/jump_test.ts"];
+
+export const copyMutants: readonly Mutant[] = [
+  {
+    name: "jump-advances-no-offsets",
+    file: BROKER,
+    find: "if (rangeOf(endOffset) >= range) return;",
+    put: "return;",
+    breaks: "A work group that is ahead of its copied queue skips new jobs.",
+    killers,
+    filter: "a jump mends",
+  },
+  {
+    name: "jump-keeps-internal-epochs",
+    file: COMMAND,
+    find: "before.epoch + Number(isInternal)",
+    put: "before.epoch",
+    breaks: "The messages of an older coordinator are dropped as repetitions.",
+    killers,
+    filter: "a jump mends",
+  },
+  {
+    name: "jump-keeps-unknown-replicas",
+    file: BROKER,
+    find: "else hosting.abandon(hosted);",
+    put: "",
+    breaks: "A replica that the managers do not know stays, and a new partition may get its log.",
+    killers,
+    filter: "a jump mends",
+  },
+  {
+    name: "jump-draws-a-fixed-range",
+    file: COMMAND,
+    find: "draw % JUMP_DRAWS / JUMP_DRAWS",
+    put: "0",
+    breaks: "Two returns to one snapshot use the same addresses.",
+    killers,
+    filter: "no address repeats",
+  },
+  {
+    name: "jump-leaps-by-a-fixed-version",
+    file: COMMAND,
+    find: "state.version += Math.floor(context.timeMs);",
+    put: "",
+    breaks: "A running client ignores the metadata after a second return to one snapshot.",
+    killers,
+    filter: "no address repeats",
+  },
+  {
+    name: "jump-keeps-terms",
+    file: BROKER,
+    find: "leaderTerm) + SKIPPED_TERMS",
+    put: "leaderTerm)",
+    breaks: "Kafka's clients ignore the leader of a copied partition.",
+    killers,
+    filter: "no address repeats",
+  },
+  {
+    name: "broker-serves-during-jump",
+    file: "lib/broker/broker.ts",
+    find: "this.replicas.isJumping = true;",
+    put: "",
+    breaks: "A job that arrives during the jump gets an offset that the original has used.",
+    killers,
+    filter: "accepts nothing before",
+  },
+  {
+    name: "jump-is-not-repeated",
+    file: BROKER,
+    find: "this.dropUnassigned();",
+    put: "clearCopiedMark(disk); this.dropUnassigned();",
+    breaks: "A crash during the jump leaves replicas that have not jumped.",
+    killers,
+    filter: "in the middle of the jump",
+  },
+  {
+    name: "copy-keeps-its-sync-marks",
+    file: RUN,
+    find: "removeFilesAheadOfSegments(disk);",
+    put: "",
+    breaks: "A log that tar has cut short counts as corrupt.",
+    killers,
+    filter: "need no salvage",
+  },
+  {
+    name: "crash-counts-as-copy",
+    file: "lib/server/copies/start_kind.ts",
+    find: 'if (isSameFile) return "crash";',
+    put: "",
+    breaks: "Every crash voids the locks and uses up a range of offsets.",
+    killers,
+    filter: "crashes and moves",
+  },
+  {
+    name: "clean-stop-is-not-recorded",
+    file: RUN,
+    find: 'this.write("stopped");',
+    put: "",
+    breaks: "A move after a clean stop counts as a copy.",
+    killers,
+    filter: "crashes and moves",
+  },
+  {
+    name: "one-of-three-jumps",
+    file: RUN,
+    find: " || cluster.others.length > 0",
+    put: "",
+    breaks: "A member of a larger cluster jumps when it starts on a copy.",
+    killers,
+    filter: "one of three",
+  },
+  {
+    name: "copy-raises-its-level-unasked",
+    file: RUN,
+    find: " && cluster.level >= COPY_JUMP_LEVEL",
+    put: "",
+    breaks: "A start on a copy ends the way back to the earlier release.",
+    killers,
+    filter: "below the jump's level",
+  },
+];
