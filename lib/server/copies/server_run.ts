@@ -81,6 +81,8 @@ export class ServerRun {
     if (this.kind === "copy" && cluster.level >= COPY_JUMP_LEVEL) return this.prepareJump();
     this.isCopy = true;
     this.lastCopy = { atMs: Math.floor(clock.wallMs()), state: "suspected" };
+    // A start that fails later, as on a port in use, has already removed the journal.
+    this.write("stopped");
     logger.warn(
       `the data directory looks like a copy of a running server's. If it is one, ${COPY_RISKS}. ` +
         "In that case stop the server, run this command, and start it again",
@@ -117,7 +119,8 @@ export class ServerRun {
 
   /** Adds the remedy to an error of the start, if a torn copy explains it. */
   withRemedy(thrown: unknown): unknown {
-    if (!this.isCopy || !isCorrupt(thrown)) return thrown;
+    const mayBeTorn = this.isCopy || this.lastCopy?.state === "suspected";
+    if (!mayBeTorn || !isCorrupt(thrown)) return thrown;
     const remedy = "The data directory is a copy whose files do not fit together. Run " +
       `\`${this.recoverCommand}\`, and start the server again`;
     return new TrilogError("corrupt", `${thrown.message}. ${remedy}`, { cause: thrown });

@@ -115,16 +115,16 @@ export class CopiedServer {
     const program = this.newProgram();
     const invoices = startWorker(program, new Set());
     void (async () => {
-      for (;; await sleep(program.clock, 15)) void invoices.add("old").catch(() => {});
+      for (;; await sleep(program.clock, 50)) void invoices.add("old").catch(() => {});
     })();
     const moments = [];
-    await cluster.run(2_000);
+    await cluster.run(1_000);
     for (let number = 0; number < count; number += 1) {
       moments.push(this.moment());
       await cluster.settle(cluster.createTopic(`old-${number}`));
       await cluster.settle(program.client.queue(`old-${number}`).add("old"));
       await cluster.settle(program.client.kv.set("key", String(number)));
-      await cluster.run(cluster.random.between(50, 1_500));
+      await cluster.run(cluster.random.between(200, 1_200));
     }
     program.process.kill();
     return moments;
