@@ -100,8 +100,8 @@ export const copyMutants: readonly Mutant[] = [
   },
   {
     name: "clean-stop-is-not-recorded",
-    file: RUN,
-    find: 'this.write("stopped");',
+    file: "lib/server/server.ts",
+    find: "run?.end();",
     put: "",
     breaks: "A move after a clean stop counts as a copy.",
     killers,

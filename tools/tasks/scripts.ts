@@ -222,19 +222,6 @@ export const BENCHMARKS: Scripts = {
     description: "count the syncs of three servers on a disk like a Mac's, beside the build in " +
       "another checkout: deno task bench syncs FOLDER (--rounds N)",
   },
-  archives: {
-    script: "tests/integration/copies/archives.ts",
-    needsBinary: true,
-    description:
-      "start a server on copies that tar and rsync have made under load, of this build " +
-      "and of 0.9.0 (--count N --release COMMIT or BINARY --cores N)",
-  },
-  "file-systems": {
-    script: "tests/integration/copies/file_systems.ts",
-    needsBinary: true,
-    description: "check on ext4, XFS, Btrfs, an overlay and FUSE that only a copy counts as one " +
-      "([NAME...]); needs root",
-  },
   "peers": {
     script: "tools/bench/peers/run.ts",
     needsBinary: true,
@@ -314,6 +301,19 @@ export const SUITES: Scripts = {
     script: "tests/releases/previous/run.ts",
     description: "run the manual and the Python tests of release 0.8.0 against this build, with " +
       "the libraries of both ([manual] [python] [old] [new] [PAGE...] [test_NAME.py...])",
+  },
+  archives: {
+    script: "tests/integration/copies/archives.ts",
+    needsBinary: true,
+    description:
+      "start a server on copies that tar and rsync have made under load, of this build " +
+      "and of 0.9.0 (--count N --release COMMIT or BINARY --cores N)",
+  },
+  "file-systems": {
+    script: "tests/integration/copies/file_systems.ts",
+    needsBinary: true,
+    description: "check on ext4, XFS, Btrfs, an overlay and FUSE that only a copy counts as one " +
+      "([NAME...]); needs root",
   },
   "peers": {
     script: "tests/integration/docs/peers.ts",

@@ -1,4 +1,4 @@
-/** PURE. The file `run` and its present stamp show how the server's previous run is related to this one. */
+/** The file `run` and its present stamp show how the server's previous run is related to this one. */
 
 import type { FileStamp, RunRecord } from "./run_file.ts";
 

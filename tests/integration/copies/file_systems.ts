@@ -6,8 +6,9 @@
 
 import { join } from "@std/path";
 import { type Harness, withHarness } from "../../../tools/harness/harness.ts";
-import { outputOf } from "../../../tools/harness/programs.ts";
+import { findProgram, outputOf } from "../../../tools/harness/programs.ts";
 import { enterWorkspace } from "../../../tools/harness/workspace.ts";
+import { refuse } from "../../runner/arguments.ts";
 import { LoneServer, type Reaction } from "./lone_server.ts";
 
 const IN_NAMESPACE = "--in-namespace";
@@ -99,8 +100,9 @@ async function tryFileSystem(harness: Harness, system: FileSystem): Promise<stri
 }
 
 if (Deno.args[0] !== IN_NAMESPACE) {
+  const unshare = findProgram("unshare") ?? refuse("unshare is not installed");
   const script = [Deno.execPath(), "run", "-A", "--no-check", import.meta.filename!, IN_NAMESPACE];
-  const child = new Deno.Command("unshare", { args: ["-m", ...script, ...Deno.args] }).spawn();
+  const child = new Deno.Command(unshare, { args: ["-m", ...script, ...Deno.args] }).spawn();
   Deno.exit((await child.status).code);
 }
 enterWorkspace();

@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { systemCopySigns } from "../../../lib/server/copies/deno_copy_signs.ts";
 import { assertFails, onLinux } from "../../../tools/harness/harness.ts";
-import { LoneServer } from "../../integration/copies/lone_server.ts";
+import { LoneServer } from "./lone_server.ts";
 
 onLinux.test("a server with two cores jumps on a copy, but not after a crash or a move", async (harness) => {
   const server = new LoneServer(harness, ["--cores", "2"]);
