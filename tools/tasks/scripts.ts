@@ -30,6 +30,13 @@ export const BENCHMARKS: Scripts = {
     description: "judge a server in 256 MiB with 100 million batches (--batches N,N), or the " +
       "upgrade of an earlier build's data (--upgrade FOLDER); needs 15 GB of disk",
   },
+  "restart": {
+    script: "tools/bench/restart/run.ts",
+    needsBinary: true,
+    description:
+      "judge restarts after 500,000 workflows (--workflows N) beside the earlier build in " +
+      "FOLDER; writes a table of docs/figures/capacity.md",
+  },
   "backlog": {
     script: "tools/bench/backlog.ts",
     needsBinary: true,

@@ -45,7 +45,7 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
   if (keepDeadMs !== null) draft.topic({ name: DEAD_LETTERS, partitions: 1 });
   draft.raiseLimit("jobIds", MIN_JOB_IDS);
   leaveRoomForProducers(draft);
-  return {
+  const settings = {
     partitions,
     workers: random.between(1, 2),
     steps: random.chance(0.5),
@@ -53,6 +53,18 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
     logs,
     keepDeadMs,
     sizes: random.pick([[0], [0, 0, 12_000]]),
+  };
+  if (random.chance(0.5)) favourEarlyCheckpoints(random, draft);
+  return settings;
+}
+
+/** A checkpoint waits for the history only if it is due long before its segment is full. */
+function favourEarlyCheckpoints(random: Prng, draft: Draft): void {
+  const { cluster } = draft;
+  draft.cluster = {
+    ...cluster,
+    segmentBytes: Math.max(cluster.segmentBytes, 65_536),
+    limits: { ...cluster.limits, checkpointLogBytes: random.pick([512, 2_048]) },
   };
 }
 
