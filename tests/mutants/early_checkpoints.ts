@@ -66,6 +66,14 @@ export const earlyCheckpointMutants: readonly Mutant[] = [
     killers: RULES,
   },
   {
+    name: "early-checkpoint-leaves-a-group-quiescent",
+    file: "lib/consensus/multiraft/replica.ts",
+    find: "onStored: () => this.onCheckpointStored(),",
+    put: "onStored: () => this.earlyCheckpoints?.onStored(),",
+    breaks: "An idle cluster keeps the segments that its last checkpoint has replaced.",
+    killers: RULES,
+  },
+  {
     name: "early-checkpoint-blocks-a-full-segment",
     file: `${SNAPSHOTS}/checkpoints.ts`,
     find: "return this.isForced && applied >",

@@ -173,3 +173,21 @@ Deno.test("a stop that runs out of time has finished the longest log, and drops 
   const { stopWithin } = await withLogs(LOGS);
   assertEquals(await stopWithin(170), ["long"]);
 });
+
+Deno.test("a group that has become quiescent still confirms its checkpoint and trims its log", async () => {
+  const state = { bytes: MIN_LOG_BYTES };
+  const newMachine = () => Object.assign(paddedMachines(state)(), { checksum: () => 1 });
+  const { cluster, write } = await start(3, { stateSize: () => state.bytes }, {
+    newMachine,
+    quiesceAfterMs: 200,
+  });
+  await write(1.2 * MIN_LOG_BYTES);
+  await cluster.run(2_000);
+  state.bytes = 100;
+  await write(1);
+  await cluster.untilQuiescent();
+  assert(cluster.every(({ store }) => store.snapshots().length === 1));
+  const isTrimmed = ({ store }) => store.firstIndex() > 1;
+  await cluster.until("all logs are trimmed", () => cluster.every(isTrimmed));
+  await cluster.untilQuiescent();
+});
