@@ -89,13 +89,20 @@ Deno.test("a clean stop copies the last jobs to their history, and the next star
   scenario(
     async (context) => {
       await runJobs(context, 100);
+      await assertAllDetails(context, 100);
+      // The last job ends shortly after a pass of the history, so it has to wait for the next.
+      await runJobs(context, 1);
+      await context.wait(50);
+      await runJobs(context, 1);
+      await context.wait(20);
       const [{ machine, replica }] = deploymentOf(context).coordinatorsOf("q");
       const { appliedIndex } = replica;
       assert(machine.results.of("q").hasUnfinishedHistory);
       assertEquals(replica.checkpoints.newestIndex, 0);
-      await restartAll(context, "clean");
-      assert(checkpointsOf(context)[0].newestIndex >= appliedIndex);
-      await assertAllDetails(context, 100);
+      await deploymentOf(context).brokers[0].broker.stop();
+      assert(replica.checkpoints.newestIndex >= appliedIndex);
+      await restartAll(context, "kill");
+      await assertAllDetails(context, 102);
     },
     undefined,
     serversOf(1, 256 * KIB),
@@ -129,10 +136,18 @@ for (const brokers of [1, 3]) {
         await wait(2_000);
         const leader = coordinatorOf("q");
         const others = deploymentOf(context).brokers.filter((machine) => machine !== leader);
-        // The followers stop when they have the counters in their logs, and before they can use them.
         await leader.broker.stop();
-        await Promise.all(others.map(({ broker }) => broker.stop()));
-        await restartAll(context, "kill");
+        if (others.length > 0) {
+          // A follower stops before a round has outdated the counters, and it is the next to lead.
+          await wait(100);
+          const successor = coordinatorOf("q");
+          const follower = others.find((machine) => machine !== successor);
+          await follower.broker.stop();
+          deploymentOf(context).crash(successor, "kill", 3_600_000);
+          deploymentOf(context).crash(follower, "kill", 100);
+        }
+        deploymentOf(context).crash(leader, "kill", 100);
+        await wait(3_000);
         assert(checkpointsOf(context).some(({ newestIndex }) => newestIndex > 0));
         await wait(10_000);
         assertEquals(starts, 5);

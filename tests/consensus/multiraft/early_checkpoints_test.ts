@@ -177,17 +177,18 @@ Deno.test("a stop that runs out of time has finished the longest log, and drops 
 Deno.test("a group that has become quiescent still confirms its checkpoint and trims its log", async () => {
   const state = { bytes: MIN_LOG_BYTES };
   const newMachine = () => Object.assign(paddedMachines(state)(), { checksum: () => 1 });
-  const { cluster, write } = await start(3, { stateSize: () => state.bytes }, {
+  const { cluster, others, replica, write } = await start(3, { stateSize: () => state.bytes }, {
     newMachine,
     quiesceAfterMs: 200,
   });
   await write(1.2 * MIN_LOG_BYTES);
   await cluster.run(2_000);
+  // The trim of a follower would wake the group too.
+  for (const node of others) cluster.replica(node).earlyCheckpoints!.stop();
   state.bytes = 100;
   await write(1);
   await cluster.untilQuiescent();
   assert(cluster.every(({ store }) => store.snapshots().length === 1));
-  const isTrimmed = ({ store }) => store.firstIndex() > 1;
-  await cluster.until("all logs are trimmed", () => cluster.every(isTrimmed));
+  await cluster.until("the log is trimmed", () => replica().store.firstIndex() > 1);
   await cluster.untilQuiescent();
 });
