@@ -9,7 +9,7 @@ import {
   type RunningProcess,
   sleep,
 } from "../../harness/harness.ts";
-import { internalLogBytes } from "../../harness/internal_logs.ts";
+import { internalLogBytes } from "./internal_logs.ts";
 import { spentMicros } from "../processor_time.ts";
 
 const QUEUES = Array.from({ length: 16 }, (_, at) => `orders-${at}`);

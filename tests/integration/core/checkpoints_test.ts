@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Client } from "../../../lib/client/mod.ts";
 import { freeAddress, processes } from "../../../tools/harness/harness.ts";
-import { internalLogBytes } from "../../../tools/harness/internal_logs.ts";
+import { internalLogBytes } from "../../../tools/bench/restart/internal_logs.ts";
 import { awaitHistory } from "../../coordinator/jobs/history/stored_history.ts";
 
 const STEP = "x".repeat(50_000);

@@ -2,10 +2,10 @@
 
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { readReplicaManifest } from "../../lib/broker/replicas/replica_manifest.ts";
-import { listGroups } from "../../lib/consensus/storage/directory/groups.ts";
-import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
-import { COORDINATOR_TOPIC } from "../../lib/protocol/mod.ts";
+import { readReplicaManifest } from "../../../lib/broker/replicas/replica_manifest.ts";
+import { listGroups } from "../../../lib/consensus/storage/directory/groups.ts";
+import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 
 /** Returns the size of all their files, including checkpoints. The server must not be running. */
 export function internalLogBytes(data: string): number {
