@@ -353,10 +353,13 @@ const restore = defineCommand({
     "restored. If a restore is interrupted, run the same command again to resume it.\n" +
     "\n" +
     "With -, standard input is first copied to a temporary file in TMPDIR, or else in\n" +
-    "/var/tmp. It is then checked and restored like any other file.",
+    "/var/tmp. It is then checked and restored like any other file. With --direct,\n" +
+    "messages are restored as they arrive. If the stream is then truncated or\n" +
+    "damaged, the topics stay closed. --check and --abandon need no copy.",
   examples: [
     "trilog cluster restore all.backup",
     "gunzip -c all.backup.gz | trilog cluster restore -",
+    "restic dump latest trilog.backup | trilog cluster restore - --direct",
     "trilog cluster restore all.backup --only mail",
     "trilog cluster restore all.backup --rehearsal",
     "trilog cluster restore all.backup --check",
@@ -372,6 +375,10 @@ const restore = defineCommand({
       type: "boolean",
       help: "delete everything that an unfinished restore of this file has created; repeat its " +
         "--only or --rehearsal",
+    },
+    direct: {
+      type: "boolean",
+      help: "with -, restore in one pass, without a temporary copy of the messages",
     },
     only: {
       type: "names",

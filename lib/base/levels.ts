@@ -276,6 +276,9 @@ export const REVISION_GAPS_LEVEL = NINTH_LEVEL;
 /** A lone server that has started on a copy skips the values that the original may have used. */
 export const COPY_JUMP_LEVEL = NINTH_LEVEL;
 
+/** A restore can delete the first messages that it has sent to a partition. */
+export const RESTORED_STARTS_LEVEL = NINTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 9;
 

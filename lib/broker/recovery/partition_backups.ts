@@ -11,6 +11,7 @@ import {
   levelOf,
   RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
+  RESTORED_STARTS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../../base/levels.ts";
@@ -155,7 +156,7 @@ export class PartitionBackups {
 
   async restore(
     partition: ServedPartition,
-    { after, batches, endOffset }: RequestOf<typeof restoreBatchesMethod>,
+    { after, batches, endOffset, startOffset }: RequestOf<typeof restoreBatchesMethod>,
   ): Promise<ResponseOf<typeof restoreBatchesMethod>> {
     requireRestoring(partition);
     partition.requireSpace(
@@ -182,6 +183,10 @@ export class PartitionBackups {
       commands.push({ kind: "restore_at", after: end, offset: endOffset, batch: null });
     }
     await this.proposeAll(partition, commands);
+    if (startOffset > partition.startOffset) {
+      await requireLevel(partition, RESTORED_STARTS_LEVEL, this.coordinators, "use");
+      await proposeBoundsCommand(partition, { kind: "delete_before", offset: startOffset });
+    }
     return { endOffset: partition.machine.restoredEnd() };
   }
 

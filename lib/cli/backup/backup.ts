@@ -50,6 +50,7 @@ import {
 } from "./backup_source.ts";
 import { writeStore } from "./backup_store.ts";
 import { STREAM_ARGUMENT, StreamWriter } from "./backup_stream.ts";
+import { BatchMerger } from "./batch_merger.ts";
 import { DirectStream } from "./direct_stream.ts";
 import { clusterLevel, managerCaller, optionsByTopic } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
@@ -173,7 +174,7 @@ export async function backUp(
   const isDirect = writer instanceof DirectStream;
   const context = {
     client,
-    writer: upToLevel(writer, maxLevel),
+    writer: new BatchMerger(upToLevel(writer, maxLevel), limits.mergedBytes),
     drain: isDirect ? () => writer.drain() : null,
     withoutMessages: new Set(options.withoutMessages),
     limits,
@@ -214,21 +215,19 @@ export async function backUp(
   } finally {
     await consistentBackup?.close();
   }
-  writer.add({ kind: "end", topics, messages });
-  const { warnings, store } = isDirect
-    ? writer.check()
-    : checkRestorable(writer.completeTemporaryFile());
-  for (const warning of warnings) warn(warning);
+  context.writer.add({ kind: "end", topics, messages });
+  const checked = isDirect ? writer.check() : checkRestorable(writer.completeTemporaryFile());
+  for (const warning of checked.warnings) warn(warning);
   // `checkRestorable` is synchronous, so a signal that arrived while it ran has not been handled
   // yet. Yielding lets that signal cancel the backup before the file is renamed.
   await yieldToEventLoop(client.clock);
   await writer.finish();
-  return { topics, messages, ...store && { keys: store.keys } };
+  return countsOf(checked);
 }
 
-/** Returns a writer that throws for a part that a cluster at `maxLevel` could not restore. */
-function upToLevel(writer: Destination, maxLevel: number): BackupContext["writer"] {
-  const add = (part: Part) => {
+/** Returns a function that adds a part, or throws if a cluster at `maxLevel` could not restore it. */
+function upToLevel(writer: Destination, maxLevel: number): (part: Part) => void {
+  return (part) => {
     const needed = levelFor(part);
     if (needed <= maxLevel) return writer.add(part);
     const subject = "group" in part
@@ -240,7 +239,6 @@ function upToLevel(writer: Destination, maxLevel: number): BackupContext["writer
     const reason = `it needs feature level ${needed}. Raise --max-level, or leave it out`;
     throw new TrilogError("unsupported_version", `${action}: ${reason}`);
   };
-  return { add };
 }
 
 /**

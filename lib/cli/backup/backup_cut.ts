@@ -16,6 +16,8 @@
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { sleep, type Timer } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { argumentWord } from "../../base/text/shell_words.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import { JOB_STEPS_LEVEL, RESTORED_AGES_LEVEL, RESTORED_IDS_LEVEL } from "../../base/levels.ts";
 import { every } from "../../base/async/periodic.ts";
@@ -43,6 +45,7 @@ import {
   type ResponseOf,
   resumeCommitsMethod,
   saveOffsetsMethod,
+  STORE_PARTITION,
   type TopicMetadata,
 } from "../../protocol/mod.ts";
 import { clipBatch } from "./backup_batches.ts";
@@ -60,6 +63,16 @@ import { mapConcurrently, Pipeline, ReadAhead } from "./concurrency.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 
 const REQUEST_MS = 30_000;
+/** A backup needs only the end of an omitted partition, and waits for it no longer than an election. */
+const OMITTED_MS = 5_000;
+const UNKNOWN_CUT: PartitionCut = {
+  startOffset: 0,
+  endOffset: 0,
+  open: [],
+  isPinned: false,
+  outboxMarks: null,
+  hasIds: false,
+};
 /**
  * The timeout for releasing a lease or pin. It is short because a lease or pin that is not released
  * expires anyway.
@@ -95,6 +108,8 @@ export class ConsistentBackup {
   private readonly backupId: string;
   /** The pinned partitions, by Raft group id. */
   private readonly pinned = new Map<string, PartitionRef>();
+  /** The Raft group ids of the omitted partitions that did not respond. */
+  private readonly unavailable = new Set<string>();
   private readonly releases = new Pipeline(CONCURRENT_REQUESTS);
   private readonly renewalTimer: Timer;
   private cutCount = 0;
@@ -120,10 +135,13 @@ export class ConsistentBackup {
   async read(): Promise<BackupSource & Pick<Cut, "store"> | null> {
     const { client } = this.context;
     await client.managers.request(createCoordinatorTopicMethod, { topics: [] }, REQUEST_MS);
+    // The coordinators are asked first, because a partition may fail for the lack of one.
+    await this.readCommittedOffsets(() => REQUEST_MS, 1);
     // This first pass sets the pins, and finds unavailable partitions before commits are delayed.
     await this.cutPartitions(await this.readMetadata(), () => REQUEST_MS);
-    await this.readCommittedOffsets(() => REQUEST_MS, 1);
-    await awaitStore(client);
+    await awaitStore(client).catch((thrown) => {
+      throw naming({ topic: COORDINATOR_TOPIC, partition: STORE_PARTITION }, thrown);
+    });
     // Job states are read before the cut is taken. If a job is saved as finished, the backup
     // therefore includes the job's message, and the messages and keys that the job wrote.
     const { plainGroups, groupsWithSteps } = await readWorkGroups(this.context);
@@ -171,8 +189,16 @@ export class ConsistentBackup {
       const one of topics.filter(({ name }) => withoutMessages.has(name)).flatMap(topicPartitionsOf)
     ) {
       const whole = partitions.get(one.raftGroupId)!;
-      partitions.set(one.raftGroupId, { ...whole, startOffset: whole.endOffset, hasIds: false });
-      ends.set(partitionLabel(one), whole.endOffset);
+      const end = this.unavailable.has(one.raftGroupId)
+        ? this.assumedEnd(one, cut.committedOffsets)
+        : whole.endOffset;
+      partitions.set(one.raftGroupId, {
+        ...whole,
+        startOffset: end,
+        endOffset: end,
+        hasIds: false,
+      });
+      ends.set(partitionLabel(one), end);
     }
     const committedOffsets = cut.committedOffsets
       .map((one) => ({ ...one, offset: ends.get(partitionLabel(one)) ?? one.offset }));
@@ -181,6 +207,17 @@ export class ConsistentBackup {
       topic.partitions.some(({ raftGroupId }) => this.pinned.has(raftGroupId)) ? 0 : 1;
     const ordered = drain === null ? topics : topics.toSorted((a, b) => rank(a) - rank(b));
     return { ...cut, metadata: { ...cut.metadata, topics: ordered }, partitions, committedOffsets };
+  }
+
+  private assumedEnd(topicPartition: PartitionRef, committed: readonly SavedOffset[]): number {
+    const label = partitionLabel(topicPartition);
+    const end = committed.filter((one) => partitionLabel(one) === label)
+      .reduce((highest, { offset }) => Math.max(highest, offset), 0);
+    this.context.warn(
+      `${label} is unavailable, so the backup lacks its end. After a restore, its offsets ` +
+        `continue at ${end}`,
+    );
+    return end;
   }
 
   private async takeCut(groupsWithSteps: readonly string[]): Promise<Cut> {
@@ -307,20 +344,38 @@ export class ConsistentBackup {
   }
 
   private async cutPartitions({ topics }: ClusterMetadata, remainingMs: () => number) {
-    const request = { backupId: this.backupId, pinMs: this.context.limits.pinMs };
     const cuts = new Map<string, PartitionCut>();
     await mapConcurrently(
       topics.flatMap(topicPartitionsOf),
       CONCURRENT_REQUESTS,
       async (topicPartition) => {
-        const cut = await unlessDeleted(
-          this.callPartition(topicPartition, cutPartitionMethod, request, remainingMs()),
-        );
+        const cut = await this.cutPartition(topicPartition, remainingMs());
         if (cut !== null) cuts.set(topicPartition.raftGroupId, cut);
         if (cut?.isPinned) this.pinned.set(topicPartition.raftGroupId, topicPartition);
       },
     );
     return cuts;
+  }
+
+  /** Returns null if the topic has been deleted. An omitted partition need not be available. */
+  private async cutPartition(
+    topicPartition: PartitionRef,
+    deadlineMs: number,
+  ): Promise<PartitionCut | null> {
+    const { withoutMessages, limits: { pinMs } } = this.context;
+    const request = { backupId: this.backupId, pinMs };
+    const cut = (withinMs: number) =>
+      unlessDeleted(this.callPartition(topicPartition, cutPartitionMethod, request, withinMs));
+    if (!withoutMessages.has(topicPartition.topic)) return await cut(deadlineMs);
+    // Another request would delay the application's commits for nothing.
+    if (this.unavailable.has(topicPartition.raftGroupId)) return UNKNOWN_CUT;
+    try {
+      return await cut(Math.min(deadlineMs, OMITTED_MS));
+    } catch (thrown) {
+      if (!toTrilogError(thrown).retryable) throw thrown;
+      this.unavailable.add(topicPartition.raftGroupId);
+      return UNKNOWN_CUT;
+    }
   }
 
   private firstFetchesOf(
@@ -459,7 +514,8 @@ export class ConsistentBackup {
     deadlineMs: number,
   ): Promise<Reply> {
     const requestOptions = { deadlineMs, pin: { raftGroupId } };
-    return this.context.client.partitionRequest(topic, partition, method, request, requestOptions);
+    return this.context.client.partitionRequest(topic, partition, method, request, requestOptions)
+      .catch((thrown) => Promise.reject(naming({ topic, partition }, thrown)));
   }
 
   private callCoordinator<Request extends PartitionRequest, Reply>(
@@ -469,10 +525,25 @@ export class ConsistentBackup {
     deadlineMs: number,
   ): Promise<Reply> {
     const { client } = this.context;
-    return client.partitionRequest(COORDINATOR_TOPIC, coordinatorPartition, method, request, {
-      deadlineMs,
-    });
+    const [topic, partition] = [COORDINATOR_TOPIC, coordinatorPartition];
+    return client.partitionRequest(topic, partition, method, request, { deadlineMs })
+      .catch((thrown) => Promise.reject(naming({ topic, partition }, thrown)));
   }
+}
+
+/** Names the partition in an error that says only that it has no leader, or that it did not respond. */
+function naming(topicPartition: Omit<PartitionRef, "raftGroupId">, thrown: unknown): unknown {
+  if (!(thrown instanceof TrilogError) || !thrown.retryable) return thrown;
+  const { topic } = topicPartition;
+  const omission = topic === COORDINATOR_TOPIC
+    ? ""
+    : `. Unless it holds jobs, --without-messages ${argumentWord(topic)} saves everything else`;
+  const reason = sentence`${partitionLabel(topicPartition)} is unavailable (${
+    errorReason(thrown)
+  })`;
+  const message =
+    sentence`Cannot back up the cluster: ${reason}. \`trilog explain\` says why${omission}`;
+  return new TrilogError(thrown.code, message, { retryable: true, cause: thrown });
 }
 
 function topicPartitionsOf({ name, partitions }: TopicMetadata): PartitionRef[] {

@@ -93,6 +93,7 @@ const PART_HEADER_BYTES = 8;
 /** The maximum payload size of an `end` part. */
 const MAX_END_PART_BYTES = 23;
 const READ_BYTES = 1024 * 1024;
+const WRITE_BYTES = 256 * 1024;
 /** A virus scanner may need this long for a large backup, and a refusal would waste the backup. */
 const RENAME_WAIT_MS = 30_000;
 const NO_SYNC_ADVICE = "Write the backup to a local disk, and then copy it";
@@ -216,7 +217,18 @@ export type BackedUpTopic = t.Decoded<typeof partCodecs.topic>;
 
 /** The path of a backup file, or a backup without one, such as that on standard input. */
 export type BackupFile = string | { open(): OpenBackup; toString(): string };
-export type OpenBackup = Pick<Deno.FsFile, "readSync"> & Disposable;
+export interface OpenBackup extends Disposable {
+  /** Reads from `position` on, and returns the number of bytes, or null at the end. */
+  readAt(position: number, into: Uint8Array): number | null;
+}
+
+/** A range of bytes in a backup. `to` is exclusive. */
+export interface ByteRange {
+  readonly from: number;
+  to: number;
+}
+
+export const WHOLE_FILE: readonly ByteRange[] = [{ from: 0, to: Infinity }];
 
 /** The destination of a backup. */
 export interface BackupOutput {
@@ -261,6 +273,8 @@ export function writeAll(file: Deno.FsFile, bytes: Uint8Array): void {
 /** Writes the parts of a backup to an empty file. */
 export class PartWriter {
   private level = FIRST_LEVEL;
+  private readonly unwritten: Uint8Array[] = [];
+  private unwrittenBytes = 0;
 
   constructor(protected readonly file: Deno.FsFile, protected readonly operation: FileOperation) {
     this.writePreamble();
@@ -269,14 +283,18 @@ export class PartWriter {
   add(part: Part): void {
     this.level = Math.max(this.level, levelFor(part));
     const bytes = encodePart(part);
-    this.operation(() => writeAll(this.file, bytes));
+    this.unwritten.push(bytes);
+    this.unwrittenBytes += bytes.length;
+    if (this.unwrittenBytes >= WRITE_BYTES) this.flush();
   }
 
   get position(): number {
+    this.flush();
     return this.operation(() => this.file.seekSync(0, Deno.SeekMode.Current));
   }
 
   truncate(position: number): void {
+    this.flush();
     this.operation(() => {
       this.file.truncateSync(position);
       this.file.seekSync(position, Deno.SeekMode.Start);
@@ -285,10 +303,17 @@ export class PartWriter {
 
   /** It must be written again at the end, because the parts decide the format version. */
   protected writePreamble(): void {
+    this.flush();
     this.operation(() => {
       this.file.seekSync(0, Deno.SeekMode.Start);
       writeAll(this.file, encodePreamble(this.level));
     });
+  }
+
+  private flush(): void {
+    const parts = this.unwritten.splice(0);
+    this.unwrittenBytes = 0;
+    this.operation(() => writeAll(this.file, parts.length === 1 ? parts[0] : concatBytes(parts)));
   }
 }
 
@@ -358,16 +383,22 @@ export class BackupWriter extends PartWriter implements BackupOutput {
   }
 }
 
-/** Returns a reader with a position of its own, so that several can read one open file at once. */
+/** Returns a reader that leaves the file open. Several can read one file at once. */
 export function readerOf(file: Deno.FsFile): OpenBackup {
-  let position = 0;
-  const readSync = (into: Uint8Array) => {
+  const readAt = (position: number, into: Uint8Array) => {
     file.seekSync(position, Deno.SeekMode.Start);
-    const count = file.readSync(into);
-    position += count ?? 0;
-    return count;
+    return file.readSync(into);
   };
-  return { readSync, [Symbol.dispose]() {} };
+  return { readAt, [Symbol.dispose]() {} };
+}
+
+export function readerOfBytes(bytes: Uint8Array): OpenBackup {
+  const readAt = (position: number, into: Uint8Array) => {
+    const piece = bytes.subarray(position, position + into.length);
+    into.set(piece);
+    return piece.length || null;
+  };
+  return { readAt, [Symbol.dispose]() {} };
 }
 
 function temporaryPathOf(path: string): string {
@@ -403,104 +434,171 @@ function refusal(path: string, reason: string): TrilogError {
  * backup.
  */
 export function levelOfBackup(path: BackupFile): number {
-  using file = openBackup(path);
-  return new BackupReader(path, file).level();
+  const decoder = new PartDecoder(path);
+  for (const chunk of chunksOf(path, [{ from: 0, to: PREAMBLE_BYTES }])) {
+    decoder.decode(chunk).next();
+  }
+  if (decoder.level === 0) decoder.end();
+  return decoder.level;
 }
 
-/** Yields the verified parts of a backup. Throws `corrupt` if the file is truncated or damaged. */
-export function* readBackup(path: BackupFile): Generator<Part, void, undefined> {
+/**
+ * Yields the verified parts of a backup, or those in some `ranges` of it, which must include its
+ * preamble and its end. Throws `corrupt` if the file is truncated or damaged.
+ */
+export function* readBackup(
+  path: BackupFile,
+  ranges: readonly ByteRange[] = WHOLE_FILE,
+  decoder: PartDecoder = new PartDecoder(path),
+): Generator<Part, void, undefined> {
+  for (const chunk of chunksOf(path, ranges)) yield* decoder.decode(chunk);
+  decoder.end();
+}
+
+function* chunksOf(
+  path: BackupFile,
+  ranges: readonly ByteRange[],
+): Generator<Uint8Array, void, undefined> {
   using file = openBackup(path);
-  const source = new BackupReader(path, file);
-  source.level();
-  for (let ended = false; !ended;) {
-    const part = source.part();
-    ended = part.kind === "end";
-    yield part;
-  }
-  if (source.readBytes(1) !== null) {
-    throwCorrupt(path, "it is damaged: there is extra data after its end");
+  for (let { from, to } of ranges) {
+    while (from < to) {
+      const chunk = new Uint8Array(Math.min(READ_BYTES, to - from));
+      const count = fileOperation(`read ${path}`, () => file.readAt(from, chunk));
+      if (count === null) return;
+      from += count;
+      yield chunk.subarray(0, count);
+    }
   }
 }
 
 function openBackup(path: BackupFile): OpenBackup {
   if (typeof path !== "string") return path.open();
-  return fileOperation(`read ${path}`, () => Deno.openSync(path));
+  const file = fileOperation(`read ${path}`, () => Deno.openSync(path));
+  let next = 0;
+  const readAt = (position: number, into: Uint8Array) => {
+    // The path may name a pipe, which cannot seek.
+    if (position !== next) file.seekSync(position, Deno.SeekMode.Start);
+    const count = file.readSync(into);
+    next = position + (count ?? 0);
+    return count;
+  };
+  return { readAt, [Symbol.dispose]: () => file.close() };
 }
 
-class BackupReader {
+/** Turns the bytes of a backup, in chunks of any size, into verified parts. */
+export class PartDecoder {
+  /** The format version, or 0 until the preamble has arrived. */
+  level = 0;
+  /** The number of bytes up to the end of the latest part. */
+  position = 0;
   private buffer: Uint8Array = new Uint8Array(0);
-  /** The number of bytes consumed so far. */
-  private position = 0;
+  /** The position of the next part in `buffer`, and that of the latest one. */
+  private at = 0;
+  private latestAt = 0;
+  /** Chunks are joined only once they complete a part, which may have megabytes. */
+  private readonly waiting: Uint8Array[] = [];
+  private missingBytes = PREAMBLE_BYTES;
+  private hasEnded = false;
 
-  constructor(private readonly path: BackupFile, private readonly file: OpenBackup) {}
+  constructor(private readonly path: BackupFile) {}
 
-  /** Reads the preamble and returns the format version. */
-  level(): number {
-    const { path } = this;
-    const preamble = this.readBytes(PREAMBLE_BYTES) ??
-      throwCorrupt(path, `it is too short to be a backup (${counted(this.buffer.length, "byte")})`);
-    if (!MAGIC.every((byte, at) => preamble[at] === byte)) {
-      throwCorrupt(path, "it is not a trilog backup");
+  /** The stored form of the latest part, with its length and checksum. */
+  get latestBytes(): Uint8Array {
+    return this.buffer.subarray(this.latestAt, this.at);
+  }
+
+  /** Yields the parts that `chunk` completes. They are views of it, so it must not be reused. */
+  *decode(chunk: Uint8Array): Generator<Part, void, undefined> {
+    this.waiting.push(chunk);
+    this.missingBytes -= chunk.length;
+    if (this.missingBytes > 0) return;
+    this.join();
+    if (this.level === 0) this.readPreamble();
+    for (let part; !this.hasEnded && (part = this.nextPart()) !== null;) {
+      this.hasEnded = part.kind === "end";
+      yield part;
     }
-    const level = viewOf(preamble).getUint32(MAGIC.length, true);
-    if (level >= FIRST_LEVEL && level <= HIGHEST_LEVEL) return level;
-    const message =
-      `Cannot read ${path}: its format version ${level} is not supported; it was written by ` +
-      "a newer trilog, or it is damaged";
-    throw new TrilogError("unsupported_version", message);
-  }
-
-  part(): Part {
-    const start = this.position;
-    const header = viewOf(this.readBytes(PART_HEADER_BYTES) ?? this.truncated());
-    const length = header.getUint32(0, true);
-    if (length === 0 || length > limits.largeFrameBytes) {
-      this.damaged(start, "has an impossible length");
+    if (this.hasEnded && this.has(1)) {
+      throwCorrupt(this.path, "it is damaged: there is extra data after its end");
     }
-    const payload = this.readBytes(length) ??
-      (this.hasEndPart() ? this.damaged(start, "has a wrong length") : this.truncated());
-    if (crc32(payload) !== header.getUint32(4, true)) this.damaged(start, "fails its checksum");
-    return decodePart(payload) ?? this.damaged(start, "cannot be decoded");
   }
 
-  private damaged(start: number, reason: string): never {
-    const part = `the part at byte ${groupedNumber(start)}`;
-    throwCorrupt(this.path, `it is damaged: ${part} ${reason}. Use another copy of the backup`);
-  }
-
-  /**
-   * Returns whether the file ends with an intact `end` part, which shows that it is not truncated.
-   */
-  private hasEndPart(): boolean {
-    const { buffer } = this;
-    for (let length = 1; length <= MAX_END_PART_BYTES; length += 1) {
-      const at = buffer.length - length - PART_HEADER_BYTES;
-      if (at < 0 || viewOf(buffer).getUint32(at, true) !== length) continue;
-      if (decodePart(buffer.subarray(-length))?.kind === "end") return true;
-    }
-    return decodePart(buffer)?.kind === "end";
-  }
-
-  private truncated(): never {
+  /** Throws `corrupt` unless the backup was complete. Call it at the end of the input. */
+  end(): void {
+    if (this.hasEnded) return;
+    this.join();
     const size = counted(this.position + this.buffer.length, "byte");
+    if (this.level === 0) throwCorrupt(this.path, `it is too short to be a backup (${size})`);
+    if (endsWithEndPart(this.buffer.subarray(PART_HEADER_BYTES))) {
+      this.damaged("has a wrong length");
+    }
     const reason = `it is truncated: its end is missing after ${size}. A copy or download of it ` +
       "was probably interrupted";
-    return throwCorrupt(this.path, reason);
+    throwCorrupt(this.path, reason);
   }
 
-  /** Consumes and returns the next `length` bytes, or returns null if fewer remain. */
-  readBytes(length: number): Uint8Array | null {
-    while (this.buffer.length < length) {
-      const chunk = new Uint8Array(READ_BYTES);
-      const count = fileOperation(`read ${this.path}`, () => this.file.readSync(chunk));
-      if (count === null) return null;
-      this.buffer = concatBytes([this.buffer, chunk.subarray(0, count)]);
-    }
-    const bytes = this.buffer.subarray(0, length);
-    this.buffer = this.buffer.subarray(length);
-    this.position += length;
-    return bytes;
+  private join(): void {
+    const chunks = [this.buffer.subarray(this.at), ...this.waiting.splice(0)]
+      .filter(({ length }) => length > 0);
+    this.buffer = chunks.length === 1 ? chunks[0] : concatBytes(chunks);
+    this.at = 0;
   }
+
+  private has(bytes: number): boolean {
+    this.missingBytes = this.at + bytes - this.buffer.length;
+    return this.missingBytes <= 0;
+  }
+
+  private readPreamble(): void {
+    const { path, buffer } = this;
+    if (!MAGIC.every((byte, at) => buffer[at] === byte)) {
+      throwCorrupt(path, "it is not a trilog backup");
+    }
+    const level = viewOf(buffer).getUint32(MAGIC.length, true);
+    if (level < FIRST_LEVEL || level > HIGHEST_LEVEL) {
+      const message =
+        `Cannot read ${path}: its format version ${level} is not supported; it was written by ` +
+        "a newer trilog, or it is damaged";
+      throw new TrilogError("unsupported_version", message);
+    }
+    this.level = level;
+    this.position = this.at = PREAMBLE_BYTES;
+  }
+
+  private nextPart(): Part | null {
+    if (!this.has(PART_HEADER_BYTES)) return null;
+    const { buffer, at } = this;
+    const length = uint32At(buffer, at);
+    if (length === 0 || length > limits.largeFrameBytes) this.damaged("has an impossible length");
+    if (!this.has(PART_HEADER_BYTES + length)) return null;
+    const end = at + PART_HEADER_BYTES + length;
+    const payload = buffer.subarray(at + PART_HEADER_BYTES, end);
+    if (crc32(payload) !== uint32At(buffer, at + 4)) this.damaged("fails its checksum");
+    const part = decodePart(payload) ?? this.damaged("cannot be decoded");
+    this.latestAt = at;
+    this.at = end;
+    this.position += end - at;
+    return part;
+  }
+
+  private damaged(reason: string): never {
+    const part = `the part at byte ${groupedNumber(this.position)}`;
+    throwCorrupt(this.path, `it is damaged: ${part} ${reason}. Use another copy of the backup`);
+  }
+}
+
+function uint32At(bytes: Uint8Array, at: number): number {
+  return (bytes[at] | bytes[at + 1] << 8 | bytes[at + 2] << 16 | bytes[at + 3] << 24) >>> 0;
+}
+
+/** Returns whether bytes end with an intact `end` part, which shows that they are not truncated. */
+function endsWithEndPart(bytes: Uint8Array): boolean {
+  for (let length = 1; length <= MAX_END_PART_BYTES; length += 1) {
+    const at = bytes.length - length - PART_HEADER_BYTES;
+    if (at < 0 || uint32At(bytes, at) !== length) continue;
+    if (decodePart(bytes.subarray(-length))?.kind === "end") return true;
+  }
+  return decodePart(bytes)?.kind === "end";
 }
 
 /** Decodes a part. Returns null if the bytes are not a valid part. */

@@ -12,6 +12,7 @@ import {
   type TopicMetadata,
 } from "../../protocol/mod.ts";
 import type { Part } from "./backup_file.ts";
+import { MERGED_BYTES } from "./batch_merger.ts";
 
 /** A committed offset of a consumer group, which a backup stores as a `position` part. */
 export type SavedOffset = Omit<Extract<Part, { kind: "position" }>, "kind">;
@@ -19,6 +20,8 @@ export type SavedOffset = Omit<Extract<Part, { kind: "position" }>, "kind">;
 /** The size and time limits of a backup. Tests use smaller values. */
 export interface BackupLimits {
   readonly fetchBytes: number;
+  /** The size up to which small batches are merged, or 0 to leave them as they are. */
+  readonly mergedBytes: number;
   /**
    * The maximum number of job spans, ids or committed offsets in one response. A job span is a
    * range of consecutive jobs that have the same state.
@@ -38,6 +41,7 @@ export interface BackupLimits {
 
 export const BACKUP_LIMITS: BackupLimits = {
   fetchBytes: 1024 * 1024,
+  mergedBytes: MERGED_BYTES,
   pageItems: PAGE_SPANS,
   leasesMs: [10_000, 10_000, 15_000, 20_000],
   maxDelayMs: null,

@@ -5,10 +5,11 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import { concatBytes } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { CONSISTENT_BACKUPS_LEVEL, HIGHEST_LEVEL, levelTooLowError } from "../../base/levels.ts";
 import { OutputClosed, type Terminal } from "../../terminal/terminal.ts";
-import { encodePart, encodePreamble, levelFor, type OpenBackup, type Part } from "./backup_file.ts";
+import { encodePart, encodePreamble, levelFor, type Part, readerOfBytes } from "./backup_file.ts";
 import { refuseTerminal } from "./backup_stream.ts";
 import { type CheckedBackup, checkSummary } from "./restore_plan.ts";
 import { SummaryReader } from "./restore_summary.ts";
@@ -20,7 +21,7 @@ export class DirectStream {
   private readonly unwritten: Uint8Array[] = [];
   private readonly outline: Uint8Array[] = [];
   private readonly reader = new SummaryReader({
-    open: () => readerOfChunks(this.outline),
+    open: () => readerOfBytes(concatBytes(this.outline)),
     toString: () => "standard output",
   });
   private acceptedParts = 0;
@@ -68,7 +69,7 @@ export class DirectStream {
   }
 
   /** Throws if a restore would fail. Call it between adding the `end` part and {@link finish}. */
-  check(): Pick<CheckedBackup, "warnings" | "store"> {
+  check(): CheckedBackup {
     this.acceptHeld();
     return checkSummary(this.reader.summary());
   }
@@ -91,20 +92,4 @@ export class DirectStream {
       this.acceptedParts += 1;
     }
   }
-}
-
-function readerOfChunks(chunks: readonly Uint8Array[]): OpenBackup {
-  let [at, offset] = [0, 0];
-  const readSync = (into: Uint8Array) => {
-    let count = 0;
-    while (at < chunks.length && count < into.length) {
-      const piece = chunks[at].subarray(offset, offset + into.length - count);
-      into.set(piece, count);
-      count += piece.length;
-      offset += piece.length;
-      if (offset === chunks[at].length) [at, offset] = [at + 1, 0];
-    }
-    return count || null;
-  };
-  return { readSync, [Symbol.dispose]() {} };
 }

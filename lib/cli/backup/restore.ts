@@ -3,7 +3,7 @@
  * an unfinished restore.
  */
 
-import { TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../base/levels.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../client/client.ts";
@@ -15,17 +15,26 @@ import { printError, printResult, type ResultOutput } from "../../terminal/termi
 import { counted } from "../../base/text/units.ts";
 import { countsOf, countsText, warningLine } from "./backup.ts";
 import type { BackupFile } from "./backup_file.ts";
-import { readStream, STREAM_ARGUMENT } from "./backup_stream.ts";
+import {
+  BackupInput,
+  COPY_ADVICE,
+  readBeginning,
+  readStream,
+  STREAM_ARGUMENT,
+} from "./backup_stream.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
 import { restoreDirectly } from "./compat/restore_direct.ts";
-import { type CheckedBackup, checkSummary } from "./restore_plan.ts";
+import { type CheckedBackup, checkSummary, RESTORE_LIMITS } from "./restore_plan.ts";
 import {
   abandonKeys,
   abandonRestore,
   closedTopicsWarning,
   ResumableRestore,
+  type SentBatches,
+  withAdvice,
 } from "./restore_resumable.ts";
+import { receiveBatches } from "./restore_stream.ts";
 import {
   type BackupSummary,
   readSummary,
@@ -45,6 +54,7 @@ const METADATA_MS = 10_000;
 type RestoreFlags = QueueFlags & {
   readonly check: boolean;
   readonly abandon: boolean;
+  readonly direct: boolean;
   readonly withoutKeys: boolean;
   readonly rehearsal: boolean;
   readonly keepAges: boolean;
@@ -56,53 +66,104 @@ export async function restoreFrom(
 ): Promise<number> {
   const output = { terminal, json };
   const { only, rehearsal: isRehearsal } = flags;
-  if (flags.check && flags.abandon) {
-    throw new TrilogError("usage", "Cannot restore: give either --check or --abandon");
-  }
-  if (only !== undefined && isRehearsal) {
-    throw new TrilogError("usage", "Cannot restore: give either --only or --rehearsal");
-  }
-  using stream = file === STREAM_ARGUMENT ? await readStream(terminal) : null;
+  refuseConflictingFlags(flags, file);
+  const isStream = file === STREAM_ARGUMENT;
   const connected = (run: (client: Client) => Promise<void>) =>
     withClient(flags, run, { name: RESTORE_CLIENT_NAME });
   if (flags.abandon) {
-    await connected((client) => abandon(client, stream ?? file, { only, isRehearsal }, output));
+    const beginning = isStream ? await readBeginning(terminal) : file;
+    await connected((client) => abandon(client, beginning, { only, isRehearsal }, output));
     return exitStatus.done;
   }
-  // The whole file is checked before the cluster is changed.
-  const check = (summary: BackupSummary): CheckedBackup => {
+  const check = (summary: BackupSummary, progress?: Progress): CheckedBackup => {
     const checked = checkSummary(summary);
     const { store, warnings } = checked;
-    for (const warning of warnings) printError(terminal, warningLine(warning, json));
+    for (const line of warnings.map((warning) => warningLine(warning, json))) {
+      if (progress === undefined) printError(terminal, line);
+      else progress.printLine(line);
+    }
     return flags.withoutKeys ? { ...checked, store: store && { ...store, keys: 0 } } : checked;
   };
-  const whole = { ...readSummary(stream ?? file), isRehearsal, keepsAges: flags.keepAges };
+  const scope = { isRehearsal, keepsAges: flags.keepAges };
   if (flags.check) {
+    using input = isStream ? new BackupInput(terminal) : null;
+    const whole = { ...await input?.readSummary() ?? readSummary(file), ...scope };
     await reportCheck(check(only ? selectTopics(whole, only, new Set()) : whole), output);
-  } else if (only !== undefined) {
-    await connected(async (client) =>
-      restore(client, check(await selectForCluster(client, whole, only)), output)
-    );
-  } else {
-    const backup = check(whole);
-    await connected((client) => restore(client, backup, output));
+    return exitStatus.done;
   }
+  if (flags.direct) {
+    using input = new BackupInput(terminal);
+    await connected((client) =>
+      restore(client, output, async (progress) => {
+        const { summary, sent } = await receiveBatches(client, input, scope, progress);
+        try {
+          return { backup: check(summary, progress), sent };
+        } catch (thrown) {
+          throw withAdvice(toTrilogError(thrown), "Its topics stay closed until you add --abandon");
+        }
+      })
+    );
+    return exitStatus.done;
+  }
+  using copy = isStream ? await readStream(terminal) : null;
+  // The whole file is checked before the cluster is changed.
+  const whole = { ...readSummary(copy ?? file), ...scope };
+  const checked = only === undefined ? check(whole) : null;
+  await connected((client) =>
+    restore(client, output, async (progress) => ({
+      backup: checked ?? check(await selectForCluster(client, whole, only!), progress),
+      sent: null,
+    }))
+  ).catch((thrown) => {
+    throw isStream ? withCopyAdvice(thrown) : thrown;
+  });
   return exitStatus.done;
 }
 
-async function restore(client: Client, backup: CheckedBackup, output: ResultOutput): Promise<void> {
+function refuseConflictingFlags(flags: RestoreFlags, file: string): void {
+  const refusal = (reason: string) => new TrilogError("usage", `Cannot restore: ${reason}`);
+  if (flags.check && flags.abandon) throw refusal("give either --check or --abandon");
+  if (flags.only !== undefined && flags.rehearsal) {
+    throw refusal("give either --only or --rehearsal");
+  }
+  if (flags.direct && file !== STREAM_ARGUMENT) {
+    throw refusal("--direct reads only standard input. Give - as the file");
+  }
+  if (flags.direct && flags.only !== undefined) {
+    throw refusal(
+      "give either --only or --direct, because the end of a backup decides what --only selects",
+    );
+  }
+}
+
+/** The copy of a stream may fit on a server's disk, and leave too little room for the data. */
+function withCopyAdvice(thrown: unknown): unknown {
+  if (!(thrown instanceof TrilogError) || thrown.code !== "storage_full") return thrown;
+  return withAdvice(thrown, `The copy of the backup may have filled that disk. ${COPY_ADVICE}`);
+}
+
+/** `prepare` returns the checked backup. With `--direct`, it also sends the batches. */
+async function restore(
+  client: Client,
+  output: ResultOutput,
+  prepare: (progress: Progress) => Promise<{ backup: CheckedBackup; sent: SentBatches | null }>,
+): Promise<void> {
   const { terminal, json } = output;
   const progress = new Progress({ terminal, clock: systemClock, verb: "restored", silent: json });
-  const level = await clusterLevel(client.managers);
-  if (!backup.only) await reportDefaultReplicas(client, output);
-  for (const warning of retentionWarnings(backup)) printError(terminal, warningLine(warning, json));
-  const resumable = level < RESUMABLE_RESTORES_LEVEL
-    ? null
-    : new ResumableRestore(client, backup, progress);
+  const warn = (text: string) => progress.printLine(warningLine(text, json));
   const outageReportTimer = json ? null : reportOutages(client, terminal);
-  await progress.during(() => resumable?.run() ?? restoreDirectly(client, backup, level, progress))
-    .finally(() => outageReportTimer?.cancel());
-  for (const warning of resumable?.warnings ?? []) printError(terminal, warningLine(warning, json));
+  const { backup, resumable } = await progress.during(async () => {
+    const { backup, sent } = await prepare(progress);
+    const level = await clusterLevel(client.managers);
+    if (!backup.only) await reportDefaultReplicas(client, warn);
+    for (const warning of retentionWarnings(backup)) warn(warning);
+    const resumable = level < RESUMABLE_RESTORES_LEVEL
+      ? null
+      : new ResumableRestore(client, backup, progress, RESTORE_LIMITS, sent);
+    await (resumable?.run() ?? restoreDirectly(client, backup, level, progress));
+    return { backup, resumable };
+  }).finally(() => outageReportTimer?.cancel());
+  for (const warning of resumable?.warnings ?? []) warn(warning);
   const counts = countsOf(backup);
   const paused = backup.only && await pausedGroupsOf(client, backup);
   await printResult(output, { file: argumentOf(backup.file), ...counts, ...paused && { paused } }, [
@@ -116,10 +177,7 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
 }
 
 /** A cluster with enough servers for five replicas may replace one that had five. */
-async function reportDefaultReplicas(
-  client: Client,
-  { terminal, json }: ResultOutput,
-): Promise<void> {
+async function reportDefaultReplicas(client: Client, warn: (text: string) => void): Promise<void> {
   const { partitionReplicas, maxPartitionReplicas: max } = limits;
   const request = { topics: [], consistency: "stale" } as const;
   const { brokers, managers, replicationFactor } = await client.managers.request(
@@ -133,7 +191,7 @@ async function reportDefaultReplicas(
   if (servers.length < max || replicationFactor !== partitionReplicas) return;
   const notice = `a backup does not contain the number of replicas, and this cluster keeps ` +
     `${partitionReplicas}. For ${max}, run \`trilog cluster replicas ${max}\``;
-  printError(terminal, warningLine(notice, json));
+  warn(notice);
 }
 
 async function reportCheck(backup: CheckedBackup, output: ResultOutput): Promise<void> {

@@ -14,7 +14,6 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { pack, type Packable } from "../../base/encoding/msgpack.ts";
 import { utf8 } from "../../base/encoding/bytes.ts";
-import { readBatchHeader } from "../../protocol/batch/batch_header.ts";
 import { endOffsetOf } from "../../protocol/batch/batch_reader.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { problemOfPage } from "../../coordinator/workflows/saved_steps.ts";
@@ -33,16 +32,20 @@ import { clipBatch } from "./backup_batches.ts";
 import { type BackedUpTopic, type BackupFile, type Part } from "./backup_file.ts";
 import type { SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys } from "./backup_store.ts";
+import { MERGED_BYTES } from "./batch_merger.ts";
+import {
+  type BatchesStep,
+  type BatchLimits,
+  BatchPacker,
+  type StartStep,
+} from "./restore_batches.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
 import { jumpingTopicsOf } from "./restore_range.ts";
 import { selectedParts } from "./restore_selection.ts";
 
 /** The size limits of one restore request. Tests use smaller values. */
-export interface RestoreLimits {
-  /** The maximum size of the batches in one request. A single batch may exceed it. */
-  readonly requestBytes: number;
-  readonly requestBatches: number;
+export interface RestoreLimits extends BatchLimits {
   readonly pageSpans: number;
   readonly pageUsers: number;
 }
@@ -50,6 +53,7 @@ export interface RestoreLimits {
 export const RESTORE_LIMITS: RestoreLimits = {
   requestBytes: 1024 * 1024,
   requestBatches: 2_000,
+  mergedBytes: MERGED_BYTES,
   pageSpans: protocol.PAGE_SPANS,
   // This many users fit in one log entry, even if each has the maximum number and length of grants.
   pageUsers: 12,
@@ -64,13 +68,14 @@ type Routed<Method> = Omit<RequestOf<Method>, keyof PartitionRequest>;
 
 /**
  * One step of a restore. Steps are grouped by kind, and the kinds run in the order listed here,
- * except that the ids and ages of each partition follow its batches. A `positions` step restores
+ * except that the start, ids and ages of each partition follow its batches. A `positions` step restores
  * committed offsets, and the `open` step makes the restored topics available to clients.
  */
 export type Step =
   | { readonly kind: "topic"; readonly request: RequestOf<typeof protocol.createClosedTopicMethod> }
   | { readonly kind: "origin"; readonly request: RequestOf<typeof protocol.recordOriginMethod> }
   | BatchesStep
+  | StartStep
   | Extract<Part, { kind: "ids" }>
   | Extract<Part, { kind: "ages" }>
   | { readonly kind: "jobs"; readonly request: Routed<typeof protocol.restoreJobsMethod> }
@@ -81,15 +86,6 @@ export type Step =
   | { readonly kind: "schedule"; readonly request: Routed<typeof protocol.setScheduleMethod> }
   | { readonly kind: "users"; readonly request: RequestOf<typeof protocol.stageUsersMethod> }
   | { readonly kind: "open"; readonly request: RequestOf<typeof protocol.openRestoreMethod> };
-
-export interface BatchesStep {
-  readonly kind: "batches";
-  readonly topic: string;
-  readonly partition: number;
-  readonly request: Routed<typeof protocol.restoreBatchesMethod>;
-  readonly messages: number;
-  readonly bytes: number;
-}
 
 export interface CheckedBackup extends BackupSummary {
   /** The number of messages that a restore writes. */
@@ -102,6 +98,7 @@ export function checkRestorable(file: BackupFile, sizes = RESTORE_LIMITS): Check
   return checkSummary(readSummary(file), sizes);
 }
 
+/** Reads only the outline of the file, because the summary has verified the batches. */
 export function checkSummary(summary: BackupSummary, sizes = RESTORE_LIMITS): CheckedBackup {
   const { file } = summary;
   const warnings = new Set<string>();
@@ -126,11 +123,12 @@ export function checkSummary(summary: BackupSummary, sizes = RESTORE_LIMITS): Ch
     }
   };
   refuse(whyTooLarge(summary, partitions) ?? whyStoreIsRejected(summary));
-  let messages = 0;
-  for (const step of planRestore(summary, sizes, 0, (text) => warnings.add(text))) {
+  const outline = { ...summary, omitsBatches: true };
+  for (const step of planRestore(outline, sizes, 0, (text) => warnings.add(text))) {
     refuse(whyRejected(step));
-    if (step.kind === "batches") messages += step.messages;
   }
+  const messages = summary.topics
+    .reduce((sum, { topic }) => sum + (summary.messagesByTopic.get(topic) ?? 0), 0);
   return { ...summary, messages, warnings: [...warnings] };
 }
 
@@ -143,10 +141,8 @@ export function* planRestore(
 ): Generator<Step, void, undefined> {
   const restoreId = restoreIdOf(summary.cluster, summary);
   const isSuccessor = !summary.isRehearsal && summary.only === undefined;
-  for (const { topic: name, partitions, options, retentionBytes, retentionMs } of summary.topics) {
-    const settings = { retentionBytes, retentionMs };
-    const request = { restoreId, name, partitions, settings, options: options ?? [] };
-    yield { kind: "topic", request };
+  for (const topic of summary.topics) {
+    yield { kind: "topic", request: topicRequestOf(restoreId, topic) };
   }
   if (isSuccessor) yield* originSteps(summary, restoreId);
   const packer = new BatchPacker(sizes);
@@ -159,6 +155,10 @@ export function* planRestore(
   const stepPages: Step[] = [];
   for (const part of withJumps(summary, restorableParts(summary, warn), offsetRange)) {
     yield* packer.addPart(part);
+    if (part.kind === "partition" && summary.overtaken.has(partitionLabel(part))) {
+      const { start } = summary.offsets.get(partitionLabel(part))!;
+      yield { kind: "start", topic: part.topic, partition: part.partition, startOffset: start };
+    }
     if (part.kind === "ids" || part.kind === "ages") yield part;
     if (part.kind === "position") committedOffsets.push(part);
     if (part.kind === "schedule") {
@@ -200,6 +200,14 @@ export function* planRestore(
     kind: "open",
     request: { restoreId, topics: topics.length, users: users.length, routine, offsetRange },
   };
+}
+
+export function topicRequestOf(
+  restoreId: string,
+  { topic: name, partitions, options, retentionBytes, retentionMs }: BackedUpTopic,
+): RequestOf<typeof protocol.createClosedTopicMethod> {
+  const settings = { retentionBytes, retentionMs };
+  return { restoreId, name, partitions, settings, options: options ?? [] };
 }
 
 /** Moves the ends of the jumping topics to `range`, and with them the consumer groups that are there. */
@@ -309,47 +317,6 @@ export function pagesOf(sharePartition: SavedSharePartition, spans: number): Sav
   return pages;
 }
 
-/** Packs the consecutive batches of a partition into requests. */
-class BatchPacker {
-  private readonly endOffsets = new Map<string, number>();
-  private topicPartition = { topic: "", partition: 0 };
-  private batches: Uint8Array[] = [];
-  private bytes = 0;
-
-  constructor(private readonly sizes: RestoreLimits) {}
-
-  *addPart(part: Part): Generator<BatchesStep, void, undefined> {
-    if (part.kind !== "batch" && part.kind !== "partition") return yield* this.flush();
-    if (partitionLabel(part) !== partitionLabel(this.topicPartition)) yield* this.flush();
-    this.topicPartition = { topic: part.topic, partition: part.partition };
-    if (part.kind === "partition") return yield* this.flush(part.endOffset);
-    const { requestBytes, requestBatches } = this.sizes;
-    const isFull = this.batches.length >= requestBatches ||
-      this.bytes + part.bytes.length > requestBytes;
-    if (isFull) yield* this.flush();
-    this.batches.push(part.bytes);
-    this.bytes += part.bytes.length;
-  }
-
-  private *flush(minEndOffset = 0): Generator<BatchesStep, void, undefined> {
-    const { topicPartition, batches, bytes } = this;
-    const after = this.endOffsets.get(partitionLabel(topicPartition)) ?? 0;
-    const endOffset = Math.max(minEndOffset, batches.length > 0 ? endOffsetOf(batches.at(-1)!) : 0);
-    if (endOffset <= after) return;
-    this.endOffsets.set(partitionLabel(topicPartition), endOffset);
-    this.batches = [];
-    this.bytes = 0;
-    const messages = batches.reduce((sum, batch) => sum + readBatchHeader(batch).count, 0);
-    yield {
-      kind: "batches",
-      ...topicPartition,
-      request: { after, batches, endOffset },
-      messages,
-      bytes,
-    };
-  }
-}
-
 function whyStoreIsRejected({ file, store, cluster }: BackupSummary): string | null {
   if (store === null) return null;
   if (revisionAfterLoss(store.revision, 0) > MAX_SKIPPED_REVISION) {
@@ -368,7 +335,10 @@ function whyStoreIsRejected({ file, store, cluster }: BackupSummary): string | n
   return null;
 }
 
-function whyTooLarge({ users }: BackupSummary, partitions: number): string | null {
+function whyTooLarge({ users, offsets }: BackupSummary, partitions: number): string | null {
+  for (const [label, { end }] of offsets) {
+    if (end > MAX_OFFSET) return `the offsets of ${label} are too high`;
+  }
   if (partitions > limits.partitions) {
     return `it has more than ${groupedNumber(limits.partitions)} partitions, the maximum for a ` +
       "cluster";
@@ -391,13 +361,10 @@ function whyRejected(step: Step): string | null {
     case "topic":
       return whyInvalidTopic(step.request) ??
         whyOversized(protocol.createClosedTopicMethod, step.request, limits.entryBytes);
-    case "batches": {
-      if (step.request.endOffset > MAX_OFFSET) {
-        return `the offsets of ${partitionLabel(step)} are too high`;
-      }
-      const request = { ...route, ...step.request };
-      return whyOversized(protocol.restoreBatchesMethod, request, limits.largeFrameBytes);
-    }
+    // Any valid batch fits into a request.
+    case "batches":
+    case "start":
+      return null;
     case "ids":
       return whyOversized(protocol.restoreIdsMethod, { ...route, ...step });
     case "ages":

@@ -7,7 +7,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import {
   FIRST_LEVEL,
   levelTooLowError,
@@ -15,6 +15,7 @@ import {
   RESTORE_ORIGINS_LEVEL,
 } from "../../base/levels.ts";
 import { listed } from "../../base/text/listed.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import { counted } from "../../base/text/units.ts";
 import type { Client } from "../../client/client.ts";
 import { callCoordinatorOf } from "../../client/connection/coordinators.ts";
@@ -29,7 +30,8 @@ import type { BackupContext, SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys, sizeOfKeys } from "./backup_store.ts";
 import { mapConcurrently, Pipeline } from "./concurrency.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
-import { type BatchesStep, planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
+import { BatchSender, LONG_TIMEOUT_MS } from "./restore_batches.ts";
+import { planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
 import { deletionCommand } from "../shared/queue_client.ts";
 import { countUnfinishedJobs, jobCountText } from "../topic/unfinished_jobs.ts";
@@ -37,15 +39,23 @@ import { UNDELETE_PAGE } from "../../client/connection/missing_topics.ts";
 import { drawRange } from "./restore_range.ts";
 import { sharedGroupsOf } from "./restore_only.ts";
 
-const MANAGER_TIMEOUT_MS = 30_000;
-/**
- * A long timeout, because thousands of new partitions can take a minute to start, and a user's
- * request quota can also delay a request by a minute.
- */
-const LONG_TIMEOUT_MS = 90_000;
-const CONCURRENT_STEPS = 16;
+export const MANAGER_TIMEOUT_MS = 30_000;
+export const CONCURRENT_STEPS = 16;
+/** These steps follow the batches of their partition, without waiting for other partitions. */
+const PARTITION_STEPS: readonly Step["kind"][] = ["start", "ids", "ages"];
 /** Servers accept these steps for open topics too, where they would undo the changes of clients. */
 const OVERWRITING_STEPS: readonly Step["kind"][] = ["positions", "schedule"];
+
+const RESUME_ADVICE = "The topics and keys stay closed until the restore has finished: the same " +
+  "command resumes it, and --abandon deletes it";
+
+/** What `--direct` has done before the summary of its stream was known. */
+export interface SentBatches {
+  /** The offset after the last batch of each partition that has batches. */
+  readonly ends: readonly { topic: string; partition: number; end: number }[];
+  /** Whether an earlier command had begun the restore. */
+  readonly wasResumed: boolean;
+}
 
 /**
  * Throws `topic_exists` if a topic of the backup already exists, unless this restore created it.
@@ -54,7 +64,7 @@ const OVERWRITING_STEPS: readonly Step["kind"][] = ["positions", "schedule"];
  */
 export async function refuseExisting(
   client: Client,
-  { topics, only, cluster }: BackupSummary,
+  { topics, only, cluster }: Pick<BackupSummary, "topics" | "only" | "cluster">,
   restoreTopics: ReadonlySet<string> = new Set(),
   closedTopics: ReadonlySet<string> = new Set(),
 ): Promise<void> {
@@ -105,8 +115,7 @@ export class ResumableRestore {
   readonly topicsLackingIds = new Set<string>();
   private readonly restoreId: string;
   private readonly store: StoreRestore;
-  /** The end offset that each partition's leader last reported, by `TOPIC/PARTITION`. */
-  private readonly endOffsets = new Map<string, number>();
+  private batches!: BatchSender;
   private readonly groupSettings = new Map<string, protocol.WorkSettings>();
   private level = FIRST_LEVEL;
   private isResumed = false;
@@ -116,6 +125,7 @@ export class ResumableRestore {
     private readonly summary: BackupSummary,
     private readonly progress: BackupContext["progress"],
     private readonly sizes = RESTORE_LIMITS,
+    private readonly sent: SentBatches | null = null,
   ) {
     this.restoreId = restoreIdOf(summary.cluster, summary);
     this.store = new StoreRestore(client, this.restoreId);
@@ -141,18 +151,18 @@ export class ResumableRestore {
     await refuseExisting(client, summary, closedTopics, closedAmong(topicsOfAllRestores));
     const range = this.chooseRange(offsetRange);
     this.isResumed = restoreTopics.length > 0;
-    if (summary.only === undefined) await this.store.begin(summary.store, this.isResumed);
-    if (this.store.state?.phase === "done") {
-      this.warnings.push(
-        "the keys of this backup were restored earlier, so the store is unchanged",
-      );
-    }
-    let isStarted = this.isResumed || this.store.state !== null;
+    this.batches = new BatchSender(client, this.progress, this.isResumed);
+    let isStarted = this.isResumed;
     let kind: Step["kind"] | null = null;
     try {
+      await this.requireSentBatches();
+      await this.beginStore();
+      isStarted ||= this.store.state !== null;
       const pipeline = new Pipeline(CONCURRENT_STEPS);
       for (const step of planRestore(summary, this.sizes, range)) {
-        if (step.kind !== kind && step.kind !== "ids" && step.kind !== "ages") {
+        // A topic that was deleted since its batches were sent must not come back empty.
+        if (step.kind === "topic" && this.sent !== null) continue;
+        if (step.kind !== kind && !PARTITION_STEPS.includes(step.kind)) {
           await pipeline.drain();
           if (OVERWRITING_STEPS.includes(step.kind) && await this.hasEndedElsewhere()) break;
           await this.prepareFor(step);
@@ -178,6 +188,25 @@ export class ResumableRestore {
       "invalid_argument",
       `Cannot restore ${summary.file}: ${reason}. ${advice}`,
     );
+  }
+
+  /** Servers accept gaps, so the next step would hide that a partition has lost its batches. */
+  private async requireSentBatches(): Promise<void> {
+    await mapConcurrently(this.sent?.ends ?? [], CONCURRENT_STEPS, async (sent) => {
+      if (await this.batches.endOf(sent) >= sent.end) return;
+      const reason = "another command has deleted the messages that this one had sent";
+      throw new TrilogError(
+        "invalid_argument",
+        `Cannot restore ${partitionLabel(sent)}: ${reason}`,
+      );
+    });
+  }
+
+  private async beginStore(): Promise<void> {
+    if (this.summary.only !== undefined) return;
+    await this.store.begin(this.summary.store, this.sent?.wasResumed ?? this.isResumed);
+    if (this.store.state?.phase !== "done") return;
+    this.warnings.push("the keys of this backup were restored earlier, so the store is unchanged");
   }
 
   /** Returns whether no topic of this restore is closed any more, so that clients may be using them. */
@@ -291,7 +320,9 @@ export class ResumableRestore {
       case "origin":
         return client.managers.request(protocol.recordOriginMethod, step.request, LONG_TIMEOUT_MS);
       case "batches":
-        return this.sendBatches(step);
+        return this.batches.send(step);
+      case "start":
+        return this.batches.deleteBefore(step, this.level);
       case "ids":
         return this.sendIds(step);
       case "ages":
@@ -348,28 +379,6 @@ export class ResumableRestore {
       { ...request, offsetRange },
       MANAGER_TIMEOUT_MS,
     );
-  }
-
-  private async sendBatches(step: BatchesStep): Promise<void> {
-    const { topic, partition, request } = step;
-    const label = partitionLabel(step);
-    const send = async (fields: BatchesStep["request"]) => {
-      const method = protocol.restoreBatchesMethod;
-      const { endOffset } = await this.client
-        .partitionRequest(topic, partition, method, fields, { deadlineMs: LONG_TIMEOUT_MS });
-      this.endOffsets.set(label, endOffset);
-    };
-    if (this.isResumed && !this.endOffsets.has(label)) {
-      await send({ after: 0, batches: [], endOffset: 0 });
-    }
-    const end = this.endOffsets.get(label) ?? 0;
-    // An earlier run has jumped to a lower range if it was of an earlier release, or if another
-    // restore has finished since.
-    const hasJumped = end > (this.summary.offsets.get(label)?.end ?? 0);
-    if (request.endOffset > end) {
-      await send(hasJumped ? { ...request, after: end, batches: [] } : request);
-    }
-    this.progress.add(step.messages, step.bytes);
   }
 
   /** A run without `--keep-ages` takes back the ages that an interrupted run may have sent. */
@@ -498,19 +507,19 @@ async function unlessInUse(deletion: Promise<unknown>): Promise<void> {
   });
 }
 
-async function restoredTopics({ managers }: Client): Promise<readonly protocol.RestoredTopic[]> {
+export async function restoredTopics(
+  { managers }: Client,
+): Promise<readonly protocol.RestoredTopic[]> {
   return (await managers.request(protocol.restoredTopicsMethod, {}, MANAGER_TIMEOUT_MS)).topics;
 }
 
-function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
+export function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
   return new Set(topics.filter(({ isOpen }) => !isOpen).map(({ topic }) => topic));
 }
 
 /** Returns a step's pipeline key. Steps with the same key must reach the cluster in order. */
 function keyOf(step: Step): string {
-  if (step.kind === "batches" || step.kind === "ids" || step.kind === "ages") {
-    return partitionLabel(step);
-  }
+  if ("partition" in step) return partitionLabel(step);
   if (step.kind === "origin") return step.request.origin.topic;
   if (step.kind === "schedule") return `${step.request.topic} ${step.request.name}`;
   if (step.kind === "steps") return step.request.page.group;
@@ -531,9 +540,7 @@ function unconfirmedError(cause: TrilogError): TrilogError {
   return new TrilogError(cause.code, `Cannot confirm the restore: ${reason}`, { cause });
 }
 
-function withAdvice({ code, message, retryable }: TrilogError): TrilogError {
-  const advice =
-    "The topics and keys stay closed until the restore has finished: the same command " +
-    "resumes it, and --abandon deletes it";
-  return new TrilogError(code, `${message}. ${advice}`, { retryable });
+export function withAdvice(cause: TrilogError, advice = RESUME_ADVICE): TrilogError {
+  const { code, retryable } = cause;
+  return new TrilogError(code, sentence`${sentenceOf(cause)}. ${advice}`, { retryable, cause });
 }

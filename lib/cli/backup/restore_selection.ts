@@ -4,7 +4,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/text/listed.ts";
 import type { StepsPage } from "../../protocol/mod.ts";
 import { topicsOfHistory } from "../../protocol/jobs/work_features.ts";
-import { type Part, readBackup } from "./backup_file.ts";
+import { type Part, readBackup, WHOLE_FILE } from "./backup_file.ts";
 import type { BackupSummary, SavedGroup } from "./restore_summary.ts";
 import { flagWord } from "../../base/text/shell_words.ts";
 
@@ -50,11 +50,12 @@ export function selectTopics(
 
 /** Yields the parts of the file that belong to the topics and groups of a summary. */
 export function* selectedParts(summary: BackupSummary): Generator<Part, void, undefined> {
-  const { file, only, groups } = summary;
-  if (only === undefined) return yield* readBackup(file);
+  const { file, only, groups, omitsBatches, outline } = summary;
+  const parts = readBackup(file, omitsBatches ? outline : WHOLE_FILE);
+  if (only === undefined) return yield* parts;
   const topics = new Set(summary.topics.map(({ topic }) => topic));
   const isSelected = ({ topic }: { readonly topic: string }) => topics.has(topic);
-  for (const part of readBackup(file)) {
+  for (const part of parts) {
     if (part.kind === "work_results" && groups.has(part.group)) {
       const [results, ids] = [
         part.page.results.filter(isSelected),
@@ -70,12 +71,12 @@ export function* selectedParts(summary: BackupSummary): Generator<Part, void, un
 
 /** The other side has moved on since the backup, so a job would wait for ever or send a message twice. */
 function refuseOutsideTies(
-  { file, groups }: BackupSummary,
+  { file, outline, groups }: BackupSummary,
   only: readonly string[],
   selection: Selection,
 ): void {
   const [ties, together] = [new Set<string>(), new Set(only)];
-  for (const part of readBackup(file)) {
+  for (const part of readBackup(file, outline)) {
     if (part.kind !== "work_steps") continue;
     const ofGroup = [...groups.get(part.page.group)?.topics.keys() ?? []];
     for (const [tie, ...ends] of outsideTiesOf(part.page, ofGroup, selection)) {

@@ -18,13 +18,17 @@ import {
 import {
   type BackedUpTopic,
   type BackupFile,
+  type ByteRange,
   type Part,
+  PartDecoder,
   readBackup,
   throwCorrupt,
+  WHOLE_FILE,
 } from "./backup_file.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { decodeIdPage } from "../../partition/id_table.ts";
 import { areValidAges } from "../../base/time/message_ages.ts";
+import { MessageCounts } from "./message_counts.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;
 
@@ -44,6 +48,14 @@ export interface RestoreScope {
 
 export interface BackupSummary extends RestoreScope {
   readonly file: BackupFile;
+  /** The ranges of the file that hold its *outline*, which is everything but the batches. */
+  readonly outline: readonly ByteRange[];
+  /** Whether the planner reads only the outline. */
+  readonly omitsBatches?: boolean;
+  /** The number of messages that a restore writes to each topic. */
+  readonly messagesByTopic: ReadonlyMap<string, number>;
+  /** The partitions that have batches before their start offset, as `TOPIC/PARTITION`. */
+  readonly overtaken: ReadonlySet<string>;
   readonly cluster: PartOf<"cluster">;
   /** The key-value store, or null if the file has none. */
   readonly store: PartOf<"store"> | null;
@@ -97,10 +109,22 @@ export function restoreIdOfFile(file: BackupFile, scope: RestoreScope = {}): str
  */
 export function readSummary(file: BackupFile): BackupSummary {
   const reader = new SummaryReader(file);
-  for (const part of readBackup(file)) reader.addPart(part);
-  return reader.summary();
+  const decoder = new PartDecoder(file);
+  const outline: ByteRange[] = [];
+  let from = 0;
+  for (const part of readBackup(file, WHOLE_FILE, decoder)) {
+    reader.addPart(part);
+    const to = decoder.position;
+    if (part.kind !== "batch") {
+      if (outline.at(-1)?.to === from) outline.at(-1)!.to = to;
+      else outline.push({ from, to });
+    }
+    from = to;
+  }
+  return { ...reader.summary(), outline };
 }
 
+/** Checks parts as they pass. Its `file` is taken to be the outline. */
 export class SummaryReader {
   cluster: PartOf<"cluster"> | null = null;
   store: PartOf<"store"> | null = null;
@@ -114,6 +138,7 @@ export class SummaryReader {
   private readonly topicsWithoutMessages = new Set<string>();
   private readonly partitionsWithAges = new Set<string>();
   private messages = 0;
+  private readonly counts = new Map<string, { topic: string; counts: MessageCounts }>();
   /** The offset after that of the last job id in each partition. */
   private readonly idEnds = new Map<string, number>();
   readonly groups = new Map<string, SavedGroup>();
@@ -130,8 +155,17 @@ export class SummaryReader {
     const { file, cluster, store, users, offsets, origins, groups, maxSpans } = this;
     if (cluster === null) throwCorrupt(file, "it has no cluster header");
     const { topicsWithoutMessages, partitionsWithAges } = this;
+    const [messagesByTopic, overtaken] = [new Map<string, number>(), new Set<string>()];
+    for (const [label, { topic, counts }] of this.counts) {
+      const { start } = offsets.get(label)!;
+      messagesByTopic.set(topic, (messagesByTopic.get(topic) ?? 0) + counts.messagesFrom(start));
+      if (start > counts.from) overtaken.add(label);
+    }
     return {
       file,
+      outline: WHOLE_FILE,
+      messagesByTopic,
+      overtaken,
       cluster,
       store,
       topics: [...this.topics.values()],
@@ -143,6 +177,11 @@ export class SummaryReader {
       topicsWithoutMessages,
       partitionsWithAges,
     };
+  }
+
+  /** Returns whether a partition starts behind some of its batches, which a restore discards. */
+  hasExpiredBatches(part: PartOf<"partition">): boolean {
+    return part.startOffset > (this.counts.get(partitionLabel(part))?.counts.from ?? Infinity);
   }
 
   addPart(part: Part): void {
@@ -218,10 +257,14 @@ export class SummaryReader {
 
   private addBatch(part: PartOf<"batch">): void {
     try {
-      const { baseOffset, offsets, count } = validateStored(part.bytes, LARGEST_LIMITS);
-      const { start = 0, end = 0 } = this.offsets.get(partitionLabel(part)) ?? {};
-      this.offsets.set(partitionLabel(part), { start, end: Math.max(end, baseOffset + offsets) });
-      this.messages += count;
+      const header = validateStored(part.bytes, LARGEST_LIMITS);
+      const label = partitionLabel(part);
+      const { counts } = this.counts
+        .getOrInsertComputed(label, () => ({ topic: part.topic, counts: new MessageCounts() }));
+      counts.add(part.bytes, header);
+      const { start = 0, end = 0 } = this.offsets.get(label) ?? {};
+      this.offsets.set(label, { start, end: Math.max(end, counts.to) });
+      this.messages += header.count;
     } catch (thrown) {
       if (!(thrown instanceof TrilogError)) throw thrown;
       throwCorrupt(

@@ -17,6 +17,7 @@ import {
   OFFSET_RANGES_LEVEL,
   RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
+  RESTORED_STARTS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
 } from "../../base/levels.ts";
 import {
@@ -248,6 +249,8 @@ export const restoreBatchesMethod = batchMethod(
     batches: t.list(t.binary),
     /** The end offset after this request. Offsets up to it that no batch covers count as lost. */
     endOffset: t.whole,
+    /** The messages before this offset are deleted afterwards. */
+    startOffset: t.since(RESTORED_STARTS_LEVEL, t.whole, 0),
   },
   { endOffset: t.whole },
   RESTORE,

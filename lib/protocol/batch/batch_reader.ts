@@ -83,9 +83,18 @@ export function validateStored(bytes: Uint8Array, max: SizeLimits = STANDARD_LIM
   const header = readBatchHeader(bytes);
   requireIntact(bytes, header, max);
   if (header.isTransactional) throw invalidBatch("it belongs to a transaction");
-  // Each record is validated as it is read.
-  const records = recordsIn(openRecords(bytes, header, max), header, storedHeaders, max);
-  while (records.next().done !== true);
+  const reader = openRecords(bytes, header, max);
+  for (let [left, minDelta] = [header.count, 0]; left > 0; left -= 1) {
+    const start = reader.at;
+    checkRecord(reader, header, minDelta, header.offsets - 1, max);
+    const end = reader.at;
+    reader.at = start;
+    reader.varint();
+    reader.byte();
+    reader.varlong();
+    minDelta = reader.varint() + 1;
+    reader.at = end;
+  }
   return header;
 }
 

@@ -15,12 +15,17 @@ let files = 0;
 
 /** Writes a file with these parts between its `cluster` and `end` parts, and returns its path. */
 export function backupFile(...parts: readonly Part[]): string {
+  const header = { clusterId: "c", takenAtMs: ++files, withData: true, brokers: [] };
+  return writtenFile([{ kind: "cluster", ...header }, ...parts]);
+}
+
+/** Writes a file with these parts, and with an `end` part that counts them. */
+export function writtenFile(parts: readonly Part[]): string {
   const file = temporaryFile("written.backup");
   const writer = new BackupWriter(file, false);
-  writer.add({ kind: "cluster", clusterId: "c", takenAtMs: ++files, withData: true, brokers: [] });
   let messages = 0;
   for (const part of parts) {
-    writer.add(part);
+    if (part.kind !== "end") writer.add(part);
     if (part.kind === "batch") messages += readBatchHeader(part.bytes).count;
   }
   writer.add({

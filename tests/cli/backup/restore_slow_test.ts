@@ -21,7 +21,7 @@ import {
 } from "./files.ts";
 import { World } from "../../support/backup_world.ts";
 
-const ONE_BATCH = { ...RESTORE_LIMITS, requestBatches: 1 };
+const ONE_BATCH = { ...RESTORE_LIMITS, requestBatches: 1, mergedBytes: 0 };
 const VALUES = ["a", "b", "c", "d"];
 
 function smallBackup(): string {

@@ -77,6 +77,7 @@ async function restoreWithKills(world: World, file: string, random: Prng): Promi
     requestBatches: random.between(2, 9),
     pageSpans: random.between(1, 5),
     pageUsers: random.between(1, 3),
+    mergedBytes: random.pick([0, 500]),
   };
   const { cluster } = world;
   for (let kills = 0;; kills += 1) {

@@ -7,7 +7,9 @@ import {
   encodePart,
   encodePreamble,
   levelFor,
+  type OpenBackup,
   type Part,
+  readerOfBytes,
 } from "../../../../cli/backup/backup_file.ts";
 
 export class BackupInMemory implements BackupOutput {
@@ -33,15 +35,8 @@ export class BackupInMemory implements BackupOutput {
 
   finish(): void {}
 
-  open(): { readSync(into: Uint8Array): number | null } & Disposable {
-    let rest = concatBytes([encodePreamble(this.level), ...this.chunks]);
-    const readSync = (into: Uint8Array) => {
-      const part = rest.subarray(0, into.length);
-      into.set(part);
-      rest = rest.subarray(part.length);
-      return part.length || null;
-    };
-    return { readSync, [Symbol.dispose]() {} };
+  open(): OpenBackup {
+    return readerOfBytes(concatBytes([encodePreamble(this.level), ...this.chunks]));
   }
 
   toString(): string {
