@@ -37,6 +37,12 @@ export const BENCHMARKS: Scripts = {
       "judge restarts after 500,000 workflows (--workflows N) beside the earlier build in " +
       "FOLDER; writes a table of docs/figures/capacity.md",
   },
+  "backup": {
+    script: "tools/bench/backup/run.ts",
+    needsBinary: true,
+    description: "measure the CPU time and temporary disk of backups and restores, beside the " +
+      "build in FOLDER, NATS and Redis (three minutes); writes a table of the figures",
+  },
   "backlog": {
     script: "tools/bench/backlog.ts",
     needsBinary: true,
