@@ -3,7 +3,7 @@
  * `DISK_STORIES=5000` runs more seeds.
  */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { explainServerMetrics } from "../../lib/monitor/explain/findings/diagnoses.ts";
 import { FillingServer, MIB } from "./filling_disk/server.ts";
 import { Story } from "./filling_disk/stories.ts";
@@ -50,6 +50,31 @@ Deno.test("the margin of a shared disk follows from all cores, and outlasts a sl
       "s1",
     ]]);
   }
+});
+
+Deno.test("a runaway topic is named although its core's last answer arrives late", async () => {
+  const { server, margins } = await startUnevenCores();
+  const logs = server.add("logs", 1);
+  server.delay = () => "response";
+  await server.tick(1_000);
+  server.write(logs, server.freeBytes - 210 * MIB, 0);
+  await server.settle();
+  assertEquals(margins(), [200, 200]);
+  assertMatch(explainServerMetrics(server.evidence())[0].command, /topic alter logs/);
+});
+
+Deno.test("a stored topic is not blamed for files that were written while the server was stopped", async () => {
+  const { server } = await startUnevenCores();
+  const commandAfterRestart = async () => {
+    server.start();
+    await server.settle();
+    return explainServerMetrics(server.evidence())[0].command;
+  };
+  server.write(server.add("logs", 0), 100 * MIB, 0);
+  await server.settle();
+  assertMatch(await commandAfterRestart(), /topic alter logs/);
+  server.otherBytes += server.freeBytes - 30 * MIB;
+  assertMatch(await commandAfterRestart(), /topic describe orders/);
 });
 
 Deno.test("a core on another device has its own margin and its own finding", async () => {

@@ -87,6 +87,14 @@ export const diskAdviceMutants: readonly Mutant[] = [
     killers,
   },
   {
+    name: "free-space-is-read-after-shares",
+    file: `${SPACE}/disk_decisions.ts`,
+    find: "this.decide(reading);",
+    put: "this.decide();",
+    breaks: "What a busy core has written last counts as other files, and hides the runaway topic.",
+    killers,
+  },
+  {
     name: "shared-disk-has-two-findings",
     file: "lib/monitor/explain/reports/shared_disks.ts",
     find: "contacts.get(server)?.disk?.firstBroker ?? server",

@@ -42,6 +42,8 @@ export class DiskAccount {
   /** The growth that has not been recorded yet, and the state of the disk at the last record. */
   private grownBytes = new Map<string, number>();
   private recorded: { freeBytes: number; topicBytes: number; copiedBytes: number } | null = null;
+  /** The space that the last record found in the logs, but not yet missing from the free space. */
+  private earlyBytes = 0;
   private measuredFreeBytes = Infinity;
   private hasNewChanges = false;
   private wasShort = false;
@@ -124,7 +126,9 @@ export class DiskAccount {
     const before = this.recorded ?? now;
     const copiedBytes = now.copiedBytes - before.copiedBytes;
     const ownBytes = now.topicBytes - before.topicBytes;
-    const otherBytes = before.freeBytes - freeBytes - ownBytes - copiedBytes;
+    const unexplainedBytes = before.freeBytes - freeBytes - ownBytes - copiedBytes;
+    const otherBytes = unexplainedBytes - this.earlyBytes;
+    this.earlyBytes = Math.max(0, Math.min(-otherBytes, ownBytes + copiedBytes));
     // What is written into the margin has not filled the disk.
     if (!this.wasShort) {
       this.recent.record({ grownBytes: this.grownBytes, copiedBytes, otherBytes }, freeBytes);

@@ -121,10 +121,14 @@ export class DiskDecisions {
     return { share: { usage: this.own.usage(), changes: this.measure() } };
   }
 
-  /** All shares and the free space are read at about the same time, so that their changes match. */
+  /**
+   * The free space is read before the shares, so that they explain all that it has lost. A core may
+   * write much while its answer is on the way, and that would otherwise count as other files.
+   */
   private async runRound(device: string, addresses: readonly string[]): Promise<void> {
     const { name: firstBroker, clock, askCore } = this.options;
     const request = { firstBroker, device, decision: this.hasDecided ? this.current : null };
+    const reading = this.own.reading();
     await Promise.all(addresses.map(async (address) => {
       const response = await askCore(address, request)
         .catch(ignoreBecause("the last share of a broker stays until it answers again", null));
@@ -137,12 +141,11 @@ export class DiskDecisions {
       addresses.every((address) => this.answeredCores.has(address));
     if (this.isStopped || (!isComplete && clock.monotonicMs() < this.waitsUntilMs)) return;
     this.expireMeasurement();
-    this.decide();
+    this.decide(reading);
   }
 
-  private decide(): void {
+  private decide(reading: DiskReading = this.own.reading()): void {
     const { account, own } = this;
-    const reading = own.reading();
     const isDue = account.needsChanges(reading, this.unmeasuredBytes);
     account.note(OWN_SHARE, own.usage(), isDue ? this.measure() : null);
     this.adopt(account.decide(reading));

@@ -254,9 +254,11 @@ export class DiskSpace {
 
   /** An estimate suffices for the margin, but the sum of shared disks is also exported. */
   private ownUsage(): BrokerUsage {
-    const estimatedBytes = this.storedBytes + this.writtenBytes + this.disk.targetBytes;
+    const logBytes = this.options.sharing
+      ? sizesOf(this.options.replicas()).storedBytes
+      : this.storedBytes + this.writtenBytes;
     return {
-      usedBytes: this.options.sharing ? this.exactUsedBytes() : estimatedBytes,
+      usedBytes: logBytes + this.disk.targetBytes,
       spareBytes: this.disk.sizeBytes,
       needsMargin: this.options.needsMargin(),
       isShort: this.isShort,

@@ -42,7 +42,10 @@ export class FillingServer {
   spaces: DiskSpace[] = [];
   /** The cores that do not answer the first broker. */
   readonly silentCores = new Set<number>();
+  /** Whether a core is busy, so that it reads a request, or its answer arrives, one tick later. */
+  delay: () => "request" | "response" | null = () => null;
   nowMs = 0;
+  private delayed: (() => void)[] = [];
   private turns: (() => void)[] = [];
   private readonly files: Map<string, StoredFile>[];
   private readonly clock = {
@@ -106,14 +109,15 @@ export class FillingServer {
   /** Lets time pass, and runs one periodic check of each broker. */
   async tick(durationMs: number): Promise<void> {
     this.nowMs += durationMs;
+    for (const resume of this.delayed.splice(0)) resume();
+    await finishRound();
     for (const space of this.spaces) space.check();
     while (this.turns.length > 0) for (const run of this.turns.splice(0)) run();
-    // A round consists of nothing but resolved promises.
-    for (let turn = 0; turn < 12; turn += 1) await null;
+    await finishRound();
   }
 
   async settle(): Promise<void> {
-    for (let round = 0; round < 3; round += 1) await this.tick(1_000);
+    for (let round = 0; round < 5; round += 1) await this.tick(1_000);
   }
 
   evidence(): Evidence {
@@ -171,11 +175,14 @@ export class FillingServer {
       marginBytes: undefined,
       needsMargin: () => true,
       sharing: this.cores > 1 ? sharing : undefined,
-      askCore: (address, sent) => {
-        if (this.silentCores.has(Number(address))) return Promise.reject(new Error("refused"));
+      askCore: async (address, sent) => {
+        if (this.silentCores.has(Number(address))) throw new Error("refused");
+        const [delay, nextTick] = [this.delay(), new Promise<void>((go) => this.delayed.push(go))];
         const received = request.decode(request.encode(sent), "request");
+        if (delay === "request") await nextTick;
         const response = this.spaces[Number(address)].decisions.share(received);
-        return Promise.resolve(answer.decode(answer.encode(response), "response"));
+        if (delay === "response") await nextTick;
+        return answer.decode(answer.encode(response), "response");
       },
       onChange() {},
       onFailed(error) {
@@ -206,6 +213,11 @@ export class FillingServer {
       },
     };
   }
+}
+
+/** A round consists of nothing but resolved promises. */
+async function finishRound(): Promise<void> {
+  for (let turn = 0; turn < 16; turn += 1) await null;
 }
 
 export function nameOf(core: number): string {

@@ -72,6 +72,7 @@ export class Story {
       return Object.assign(log, { bytes: this.bytesOf(share) });
     };
     this.isSlow = random.chance(0.3);
+    if (!this.isSlow) server.delay = () => random.pick([null, "request", "response"]);
     this.internal = stored(COORDINATOR_TOPIC, 0.001);
     for (let at = random.below(3); at >= 0; at -= 1) {
       this.idle.push(stored(`old${at}`, 0.01 + 0.14 * random.next()));
