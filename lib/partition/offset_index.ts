@@ -7,6 +7,7 @@
  * All later offsets are in "runs". Completed runs are packed into "blocks" (see `runs.ts`).
  */
 
+import { binarySearch } from "../base/collections/binary_search.ts";
 import { assert } from "../base/assert.ts";
 import * as t from "../base/encoding/codec.ts";
 import { COMPACTION_LEVEL, EXACT_DELETION_LEVEL } from "../base/levels.ts";
@@ -59,6 +60,8 @@ export class OffsetIndex {
   private deletedBefore = 0;
   /** The most recently used block, whose runs are kept decoded. */
   private decoded: { readonly block: RunBlock; readonly runs: Run[] } | null = null;
+  /** The position in its block of the run that was last found by offset. It is only a hint. */
+  private latestRun = 0;
   /** Results of `offsetFrom` that needed a file. Retention asks for each segment at every check. */
   private readonly knownOffsets = new Map<number, number>();
   /** The batches that compaction has appended again. Their offsets precede those of all runs. */
@@ -337,7 +340,14 @@ export class OffsetIndex {
     const block = recent.firstOffset <= offset && offset < recent.endOffset
       ? recent
       : this.blocks.at(this.blocks.search(({ high }) => high > offset))!;
-    return firstWhere(this.runsOf(block), (run) => endOffsetOf(run) > offset) ?? null;
+    const runs = this.runsOf(block);
+    // A reader asks for one batch after the other, so the search is rarely needed.
+    for (let at = this.latestRun; at <= this.latestRun + 1 && at < runs.length; at += 1) {
+      if (runs[at].baseOffset > offset || endOffsetOf(runs[at]) <= offset) continue;
+      return runs[this.latestRun = at];
+    }
+    this.latestRun = binarySearch(0, runs.length, (at) => endOffsetOf(runs[at]) > offset);
+    return runs[this.latestRun] ?? null;
   }
 
   /** Returns the first run that ends after entry `index`. */

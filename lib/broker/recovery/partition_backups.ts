@@ -125,9 +125,11 @@ export class PartitionBackups {
     partition: ServedPartition,
     { backupId, offset, maxBytes, agesTo }: RequestOf<typeof backupFetchMethod>,
   ): Promise<ResponseOf<typeof backupFetchMethod>> {
-    const { machine, replica, label } = partition;
+    const { machine, replica, budget, label } = partition;
     partition.requireLeader("back up");
     await replica.readBarrier();
+    // A backup reads many partitions at once, and would otherwise hold up the application's requests.
+    if (budget.isExhausted) await budget.waitForCapacity();
     if (this.needsPin(partition) && !machine.backups.hasPin(backupId)) {
       const reason =
         "the backup's pin, which protects messages from deletion, has expired, or the " +
@@ -138,7 +140,9 @@ export class PartitionBackups {
     const { startOffset } = partition;
     const from = Math.max(offset, startOffset);
     const reader = new BatchReader(partition, from, maxBytes, "all");
+    const startMs = this.clock.monotonicMs();
     reader.readAvailable();
+    budget.charge(reader.bytes, this.clock.monotonicMs() - startMs);
     if (reader.bytes === 0 && machine.locate(from) !== null) {
       throw notOnDiskError(partition, "back up", from);
     }

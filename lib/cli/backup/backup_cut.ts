@@ -26,7 +26,6 @@ import {
   emptyBatch,
   readBatchHeader,
 } from "../../protocol/batch/batch_header.ts";
-import { endOffsetOf } from "../../protocol/batch/batch_reader.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { awaitStore } from "../../client/store/store_backup.ts";
 import {
@@ -444,11 +443,16 @@ export class ConsistentBackup {
       // The remaining offsets were lost in an unclean recovery.
       if (fetched.batches.length === 0) break;
       for (const batch of fetched.batches) {
-        const bytes = clipBatch(asOfCut(batch, cut), offset, endOffset);
-        offset = Math.max(offset, endOffsetOf(batch));
+        const header = readBatchHeader(batch);
+        const end = header.baseOffset + header.offsets;
+        // A partition may have millions of batches, and nearly all need no change.
+        const isWhole = !header.isTransactional && header.baseOffset >= offset && end <= endOffset;
+        const bytes = isWhole ? batch : clipBatch(asOfCut(batch, cut), offset, endOffset);
+        offset = Math.max(offset, end);
         if (bytes === null) continue;
-        writer.add({ kind: "batch", topic, partition, bytes });
-        progress.add(readBatchHeader(bytes).count, bytes.length);
+        const kept = isWhole ? header : readBatchHeader(bytes);
+        writer.add({ kind: "batch", topic, partition, bytes }, kept);
+        progress.add(kept.count, bytes.length);
       }
     }
     if (startOffset > cut.startOffset) {

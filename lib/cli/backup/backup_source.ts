@@ -11,6 +11,7 @@ import {
   type StepsPage,
   type TopicMetadata,
 } from "../../protocol/mod.ts";
+import type { BatchHeader } from "../../protocol/batch/batch_header.ts";
 import type { Part } from "./backup_file.ts";
 import { MERGED_BYTES } from "./batch_merger.ts";
 
@@ -51,7 +52,8 @@ export const BACKUP_LIMITS: BackupLimits = {
 export interface BackupContext {
   readonly client: Client;
   readonly limits: BackupLimits;
-  readonly writer: { add(part: Part): void };
+  /** A caller that has read the header of a batch passes it on. */
+  readonly writer: { add(part: Part, header?: BatchHeader): void };
   /** Passes the added parts to a direct stream's reader, and waits for it. Other outputs have none. */
   readonly drain: (() => Promise<void>) | null;
   /** The topics that are saved as empty. */

@@ -50,8 +50,8 @@ export class BatchMerger {
     this.bytes = new Uint8Array(mergedBytes + MAX_GROWTH * SMALL_BYTES);
   }
 
-  add(part: Part): void {
-    const header = part.kind === "batch" && this.headerIfMergeable(part.bytes);
+  add(part: Part, knownHeader?: BatchHeader): void {
+    const header = part.kind === "batch" && this.headerIfMergeable(part.bytes, knownHeader);
     if (!header) {
       this.flush();
       return this.emit(part);
@@ -71,9 +71,9 @@ export class BatchMerger {
     this.addRecords(bytes, header);
   }
 
-  private headerIfMergeable(batch: Uint8Array): BatchHeader | null {
+  private headerIfMergeable(batch: Uint8Array, known?: BatchHeader): BatchHeader | null {
     if (batch.length > SMALL_BYTES || this.mergedBytes === 0) return null;
-    const header = readBatchHeader(batch);
+    const header = known ?? readBatchHeader(batch);
     const isPlain = header.compression === "none" && !header.isTransactional;
     const isInRange = header.offsets <= ALIGNED_OFFSETS &&
       header.maxTimestampMs <= MAX_TIMESTAMP_MS;
