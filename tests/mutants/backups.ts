@@ -8,9 +8,84 @@ import type { Mutant } from "./mutant.ts";
 const CUT = "tests/cli/backup/cut_slow_test.ts";
 const ROUTINE = "tests/cli/backup/routine_test.ts";
 const ORDER = "tests/cli/backup/reading_order_slow_test.ts";
+const MERGER = "tests/cli/backup/merger_test.ts";
+const DIRECT = "tests/cli/backup/direct_restore_test.ts";
+const DAMAGE = "tests/cli/backup/damage_test.ts";
 const RESTORE = "tests/cli/backup/restore_slow_test.ts";
 
 export const backupMutants: readonly Mutant[] = [
+  {
+    name: "merge-hides-damage",
+    file: "lib/cli/backup/batch_merger.ts",
+    find: "requireIntact(bytes, header, STANDARD_LIMITS);",
+    put: "",
+    breaks: "A damaged message gets a valid checksum in the backup.",
+    killers: [MERGER],
+    filter: "a damaged batch",
+  },
+  {
+    name: "merge-covers-gap",
+    file: "lib/cli/backup/batch_merger.ts",
+    find: "baseOffset === this.to &&",
+    put: "baseOffset >= this.to &&",
+    breaks: "After a restore, consumers are not told of messages that were lost.",
+    killers: [MERGER],
+    filter: "the same records",
+  },
+  {
+    name: "resumed-restore-skips-merged-batch",
+    file: "lib/cli/backup/restore_batches.ts",
+    find: "clipBatch(batch, after) ?? []",
+    put: "[batch]",
+    breaks: "A restore that resumes within a merged batch does not store the rest of it.",
+    killers: ["tests/cli/backup/merged_slow_test.ts"],
+    filter: "seed 1",
+  },
+  {
+    name: "stream-without-part-stays-resumable",
+    file: "lib/cli/backup/restore_stream.ts",
+    find: "if (isInconsistent) throw",
+    put: "if (false) throw",
+    breaks: "A resumed restore skips the batches that an earlier stream lacked.",
+    killers: [DIRECT],
+    filter: "lacks a part",
+  },
+  {
+    name: "stream-opens-emptied-topic",
+    file: "lib/cli/backup/restore_resumable.ts",
+    find: "await this.requireSentBatches();",
+    put: "",
+    breaks: "A restore opens a topic whose batches another command has deleted.",
+    killers: [DIRECT],
+    filter: "have lost their batches",
+  },
+  {
+    name: "stream-keeps-expired-messages",
+    file: "lib/broker/recovery/partition_backups.ts",
+    find: "if (startOffset > partition.startOffset) {",
+    put: "if (false) {",
+    breaks: "A restore with --direct brings back expired messages, with a gap behind them.",
+    killers: [DIRECT],
+    filter: "expired during the backup",
+  },
+  {
+    name: "backup-counts-expired-messages",
+    file: "lib/cli/backup/restore_summary.ts",
+    find: "counts.messagesFrom(start)",
+    put: "counts.messagesFrom(0)",
+    breaks: "A backup that retention overtakes reports messages that no restore gives.",
+    killers: [DAMAGE],
+    filter: "retention overtakes",
+  },
+  {
+    name: "omitted-partition-asked-under-lease",
+    file: "lib/cli/backup/backup_cut.ts",
+    find: "if (this.unavailable.has(topicPartition.raftGroupId)) return UNKNOWN_CUT;",
+    put: "",
+    breaks: "Every backup delays commits while it waits for a damaged topic that it omits.",
+    killers: [DAMAGE],
+    filter: "a damaged topic",
+  },
   {
     name: "stalled-restore-rewinds-offsets",
     file: "lib/cli/backup/restore_resumable.ts",

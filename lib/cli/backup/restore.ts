@@ -15,13 +15,7 @@ import { printError, printResult, type ResultOutput } from "../../terminal/termi
 import { counted } from "../../base/text/units.ts";
 import { countsOf, countsText, warningLine } from "./backup.ts";
 import type { BackupFile } from "./backup_file.ts";
-import {
-  BackupInput,
-  COPY_ADVICE,
-  readBeginning,
-  readStream,
-  STREAM_ARGUMENT,
-} from "./backup_stream.ts";
+import { BackupInput, readBeginning, readStream, STREAM_ARGUMENT } from "./backup_stream.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
 import { reportOutages, withClient } from "../shared/queue_client.ts";
 import { restoreDirectly } from "./compat/restore_direct.ts";
@@ -34,7 +28,7 @@ import {
   type SentBatches,
   withAdvice,
 } from "./restore_resumable.ts";
-import { receiveBatches } from "./restore_stream.ts";
+import { receiveBatches, withCopyAdvice } from "./restore_stream.ts";
 import {
   type BackupSummary,
   readSummary,
@@ -134,12 +128,6 @@ function refuseConflictingFlags(flags: RestoreFlags, file: string): void {
       "give either --only or --direct, because the end of a backup decides what --only selects",
     );
   }
-}
-
-/** The copy of a stream may fit on a server's disk, and leave too little room for the data. */
-function withCopyAdvice(thrown: unknown): unknown {
-  if (!(thrown instanceof TrilogError) || thrown.code !== "storage_full") return thrown;
-  return withAdvice(thrown, `The copy of the backup may have filled that disk. ${COPY_ADVICE}`);
 }
 
 /** `prepare` returns the checked backup. With `--direct`, it also sends the batches. */

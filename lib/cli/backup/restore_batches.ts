@@ -1,5 +1,6 @@
 /** The batches of a backup are merged, packed into requests, and sent from where their partition ends. */
 
+import { assert } from "../../base/assert.ts";
 import { RESTORED_STARTS_LEVEL } from "../../base/levels.ts";
 import type { Client } from "../../client/client.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
@@ -113,7 +114,9 @@ export class BatchSender {
     // would skip a batch that begins before the partition's end.
     for (let after = await this.endOf(step); after < endOffset;) {
       const rest = batches.flatMap((batch) => clipBatch(batch, after) ?? []);
-      after = await this.request(step, { after, batches: rest, endOffset });
+      const end = await this.request(step, { after, batches: rest, endOffset });
+      assert(end > after, "a partition stores batches that begin at its end");
+      after = end;
     }
     this.progress.add(step.messages, step.bytes);
   }

@@ -21,7 +21,7 @@ import { clusterLevel } from "../shared/managers_client.ts";
 import { clipBatch } from "./backup_batches.ts";
 import { type BackedUpTopic, type Part, throwCorrupt } from "./backup_file.ts";
 import type { BackupContext } from "./backup_source.ts";
-import type { BackupInput } from "./backup_stream.ts";
+import { type BackupInput, COPY_ADVICE } from "./backup_stream.ts";
 import { Pipeline } from "./concurrency.ts";
 import { BatchPacker, BatchSender } from "./restore_batches.ts";
 import { RESTORE_LIMITS, topicRequestOf } from "./restore_plan.ts";
@@ -92,6 +92,16 @@ export async function receiveBatches(
     if (isInconsistent) throw await abandoned(client, target!.restoreId, error);
     throw withAdvice(error, error.code === "corrupt" ? DAMAGE_ADVICE : undefined);
   }
+}
+
+/** Without `--direct`, the copy of a stream may fit on a server's disk, but not beside the data. */
+export function withCopyAdvice(thrown: unknown): unknown {
+  for (let cause = thrown; cause instanceof TrilogError; cause = cause.cause) {
+    if (cause.code !== "disk_full") continue;
+    const advice = `The copy of the backup may have filled that disk. ${COPY_ADVICE}`;
+    return withAdvice(toTrilogError(thrown), advice);
+  }
+  return thrown;
 }
 
 function refuseLateStart(reader: SummaryReader, part: Part): void {

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { EIGHTH_LEVEL } from "../../../lib/base/levels.ts";
 import { encodePart, type Part, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { BackupInput, readBeginning, readStream } from "../../../lib/cli/backup/backup_stream.ts";
@@ -11,6 +12,7 @@ import {
   RESTORE_LIMITS,
 } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";
+import { withCopyAdvice } from "../../../lib/cli/backup/restore_stream.ts";
 import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
 import { restoredTopicsMethod, UNTIL_DONE } from "../../../lib/protocol/mod.ts";
 import { ONE_SERVER, World } from "../../support/backup_world.ts";
@@ -155,4 +157,20 @@ Deno.test("--abandon reads only the first part of a stream, and a copy without r
   const lacking = new FakeTerminal({ environment: { TMPDIR: "/no/such/place" } });
   const error = await readStream(lacking).catch((thrown) => thrown);
   for (const word of ["TMPDIR", "--direct"]) assertStringIncludes(error.message, word);
+});
+
+Deno.test("a restore whose copy may have filled the server's disk names --direct", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  const file = smallBackup();
+  await world.interruptRestore(file, "broker.restore_batches");
+  await world.cluster.run(1_000);
+  world.leaderOf("t").served.requireSpace = () => {
+    throw new TrilogError("disk_full", "Cannot restore t/0: the disk is full");
+  };
+  const error = withCopyAdvice(await world.restore(file).catch((thrown) => thrown));
+  for (const word of ["the disk is full", "TMPDIR", "--direct"]) {
+    assertStringIncludes(error.message, word);
+  }
+  const other = new TrilogError("unavailable", "Cannot restore t/0: it has no leader");
+  assertEquals(withCopyAdvice(other), other);
 });
