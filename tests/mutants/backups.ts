@@ -38,8 +38,8 @@ export const backupMutants: readonly Mutant[] = [
     find: "clipBatch(batch, after) ?? []",
     put: "[batch]",
     breaks: "A restore that resumes within a merged batch does not store the rest of it.",
-    killers: ["tests/cli/backup/merged_slow_test.ts"],
-    filter: "seed 1",
+    killers: [DIRECT],
+    filter: "resumes within a batch",
   },
   {
     name: "stream-without-part-stays-resumable",

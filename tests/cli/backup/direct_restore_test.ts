@@ -82,6 +82,17 @@ Deno.test("a truncated or damaged stream leaves the topics closed, and the same 
   assertEquals(await world.values("t"), VALUES);
 });
 
+Deno.test("a restore resumes within a batch that the interrupted run had not merged", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  const file = smallBackup();
+  const beginning = Deno.readFileSync(file).subarray(0, -150);
+  await rejectsWith("corrupt", () => restoreStream(world, beginning, { sizes }));
+  const { endOffset } = world.leaderOf("t").served.machine;
+  assert(endOffset > 0 && endOffset < VALUES.length, `the partition ends at ${endOffset}`);
+  await world.restore(file);
+  assertEquals(await world.values("t"), VALUES);
+});
+
 Deno.test("a stream that lacks a part is abandoned, because a resumed restore would skip it", async () => {
   const world = await World.start(1, ONE_SERVER);
   const file = smallBackup();
