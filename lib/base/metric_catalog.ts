@@ -97,8 +97,13 @@ const SERVER_METRICS = {
   ),
   trilog_disk_recent_growth_bytes: gauge(
     "Growth of the topic that has taken most of the last 1 to 2 % of a broker's disk, apart from " +
-      "its margin. It is absent if copies of old messages or other files have taken that space, or " +
-      "if no topic has been seen to grow that much.",
+      "its margin. It is absent if copies of old messages, compaction or other files have taken " +
+      "that space, or if no topic has been seen to grow that much.",
+    "topic",
+  ),
+  trilog_disk_growing_topic_info: gauge(
+    "Always 1. Producers have caused the recent growth of this topic, so `trilog explain` may offer " +
+      "to delete from it. Servers of 0.9.0 lack this metric, and also count copies as growth.",
     "topic",
   ),
   trilog_memory_budget_bytes: gauge(

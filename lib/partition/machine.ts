@@ -903,7 +903,7 @@ export class PartitionMachine implements StateMachine {
     const { index, timeMs } = context;
     const header = headerOf(batch, context);
     const compactedBatch = compactedBatchOf(header, index, newestMs);
-    this.newMessages?.note(timeMs, header.sizeBytes);
+    this.newMessages?.noteRewrite(timeMs, header.sizeBytes);
     const { from, to } = compactedBatch;
     if (!this.index.replaceWithCompacted(compactedBatch)) {
       // The offset range no longer starts and ends at batch boundaries.

@@ -15,6 +15,8 @@ const ENTRY_OVERHEAD_BYTES = 64;
 export class NewMessages {
   /** The size of the new messages since the replica was opened. */
   bytes = 0;
+  /** The part of `bytes` that compaction has written, which repeats messages of the same log. */
+  rewrittenBytes = 0;
   private readonly openedAtMs: number;
   private judgedUntilMs = -Infinity;
   private isNew = false;
@@ -33,5 +35,12 @@ export class NewMessages {
       this.judgedUntilMs = timeMs + JUDGED_SPAN_MS;
     }
     if (this.isNew) this.bytes += batchBytes + ENTRY_OVERHEAD_BYTES;
+  }
+
+  /** Notes an applied batch of compaction. */
+  noteRewrite(timeMs: number, batchBytes: number): void {
+    const before = this.bytes;
+    this.note(timeMs, batchBytes);
+    this.rewrittenBytes += this.bytes - before;
   }
 }

@@ -4,6 +4,7 @@
  */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { Prng } from "../../lib/base/prng.ts";
 import { explainServerMetrics } from "../../lib/monitor/explain/findings/diagnoses.ts";
 import { FillingServer, MIB } from "./filling_disk/server.ts";
 import { Story } from "./filling_disk/stories.ts";
@@ -75,6 +76,62 @@ Deno.test("a stored topic is not blamed for files that were written while the se
   assertMatch(await commandAfterRestart(), /topic alter logs/);
   server.otherBytes += server.freeBytes - 30 * MIB;
   assertMatch(await commandAfterRestart(), /topic describe orders/);
+});
+
+Deno.test("a topic that a server of 0.9.0 reports as growing is named, but not cut", async () => {
+  const { server } = await startUnevenCores();
+  server.write(server.add("logs", 0), 100 * MIB, 0);
+  await server.settle();
+  const [{ fact, command }] = explainServerMetrics(
+    server.evidence("trilog_disk_growing_topic_info"),
+  );
+  assertMatch(fact, /logs has taken the most space/);
+  assertMatch(command, /topic describe logs/);
+});
+
+Deno.test("a runaway topic stays named through its own compaction, and beside a busy one", async () => {
+  const { server } = await startUnevenCores();
+  const [logs, prices] = [server.add("logs", 0), server.add("prices", 0)];
+  const commandAfter = async (change: () => void) => {
+    change();
+    await server.settle();
+    return explainServerMetrics(server.evidence())[0].command;
+  };
+  assertMatch(await commandAfter(() => server.write(logs, 100 * MIB, 0)), /alter logs/);
+  assertMatch(await commandAfter(() => server.rewrite(logs, 100 * MIB)), /alter logs/);
+  assertMatch(await commandAfter(() => server.rewrite(prices, 100 * MIB)), /describe orders/);
+  assertMatch(await commandAfter(() => server.write(logs, MIB, 0)), /alter logs/);
+});
+
+Deno.test("a busy topic at its limit is not blamed for other files, but for a lifted limit", async () => {
+  for (let seed = 1; seed <= SEEDS / 10; seed += 1) {
+    const random = new Prng(seed);
+    const server = new FillingServer(DISK_BYTES, random.pick([1, 2]));
+    const [limitBytes, segmentBytes] = [2_000 * MIB, random.pick([8, 64]) * MIB];
+    const log = server.add("steady", server.cores - 1, segmentBytes);
+    const tickBytes = segmentBytes * (0.3 + 0.7 * random.next());
+    log.bytes = limitBytes;
+    server.start();
+    const runTraffic = async (hasLimit: boolean) => {
+      for (let tick = 0; tick < 5; tick += 1) {
+        server.write(log, Math.floor(tickBytes), 0);
+        await server.tick(1_000);
+      }
+      while (hasLimit && log.bytes >= limitBytes + segmentBytes) server.delete(log, segmentBytes);
+      await server.settle();
+      return server.spaces[0].decisions.current.grower?.topic;
+    };
+    for (let check = 0; check < 20; check += 1) await runTraffic(true);
+    server.otherBytes += 100 * MIB;
+    await server.settle();
+    for (let check = 0; check < 20; check += 1) {
+      server.otherBytes += 10 * MIB;
+      assertEquals(await runTraffic(true), undefined, `seed ${seed}`);
+    }
+    const grownBytes = log.bytes + 500 * MIB;
+    while (log.bytes < grownBytes) await runTraffic(false);
+    assertEquals(await runTraffic(false), "steady", `seed ${seed}`);
+  }
 });
 
 Deno.test("a core on another device has its own margin and its own finding", async () => {

@@ -18,6 +18,7 @@ function growerAfter(...states: Record<string, number>[]) {
     const topics = Object.keys(state).filter((name) => !["otherFiles", "copies"].includes(name));
     growth.record({
       grownBytes: new Map(topics.map((topic) => [topic, Math.max(0, changeOf(topic))])),
+      cycledBytes: new Map(),
       copiedBytes: changeOf("copies"),
       otherBytes: changeOf("otherFiles"),
     }, 0);

@@ -41,6 +41,7 @@ export class DiskAccount {
   private copiedBytes = 0;
   /** The growth that has not been recorded yet, and the state of the disk at the last record. */
   private grownBytes = new Map<string, number>();
+  private cycledBytes = new Map<string, number>();
   private recorded: { freeBytes: number; topicBytes: number; copiedBytes: number } | null = null;
   /** The space that the last record found in the logs, but not yet missing from the free space. */
   private earlyBytes = 0;
@@ -80,7 +81,9 @@ export class DiskAccount {
     this.copiedBytes += changes.copiedBytes - changes.departedBytes;
     for (const { topic, addedBytes, removedBytes, grownBytes } of changes.topics) {
       add(this.ownBytes, topic, addedBytes - removedBytes);
-      if (grownBytes > 0 && topic !== COORDINATOR_TOPIC) add(this.grownBytes, topic, grownBytes);
+      if (topic === COORDINATOR_TOPIC) continue;
+      if (grownBytes > 0) add(this.grownBytes, topic, grownBytes);
+      add(this.cycledBytes, topic, addedBytes - removedBytes - grownBytes);
     }
     const sizes = new Map(changes.topics.map(({ topic, sizeBytes }) => [topic, sizeBytes]));
     this.sizesByBroker.set(broker, sizes);
@@ -131,10 +134,12 @@ export class DiskAccount {
     this.earlyBytes = Math.max(0, Math.min(-otherBytes, ownBytes + copiedBytes));
     // What is written into the margin has not filled the disk.
     if (!this.wasShort) {
-      this.recent.record({ grownBytes: this.grownBytes, copiedBytes, otherBytes }, freeBytes);
+      const { grownBytes, cycledBytes } = this;
+      this.recent.record({ grownBytes, cycledBytes, copiedBytes, otherBytes }, freeBytes);
     }
     this.recorded = now;
     this.grownBytes = new Map();
+    this.cycledBytes = new Map();
   }
 
   private sumSizes(): void {

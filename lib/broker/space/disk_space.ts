@@ -242,9 +242,10 @@ export class DiskSpace {
       ...forecast === null
         ? []
         : [labelledMetric("trilog_disk_full_in_seconds", [[[forecast.topic], forecast.seconds]])],
-      ...grower === null
-        ? []
-        : [labelledMetric("trilog_disk_recent_growth_bytes", [[[grower.topic], grower.bytes]])],
+      ...grower === null ? [] : [
+        labelledMetric("trilog_disk_recent_growth_bytes", [[[grower.topic], grower.bytes]]),
+        labelledMetric("trilog_disk_growing_topic_info", [[[grower.topic], 1]]),
+      ],
     ];
   }
 

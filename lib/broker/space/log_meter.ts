@@ -1,6 +1,7 @@
 /**
  * PURE. A log on this disk can become larger without its topic growing: its messages may be copies of
- * old ones, or may replace a segment that retention has just deleted. The meter tells these apart.
+ * old ones, may be rewritten by compaction, or may replace a segment that retention has just deleted.
+ * The meter tells these apart.
  */
 
 import type { LogChanges, TopicChange } from "../../protocol/cluster/shared_disk.ts";
@@ -9,6 +10,8 @@ import type { LogChanges, TopicChange } from "../../protocol/cluster/shared_disk
 const MAX_BYTES_PER_NEW_BYTE = 2;
 /** A smaller rise may consist of commands, so it waits for the next measurement. */
 const MIN_COPY_BYTES = 64 * 1024;
+/** A trimmed log may return to its earlier peak if that lies within this many of its cycles. */
+const MAX_CYCLES_TO_PEAK = 3;
 
 export interface LogSample {
   /** It identifies the open replica. */
@@ -17,6 +20,8 @@ export interface LogSample {
   readonly sizeBytes: number;
   /** The count of `NewMessages`, or null for an internal log, all of whose writes are its own. */
   readonly newBytes: number | null;
+  /** The part of `newBytes` that compaction has written. */
+  readonly rewrittenBytes: number;
   /** Returns how far the size rises and falls again while the topic stays within its limits. */
   readonly cycleBytes: () => number;
 }
@@ -24,8 +29,11 @@ export interface LogSample {
 interface LogState {
   sizeBytes: number;
   newBytes: number;
+  rewrittenBytes: number;
   /** Only a size above this is growth. */
   ceilingBytes: number;
+  /** The size of its last fall. */
+  fallBytes: number;
   /** Whether new messages explained the last rise, so that the next one may still be uncommitted. */
   isWritten: boolean;
 }
@@ -61,18 +69,22 @@ export class LogMeter {
 }
 
 function firstStateOf(sample: LogSample, wasStored: boolean): LogState {
-  const { sizeBytes, newBytes, cycleBytes } = sample;
-  if (!wasStored) return { sizeBytes: 0, newBytes: 0, ceilingBytes: 0, isWritten: false };
+  const { sizeBytes, newBytes, rewrittenBytes, cycleBytes } = sample;
+  const unchanged = { fallBytes: 0, isWritten: false };
+  if (!wasStored) {
+    return { ...unchanged, sizeBytes: 0, newBytes: 0, rewrittenBytes: 0, ceilingBytes: 0 };
+  }
   const ceilingBytes = sizeBytes + cycleBytes();
-  return { sizeBytes, newBytes: newBytes ?? 0, ceilingBytes, isWritten: false };
+  return { ...unchanged, sizeBytes, newBytes: newBytes ?? 0, rewrittenBytes, ceilingBytes };
 }
 
 /** Adds a log's own change to that of its topic, and returns the size of what it has copied. */
 function advance(log: LogState, sample: LogSample, change: Writable<TopicChange>): number {
-  const { sizeBytes, newBytes, cycleBytes } = sample;
+  const { sizeBytes, newBytes, rewrittenBytes, cycleBytes } = sample;
   const riseBytes = sizeBytes - log.sizeBytes;
-  const isOwn = newBytes === null ||
-    riseBytes <= MAX_BYTES_PER_NEW_BYTE * (newBytes - log.newBytes);
+  const appliedBytes = (newBytes ?? Infinity) - log.newBytes;
+  const producedBytes = appliedBytes - (rewrittenBytes - log.rewrittenBytes);
+  const isOwn = riseBytes <= MAX_BYTES_PER_NEW_BYTE * appliedBytes;
   if (!isOwn && riseBytes < MIN_COPY_BYTES) return 0;
   if (!isOwn && log.isWritten) {
     log.isWritten = false;
@@ -80,18 +92,31 @@ function advance(log: LogState, sample: LogSample, change: Writable<TopicChange>
   }
   log.sizeBytes = sizeBytes;
   log.newBytes = newBytes ?? 0;
+  log.rewrittenBytes = rewrittenBytes;
   if (!isOwn) {
     log.ceilingBytes = sizeBytes + cycleBytes();
     return riseBytes;
   }
   if (riseBytes < 0) {
     change.removedBytes -= riseBytes;
-    log.ceilingBytes = sizeBytes + cycleBytes();
+    lowerCeiling(log, -riseBytes, cycleBytes());
   } else if (riseBytes > 0) {
     change.addedBytes += riseBytes;
-    change.grownBytes += Math.max(0, sizeBytes - log.ceilingBytes);
+    const excessBytes = Math.max(0, sizeBytes - log.ceilingBytes);
+    change.grownBytes += Math.min(excessBytes, MAX_BYTES_PER_NEW_BYTE * producedBytes);
     log.ceilingBytes = Math.max(log.ceilingBytes, sizeBytes);
     log.isWritten = true;
   }
   return 0;
+}
+
+/**
+ * Retention runs only every few seconds, so a busy log rises and falls by several segments. A single
+ * large fall, as after a new limit, is no cycle, and must not hide the growth that follows it.
+ */
+function lowerCeiling(log: LogState, fallBytes: number, cycleBytes: number): void {
+  const seenCycleBytes = Math.max(cycleBytes, Math.min(fallBytes, log.fallBytes));
+  const peakBytes = Math.min(log.ceilingBytes, log.sizeBytes + MAX_CYCLES_TO_PEAK * seenCycleBytes);
+  log.ceilingBytes = Math.max(log.sizeBytes + cycleBytes, peakBytes);
+  log.fallBytes = fallBytes;
 }

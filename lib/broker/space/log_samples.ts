@@ -16,6 +16,7 @@ export function* logSamplesOf(replicas: Iterable<ServedReplica>): Iterable<LogSa
         topic,
         sizeBytes: store.bytes(),
         newBytes: served.machine.newMessages?.bytes ?? 0,
+        rewrittenBytes: served.machine.newMessages?.rewrittenBytes ?? 0,
         cycleBytes: () => cycleBytesOf(served),
       }
       : {
@@ -23,6 +24,7 @@ export function* logSamplesOf(replicas: Iterable<ServedReplica>): Iterable<LogSa
         topic,
         sizeBytes: store.bytes() + checkpoints.newestBytes,
         newBytes: null,
+        rewrittenBytes: 0,
         cycleBytes: () => 0,
       };
   }

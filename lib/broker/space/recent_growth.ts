@@ -3,7 +3,8 @@
  * may have been stored for years. It is the only topic from which `explain` offers to delete.
  *
  * The search looks back by space instead of time, over one or two steps of growth, so the answer
- * holds for any rate. No topic is named if copies or other files have taken the last step.
+ * holds for any rate. No topic is named if copies or other files have taken the last step, or if
+ * the cycles of other topics have taken two steps since it last grew.
  */
 
 import type { Grower } from "../../protocol/cluster/shared_disk.ts";
@@ -17,12 +18,16 @@ const MIN_STEP_BYTES = 4 * 2 ** 20;
  * because the other replicas of a growing topic may be on the same disk.
  */
 const OTHER_BYTES_PER_GROWN_BYTE = 9;
+/** A topic is not named while the cycles of others hold this many steps more than when it last grew. */
+const MAX_CYCLED_STEPS = 2;
 
 type Sizes = ReadonlyMap<string, number>;
 
 /** What has happened on a disk since the last record. */
 export interface SpaceTaken {
   readonly grownBytes: Sizes;
+  /** The rest of each topic's change, which retention and compaction are expected to reverse. */
+  readonly cycledBytes: Sizes;
   /** These are negative if space was freed. `otherBytes` includes the internal logs. */
   readonly copiedBytes: number;
   readonly otherBytes: number;
@@ -34,6 +39,8 @@ export class RecentGrowth {
   private later = new Map<string, number>();
   /** How much more copies and other files have taken lately than the topics' growth accounts for. */
   private excess = { copiedBytes: 0, otherBytes: 0 };
+  /** How far the other topics have risen within their cycles since the cause last grew. */
+  private cycledBytes = 0;
 
   /** `cause` stays until something else takes the space, because a first limit may not be enough. */
   constructor(private cause: Grower | null = null) {}
@@ -43,6 +50,17 @@ export class RecentGrowth {
   }
 
   record(taken: SpaceTaken, freeBytes: number): void {
+    this.findCause(taken, freeBytes);
+    const topic = this.cause?.topic;
+    if (topic === undefined || (taken.grownBytes.get(topic) ?? 0) > 0) {
+      this.cycledBytes = 0;
+    } else {
+      const risenBytes = sumOf(taken.cycledBytes) - (taken.cycledBytes.get(topic) ?? 0);
+      this.cycledBytes = Math.max(0, this.cycledBytes + risenBytes);
+    }
+  }
+
+  private findCause(taken: SpaceTaken, freeBytes: number): void {
     const grownBytes = sumOf(taken.grownBytes);
     const { copiedBytes, otherBytes } = this.excess;
     this.excess = {
@@ -71,9 +89,10 @@ export class RecentGrowth {
     this.later.delete(topic);
   }
 
-  /** Returns the cause, unless little of it is left in `topics`. */
+  /** Returns the cause, unless little of it is left in `topics`, or others have risen after it. */
   grower(topics: Sizes): Grower | null {
     const { cause } = this;
+    if (this.cycledBytes >= MAX_CYCLED_STEPS * this.stepBytes) return null;
     return cause !== null && (topics.get(cause.topic) ?? 0) >= this.stepBytes / 2 ? cause : null;
   }
 

@@ -11,7 +11,7 @@ const topicChange = t.record({
   /** What its own writes have added, and what retention and compaction have removed. */
   addedBytes: t.whole,
   removedBytes: t.whole,
-  /** The part of `addedBytes` that does not merely replace what was removed a moment ago. */
+  /** The part of `addedBytes` that producers wrote, and that does not replace what was just removed. */
   grownBytes: t.whole,
 });
 export type TopicChange = t.Decoded<typeof topicChange>;

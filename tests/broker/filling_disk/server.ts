@@ -27,6 +27,8 @@ export interface Log {
   bytes: number;
   /** Retention deletes a segment of this size at a time. It is 0 if the topic has no limit. */
   segmentBytes: number;
+  /** The size of what compaction has kept. */
+  compactedBytes?: number;
   newMessages?: NewMessages;
   served?: object;
 }
@@ -100,6 +102,12 @@ export class FillingServer {
     this.spaces[log.core].disk.withRoom("segment", bytes, () => {});
   }
 
+  /** Appends the copies that compaction makes before it deletes anything. */
+  rewrite(log: Log, bytes: number): void {
+    log.newMessages!.noteRewrite(this.clock.wallMs(), bytes);
+    this.write(log, bytes, null);
+  }
+
   delete(log: Log, bytes: number): void {
     log.bytes -= bytes;
     if (log.bytes === 0) this.logs = this.logs.filter((other) => other !== log);
@@ -120,10 +128,10 @@ export class FillingServer {
     for (let round = 0; round < 5; round += 1) await this.tick(1_000);
   }
 
-  evidence(): Evidence {
+  evidence(missingMetric?: string): Evidence {
     const contacts = new Map(this.spaces.map((space, core) => {
       const families = [
-        ...space.metricFamilies(),
+        ...space.metricFamilies().filter(({ name }) => name !== missingMetric),
         metric("trilog_disk_free_bytes", this.freeBytes),
       ];
       return [nameOf(core), { failure: null, ageMs: 0, ...reportsIn(nameOf(core), families) }];
@@ -151,7 +159,7 @@ export class FillingServer {
     log.served = Object.assign(Object.create(kind.prototype), {
       topic: log.topic,
       replica: { store, checkpoints: { newestBytes: 0 } },
-      machine: { newMessages, compactedBatches: { sizeBytes: 0 } },
+      machine: { newMessages, compactedBatches: { sizeBytes: log.compactedBytes ?? 0 } },
     });
   }
 

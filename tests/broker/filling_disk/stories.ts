@@ -41,6 +41,15 @@ const FILLERS: Readonly<Record<string, (story: Story) => Filler>> = {
     story.server.nowMs += 60_000;
     return story.copy([story.random.pick(story.idle)], 60_000);
   },
+  "an idle topic is compacted for the first time"(story) {
+    const [log] = story.newLogs();
+    const forecast = new RegExp(`topic ${log.topic}$`);
+    return { take: (bytes) => story.server.rewrite(log, bytes), forecast };
+  },
+  "a compacted topic rises between two rounds": ({ server, compacted }) => ({
+    take: (bytes) => server.write(compacted, bytes, 0),
+    forecast: /topic compacted/,
+  }),
   "the internal logs grow": ({ server, internal }) => ({
     take: (bytes) => server.write(internal, bytes, 0),
     forecast: /the internal logs/,
@@ -56,6 +65,8 @@ export class Story {
   readonly server: FillingServer;
   readonly idle: Log[] = [];
   readonly internal: Log;
+  /** Its cycle is larger than the disk, so it never counts as growing. */
+  readonly compacted: Log;
   /** What has happened, for the message of a failure. */
   readonly events: string[] = [];
   /** These topics are written all the time, and retention keeps them at their limits. */
@@ -74,6 +85,7 @@ export class Story {
     this.isSlow = random.chance(0.3);
     if (!this.isSlow) server.delay = () => random.pick([null, "request", "response"]);
     this.internal = stored(COORDINATOR_TOPIC, 0.001);
+    this.compacted = Object.assign(stored("compacted", 0.01, 0.001), { compactedBytes: diskBytes });
     for (let at = random.below(3); at >= 0; at -= 1) {
       this.idle.push(stored(`old${at}`, 0.01 + 0.14 * random.next()));
     }

@@ -67,14 +67,16 @@ export function diskContentsOf(
   // A limit on a topic that merely is large would delete its messages, and leave the cause.
   const growingTopic = growingTopicOf(contact, evidence);
   const growing = stored.find(({ name }) => name === growingTopic);
+  const enlarged = growing ?? stored.find(({ name }) => name === contact.disk?.enlargedTopic);
+  const suspect = enlarged ?? stored[0];
   const { action, commands } = growing === undefined
-    ? withoutDeletion(topics[0])
+    ? withoutDeletion({ ...suspect, ...remedyFor(suspect, contact, evidence) })
     : remedyFor(growing, contact, evidence);
-  const cause = growing === undefined
+  const cause = enlarged === undefined
     ? ", but no topic has been seen to take the last of its space"
-    : growing === stored[0]
+    : enlarged === stored[0]
     ? ""
-    : `, but ${growing.name} has taken the most space lately`;
+    : `, but ${enlarged.name} has taken the most space lately`;
   const largest = topics.length === 1 ? "topic is" : "topics are";
   return {
     fact: `its largest ${largest} ${listed(sizes)}${internal}${cause}`,
@@ -83,11 +85,11 @@ export function diskContentsOf(
   };
 }
 
-function withoutDeletion(largest: StoredTopic & Remedy): Remedy {
-  return largest.isReadOnly ? largest : {
+function withoutDeletion(suspect: StoredTopic & Remedy): Remedy {
+  return suspect.isReadOnly ? suspect : {
     action: "enlarge the disk. Copies of replicas, a restore or other files may have filled it. " +
-      `To see the size and the limits of ${largest.name}`,
-    commands: [`topic describe ${argumentWord(largest.name)}`],
+      `To see the size and the limits of ${suspect.name}`,
+    commands: [`topic describe ${argumentWord(suspect.name)}`],
   };
 }
 

@@ -17,6 +17,8 @@ export interface DiskUsage {
   readonly forecast?: { readonly seconds: number; readonly topic: string } | undefined;
   /** The topic that has taken most of the space that the disk has lost last. */
   readonly growingTopic?: string | undefined;
+  /** Release 0.9.0 reports only this topic, whose replicas may merely have been copied to the disk. */
+  readonly enlargedTopic?: string | undefined;
   /** For the partitions that the broker leads, a size limit that frees space, or 0 if none does. */
   readonly freeingLimits: readonly {
     readonly topic: string;
@@ -49,7 +51,9 @@ export function diskUsageIn(families: readonly MetricFamily[]): DiskUsage {
     marginMissingBytes: samplesOf("trilog_disk_margin_missing_bytes")[0]?.value ?? 0,
     forecast: samplesOf("trilog_disk_full_in_seconds")
       .map(({ labels, value }) => ({ seconds: value, topic: labelOf(labels, "topic") })).at(0),
-    growingTopic: samplesOf("trilog_disk_recent_growth_bytes")
+    growingTopic: samplesOf("trilog_disk_growing_topic_info")
+      .map(({ labels }) => labelOf(labels, "topic")).at(0),
+    enlargedTopic: samplesOf("trilog_disk_recent_growth_bytes")
       .map(({ labels }) => labelOf(labels, "topic")).at(0),
     freeingLimits: samplesOf("trilog_partition_freeing_limit_bytes").map(({ labels, value }) => ({
       topic: labelOf(labels, "topic"),
