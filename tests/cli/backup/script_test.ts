@@ -32,17 +32,18 @@ Deno.test("trilog-backup names the version of restic that it needs", {
 
 /**
  * Runs a task with stand-ins whose clock is a file. restic waits `lockSeconds` for its lock, and the
- * backup takes `backupSeconds`. Returns the exit status and the seconds that the script slept.
+ * backup takes `backupSeconds`. With `isStopped`, the script alone gets SIGTERM during an endless
+ * rest. Returns the exit status and the seconds that the script slept.
  */
 async function runWithStandIns(
   task: string,
-  { lockSeconds = 0, backupSeconds = 0, backupStatus = 0, lockStatus = 0 },
+  { lockSeconds = 0, backupSeconds = 0, backupStatus = 0, lockStatus = 0, isStopped = false },
 ) {
   const folder = dirname(temporaryFile("restic"));
   const programs = {
     pass: 'echo $(($(cat "$FOLDER/now") + $1)) > "$FOLDER/now"',
     date: 'cat "$FOLDER/now"',
-    sleep: 'echo "$1" > "$FOLDER/slept"',
+    sleep: isStopped ? "kill $PPID; exec tail -f /dev/null" : 'echo "$1" > "$FOLDER/slept"',
     trilog: `[ "$2" = backup ] || exit 0; pass ${backupSeconds}; exit ${backupStatus}`,
     restic: `case "$*" in
       version) echo restic 0.18.0 compiled with go;;
@@ -80,6 +81,15 @@ Deno.test(
     }
   },
 );
+
+Deno.test("a request to stop ends the rest, and keeps the status of the backup", {
+  ignore: skipOnWindows("a Unix shell"),
+}, async () => {
+  for (const backupStatus of [0, 1]) {
+    const { success } = await runWithStandIns("store-and-rest", { backupStatus, isStopped: true });
+    assertEquals(success, backupStatus === 0);
+  }
+});
 
 Deno.test("neither store nor a run that never reached the servers rests", {
   ignore: skipOnWindows("a Unix shell"),
