@@ -272,6 +272,8 @@ export const NINTH_LEVEL = 9;
 export const SNAPSHOT_VALUES_LEVEL = NINTH_LEVEL;
 /** A store can leave a gap in its revisions without ending its locks and watches. */
 export const REVISION_GAPS_LEVEL = NINTH_LEVEL;
+/** A store's snapshots keep the keys of evicted changes, so that old watches resume after a start. */
+export const EVICTED_KEYS_LEVEL = NINTH_LEVEL;
 
 /** A lone server that has started on a copy skips the values that the original may have used. */
 export const COPY_JUMP_LEVEL = NINTH_LEVEL;

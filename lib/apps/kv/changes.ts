@@ -45,12 +45,13 @@ export class ChangeLog {
   private cumulativeBytes: number[] = [];
   /** The total size of all evicted changes. */
   private evictedBytes = 0;
-  private readonly evictedKeys = new EvictedKeys();
+  readonly evictedKeys = new EvictedKeys();
 
   /** `evictedUpTo` is the revision that precedes the oldest retained change. */
   constructor(private evictedUpTo = 0) {}
 
-  add(change: Change | Gap): void {
+  /** With `storesEvictedKeys`, snapshots keep the keys of the changes that this one evicts. */
+  add(change: Change | Gap, storesEvictedKeys: boolean): void {
     this.list.push(change);
     if (change.kind !== "gap") this.addedBytes += change.key.length + (change.value?.length ?? 0);
     this.cumulativeBytes.push(this.addedBytes);
@@ -59,7 +60,8 @@ export class ChangeLog {
       this.addedBytes - this.evictedBytes > limits.watchedBytes
     ) {
       const evicted = this.list[this.first];
-      this.evictedKeys.add(evicted.kind === "gap" ? null : evicted.key, this.evictedUpTo);
+      const key = evicted.kind === "gap" ? null : evicted.key;
+      this.evictedKeys.add(key, this.evictedUpTo, storesEvictedKeys);
       this.evictedUpTo = evicted.revision;
       this.evictedBytes = this.cumulativeBytes[this.first];
       this.first += 1;

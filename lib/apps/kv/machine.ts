@@ -8,7 +8,7 @@
  * promptly (`expirer.ts`).
  */
 
-import { levelOf } from "../../base/levels.ts";
+import { EVICTED_KEYS_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
@@ -73,6 +73,7 @@ export class KvMachine extends AppMachine<Store> {
   }
 
   override apply(command: Uint8Array, context: ApplyContext): Packable {
+    this.state.storesEvictedKeys = levelOf(context) >= EVICTED_KEYS_LEVEL;
     const isAnyDue = (this.state.nextExpiryMs ?? Infinity) <= context.timeMs;
     if (isAnyDue && !BEFORE_EXPIRIES.has(kvApp.changes.unpack(command, levelOf(context))?.op)) {
       this.state.expireUntil(context.timeMs);

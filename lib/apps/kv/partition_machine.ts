@@ -3,7 +3,7 @@
  * all commands of an event-loop turn. Request ids detect repeats, so no sessions are needed.
  */
 
-import { levelOf, STORE_LEVEL } from "../../base/levels.ts";
+import { EVICTED_KEYS_LEVEL, levelOf, STORE_LEVEL } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import {
@@ -82,7 +82,7 @@ export class StorePartitionMachine extends KvMachine {
     const raised = { ...context, level: Math.max(levelOf(context), STORE_LEVEL) };
     if (this.state.firstRevision === 0) this.startRevisions(context.timeMs);
     const commands = decodeStoreEntry(entry);
-    if (commands === null) return this.applyRestoreEntry(entry, context.timeMs);
+    if (commands === null) return this.applyRestoreEntry(entry, context);
     return commands.map((command) =>
       this.state.isClosed && isWriteToKey(command) ? null : super.apply(command, raised)
     );
@@ -101,9 +101,11 @@ export class StorePartitionMachine extends KvMachine {
     this.state.firstRevision = this.state.revision;
   }
 
-  private applyRestoreEntry(entry: Uint8Array, timeMs: number): Packable {
+  private applyRestoreEntry(entry: Uint8Array, context: ApplyContext): Packable {
+    const { timeMs } = context;
     const step = decodeRestoreEntry(entry);
     if (step === null) return [];
+    this.state.storesEvictedKeys = levelOf(context) >= EVICTED_KEYS_LEVEL;
     this.state.expireUntil(timeMs);
     const refusal = applyRestoreStep(this.state, step, timeMs);
     return restoreOutcome.encode({ refusal, restore: this.state.restore });

@@ -10,6 +10,7 @@ import type { Packable } from "../../base/encoding/msgpack.ts";
 import { storeRestore, type StoreRestoreState } from "../../protocol/backups/store_backups.ts";
 import type { FrozenState } from "../replicated_app/machine.ts";
 import { type Change, type ChangeKind, ChangeLog, type Gap } from "./changes.ts";
+import type { EvictedKey } from "./evicted_keys.ts";
 import { type Expiry, ExpiryHeap } from "./expiries.ts";
 import { byteAt, bytesOf, keyOf, type StoredBytes, toStored } from "./stored_bytes.ts";
 import { OrderedMap } from "./ordered_map.ts";
@@ -36,10 +37,13 @@ export type PackedEntry = readonly [
 ];
 export type PackedChange =
   | readonly [kind: ChangeKind, key: Uint8Array, value: Uint8Array | null]
-  | readonly [kind: "gap", width: number];
+  | readonly [kind: "gap", width: number]
+  | readonly [kind: "evicted", key: Uint8Array | null, previousRevision: number];
 
 export class Store {
   readonly entries = new OrderedMap<StoredEntry>();
+  /** Whether the entry that is being applied has a feature level that stores evicted keys. */
+  storesEvictedKeys = false;
   changes = new ChangeLog();
   private readonly expiries = new ExpiryHeap();
   /** The current size of the state, which must not exceed {@link limits.stateBytes}. */
@@ -141,7 +145,7 @@ export class Store {
     const width = revision - this.lastRevision;
     if (width <= 0) return;
     this.lastRevision = revision;
-    this.changes.add({ revision, kind: "gap", width });
+    this.changes.add({ revision, kind: "gap", width }, this.storesEvictedKeys);
   }
 
   /** Adds `stepMs` to every expiry time. Like a renewal, this is not a change. */
@@ -177,7 +181,7 @@ export class Store {
       : [];
     return {
       head: [this.lastRevision, changes.length, ...origin],
-      lists: framesOf(entries, changes),
+      lists: framesOf(entries, this.changes.evictedKeys.stored(), changes),
     };
   }
 
@@ -199,18 +203,21 @@ export class Store {
 
   /** Loads the changes from a snapshot. `revision` is the revision of the last one. */
   loadChanges(changes: readonly PackedChange[], revision: number): void {
-    const span = changes.reduce((sum, change) => sum + (change[0] === "gap" ? change[1] : 1), 0);
+    const span = changes.filter(([kind]) => kind !== "evicted")
+      .reduce((sum, change) => sum + (change[0] === "gap" ? change[1] : 1), 0);
     this.lastRevision = revision - span;
     this.changes = new ChangeLog(this.lastRevision);
     for (const change of changes) {
       if (change[0] === "gap") this.leaveGapTo(this.lastRevision + change[1]);
-      else this.addChange(change[0], keyOf(change[1]), change[2] && toStored(change[2]));
+      else if (change[0] === "evicted") {
+        this.changes.evictedKeys.add(change[1] && keyOf(change[1]), change[2], true);
+      } else this.addChange(change[0], keyOf(change[1]), change[2] && toStored(change[2]));
     }
   }
 
   private addChange(kind: ChangeKind, key: string, value: StoredBytes | null): number {
     this.lastRevision += 1;
-    this.changes.add({ revision: this.lastRevision, kind, key, value });
+    this.changes.add({ revision: this.lastRevision, kind, key, value }, this.storesEvictedKeys);
     return this.lastRevision;
   }
 
@@ -238,9 +245,13 @@ export class Store {
   }
 }
 
-/** Yields the entries and then the changes in batches. Each of the two lists ends with null. */
+/**
+ * Yields the entries and then the changes in batches. Each of the two lists ends with null, and the
+ * second one begins with the evicted keys.
+ */
 function* framesOf(
   entries: Iterable<readonly [string, StoredEntry]>,
+  evictedKeys: Iterable<EvictedKey>,
   changes: readonly (Change | Gap)[],
 ): Generator<Packable, void, void> {
   for (const batch of batched(entries, ([key, { value }]) => sizeOf(key, value), FRAME_BYTES)) {
@@ -249,6 +260,10 @@ function* framesOf(
     });
   }
   yield null;
+  const sizeOfEvicted = ([key]: EvictedKey) => KEY_OVERHEAD_BYTES + (key?.length ?? 0);
+  for (const batch of batched(evictedKeys, sizeOfEvicted, FRAME_BYTES)) {
+    yield batch.map(([key, revision]) => ["evicted", key === null ? null : bytesOf(key), revision]);
+  }
   const sizeOfChange = (change: Change | Gap) =>
     change.kind === "gap" ? KEY_OVERHEAD_BYTES : sizeOf(change.key, change.value);
   for (const batch of batched(changes, sizeOfChange, FRAME_BYTES)) yield batch.map(packedChangeOf);

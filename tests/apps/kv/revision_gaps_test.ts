@@ -3,7 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
-import { REVISION_GAPS_LEVEL } from "../../../lib/base/levels.ts";
+import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
+import { EVICTED_KEYS_LEVEL, REVISION_GAPS_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 
@@ -59,10 +60,7 @@ for (let seed = 1; seed <= 5; seed += 1) {
       const isKnown = expected.every((one) => history.indexOf(one) >= firstRetained);
       assertEquals(watched(machine, "small", revision), isKnown ? revisions : "changes_forgotten");
       const isRetained = at + 1 >= firstRetained;
-      assertEquals(
-        watched(loaded, "small", revision),
-        isRetained ? revisions : "changes_forgotten",
-      );
+      assertEquals(watched(loaded, "small", revision), isKnown ? revisions : "changes_forgotten");
       if (isRetained) assertEquals(machine.hasChanges("small", revision), revisions.length > 0);
       if ((history[at + 1]?.revision ?? 0) <= revision + 1) continue;
       for (const inside of [revision + 1, history[at + 1].revision - 1]) {
@@ -72,6 +70,30 @@ for (let seed = 1; seed <= 5; seed += 1) {
     }
   });
 }
+
+Deno.test("snapshots keep the keys that were evicted from level 9 on, whenever a replica restarted", () => {
+  const value = new Uint8Array(limits.valueBytes);
+  const restarted = (machine: KvMachine) => {
+    const loaded = new KvMachine();
+    loaded.restore(machine.snapshot());
+    return loaded;
+  };
+  const running = new KvMachine();
+  let restarting = new KvMachine();
+  for (const level of [EVICTED_KEYS_LEVEL - 1, EVICTED_KEYS_LEVEL]) {
+    const before = running.revision;
+    for (let step = 0; step < 12; step += 1) {
+      const requestId = `r${level}-${step}`;
+      const command = { op: "set", requestId, key: bytes("large"), value, ttlMs: null };
+      for (const machine of [running, restarting]) apply(machine, command, 1, level);
+      if (step % 5 === 0) restarting = restarted(restarting);
+    }
+    assert(equalBytes(running.snapshot(), restarting.snapshot()));
+    assertEquals(watched(running, "quiet", before), []);
+    const expected = level < EVICTED_KEYS_LEVEL ? "changes_forgotten" : [];
+    assertEquals(watched(restarted(restarting), "quiet", before), expected);
+  }
+});
 
 Deno.test("a key that is due at a raise expires above the gap", () => {
   const machine = new KvMachine();
