@@ -18,6 +18,7 @@ import { managerFamilies } from "../manager/manager_metrics.ts";
 import { recordHistorySample } from "../manager/metadata/history.ts";
 import { MetadataMachine } from "../manager/metadata/machine.ts";
 import { holdsRestoredBackup } from "../manager/metadata/restores.ts";
+import { deletionsLapseAtMs } from "../manager/metadata/topic_options.ts";
 import { DEFAULT_LIMITS } from "../base/server_limits.ts";
 import { serve } from "../protocol/calls.ts";
 import { checkLinksMethod, metricsMethod, signingKeyMethod } from "../protocol/mod.ts";
@@ -61,6 +62,16 @@ export interface StartedManager {
   stop(): Promise<void>;
 }
 
+/** Snapshots omit the recent deletions of topics, so an early checkpoint waits until they have lapsed. */
+function awaitingDeletions(sizes: ManagerSizes, machine: () => MetadataMachine): ManagerSizes {
+  if (sizes.earlyCheckpoints === undefined) return sizes;
+  const watchOmitted = () => {
+    const lapseAtMs = deletionsLapseAtMs(machine().state);
+    return (logTimeMs: number) => logTimeMs >= lapseAtMs;
+  };
+  return { ...sizes, earlyCheckpoints: { ...sizes.earlyCheckpoints, watchOmitted } };
+}
+
 /**
  * Starts a manager. The manager keeps `access` up to date with the users in its metadata. `sizes`
  * configures the manager's log.
@@ -76,7 +87,7 @@ export function startManager(
   let machine!: MetadataMachine;
   const node: Node = startNode({
     ...options,
-    ...sizes,
+    ...awaitingDeletions(sizes, () => machine),
     users: access,
     group: MANAGERS_GROUP,
     role: "manager",

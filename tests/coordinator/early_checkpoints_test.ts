@@ -5,6 +5,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../lib/client/mod.ts";
+import { topicOptionsMethod } from "../../lib/protocol/mod.ts";
+import { sleep } from "../../lib/base/time/clock.ts";
+import { World } from "../support/backup_world.ts";
 import { scenario } from "./jobs/results/scenario.ts";
 import { awaitHistory } from "./jobs/history/stored_history.ts";
 
@@ -123,6 +126,29 @@ Deno.test("a clean stop takes a checkpoint of the managers' log", () =>
     undefined,
     serversOf(1, 64 * KIB),
   ));
+
+for (const kind of ["clean", "kill"] as const) {
+  Deno.test(`the managers remember a deleted topic for ten minutes across a restart (${kind})`, async () => {
+    const world = await World.start(1, serversOf(1, (kind === "clean" ? 64 : 4) * KIB));
+    const { client, cluster, cluster: { deployment } } = world;
+    const wait = (ms: number) => cluster.settle(sleep(client.clock, ms), 2 * ms);
+    await world.createTopic("orders");
+    await world.settle(client.deleteTopic("orders"));
+    for (let at = 0; at < 30; at += 1) await world.createTopic(`t${at}`.padEnd(200, "x"));
+    await wait(1_000);
+    if (kind === "clean") await world.settle(deployment.currentManagers[0].stopGracefully());
+    deployment.crash(deployment.managers[0], "kill", 100);
+    await wait(3_000);
+    const { deleted } = await world.ask(topicOptionsMethod, { consistency: "linearizable" });
+    assertEquals(deleted.map(({ topic }) => topic), ["orders"]);
+    if (kind === "clean") return;
+    const [{ appliedIndex, checkpoints }] = deployment.currentManagers[0].replicas();
+    await wait(600_000);
+    await world.createTopic("later");
+    await wait(3_000);
+    assert(checkpoints.newestIndex >= appliedIndex - 1, "the checkpoint waits no longer");
+  });
+}
 
 for (const brokers of [1, 3]) {
   Deno.test(`rate counters survive the checkpoints of ${brokers} brokers that stop in turn`, () =>

@@ -10,6 +10,39 @@ const COORDINATORS = ["tests/coordinator/early_checkpoints_test.ts"];
 
 export const earlyCheckpointMutants: readonly Mutant[] = [
   {
+    name: "early-checkpoint-blocks-on-a-slow-disk",
+    file: EARLY,
+    find: "if (risksElections()) return false;",
+    put: "",
+    breaks: "All replicas block for three long syncs at once, and their groups elect new leaders.",
+    killers: RULES,
+  },
+  {
+    name: "interrupted-trim-causes-a-warning",
+    file: `${SNAPSHOTS}/checkpoints.ts`,
+    find: "Math.max(this.store.firstIndex() - 1, this.durableBase?.index ?? 0)",
+    put: "this.store.firstIndex() - 1",
+    breaks: "An ordinary restart warns of a snapshot that does not belong to its log.",
+    killers: RULES,
+  },
+  {
+    name: "early-checkpoint-forgets-deleted-topics",
+    file: "lib/server/manager.ts",
+    find: "logTimeMs >= lapseAtMs",
+    put: "true",
+    breaks: "After a restart, a Kafka client creates a topic again that has just been deleted.",
+    filter: "remember a deleted topic",
+    killers: COORDINATORS,
+  },
+  {
+    name: "checkpoint-forgets-evicted-keys",
+    file: "lib/apps/kv/machine.ts",
+    find: "levelOf(context) >= EVICTED_KEYS_LEVEL",
+    put: "false",
+    breaks: "After a restart, the watch of a quiet prefix cannot resume.",
+    killers: ["tests/apps/kv/revision_gaps_test.ts"],
+  },
+  {
     name: "early-checkpoint-comes-late",
     file: EARLY,
     find: "replayedBytes > this.thresholdBytes",

@@ -305,6 +305,7 @@ export class ServerProcess {
       onAddress: (peer, address) => this.peers.addReportedAddress(peer, address),
       onLevel: (level) => this.directory.raiseLevel(level),
       targetLevel: options.targetLevel,
+      hasLongSyncs: () => options.syncTimes?.areMostlyLong ?? false,
       declinesTransferFrom: (leader) => this.fitness?.declinesTransferFrom(leader) ?? false,
       addressesOf: options.addressesOf,
       onCorrupt: options.onCorrupt,

@@ -316,7 +316,7 @@ export class MetadataState extends LevelOneGroupState {
   readonly firstOffsets = new Map<string, number>();
   /**
    * The log timestamps of the topic deletions that this manager has applied, by topic name. They
-   * are not stored in snapshots.
+   * are not stored in snapshots, so an early checkpoint waits until they have lapsed.
    */
   readonly deletedTopics = new Map<string, number>();
   readonly tombstones = new Map<string, Tombstone>();

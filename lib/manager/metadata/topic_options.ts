@@ -98,3 +98,9 @@ export function deletedTopics(
     .map(([topic, timeMs]) => ({ topic, agoMs: Math.max(0, nowMs - timeMs) }))
     .filter(({ topic, agoMs }) => agoMs < AUTO_CREATE_DELAY_MS && !topics.has(topic));
 }
+
+/** Returns the log timestamp from which no deletion so far keeps a topic from being created. */
+export function deletionsLapseAtMs({ deletedTopics, topics }: MetadataView): number {
+  const times = [...deletedTopics].filter(([topic]) => !topics.has(topic)).map(([, atMs]) => atMs);
+  return Math.max(...times) + AUTO_CREATE_DELAY_MS;
+}

@@ -6,6 +6,7 @@
 import { AssertionError } from "../../../lib/base/assert.ts";
 import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { levelOf } from "../../../lib/base/levels.ts";
+import { SyncTimes } from "../../../lib/consensus/storage/disks/timed_disk.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Membership } from "../../../lib/consensus/raft/types.ts";
@@ -108,6 +109,10 @@ export class TestCluster extends VirtualTime {
   /** How far each node's wall clock is ahead at startup. The default is 0. */
   readonly wallOffsetMs = new Map<string, number>();
 
+  logger = silentLogger;
+  /** The hosts judge their disks by these times, which only a test records. */
+  readonly syncTimes = new SyncTimes();
+
   constructor(
     size: number,
     readonly groups: readonly string[] = ["g"],
@@ -150,7 +155,8 @@ export class TestCluster extends VirtualTime {
       self: node.id,
       clock,
       random: this.random.fork(),
-      logger: silentLogger,
+      logger: this.logger,
+      hasLongSyncs: () => this.syncTimes.areMostlyLong,
       transport,
       ...TIMING,
       quiesceAfterMs: this.quiesceAfterMs,

@@ -111,6 +111,42 @@ Deno.test("no log is rolled early while a jump of the clock is distrusted", asyn
   await cluster.until("a checkpoint is stored", () => newest() > 0);
 });
 
+for (const size of [1, 3]) {
+  Deno.test(`long syncs postpone the rolls of ${size} voters only if they could cause elections`, async () => {
+    const { cluster, replica, write, newest } = await start(size);
+    const { syncTimes } = cluster;
+    const record = (count: number, durationMs: number) => {
+      for (let at = 0; at < count; at += 1) {
+        syncTimes.end(syncTimes.begin(0), durationMs, "background");
+      }
+    };
+    record(3, 2_000);
+    assert(!syncTimes.areMostlyLong, "a few stalls do not count");
+    record(20, 150);
+    await write(3 * MIN_LOG_BYTES);
+    assertEquals(newest() > 0, size === 1);
+    if (size > 1) assertEquals(replica().earlyCheckpoints!.bytesSavedByStop, 0);
+    record(5, 2);
+    await cluster.until("a checkpoint is stored", () => newest() > 0);
+  });
+}
+
+Deno.test("a start does not warn of the checkpoint that an interrupted trim has left", async () => {
+  const { cluster, replica, write } = await start();
+  await write(2.5 * MIN_LOG_BYTES);
+  Object.assign(replica().store, { dropSegment: () => false, retireSnapshot: () => () => false });
+  await write(MIN_LOG_BYTES);
+  assertEquals(replica().store.snapshots().length, 3);
+  const warnings: string[] = [];
+  cluster.logger = {
+    ...cluster.logger,
+    warn: (text) => warnings.push(text),
+    with: () => cluster.logger,
+  };
+  await cluster.recover();
+  assertEquals([warnings, replica().store.snapshots().length], [[], 2]);
+});
+
 Deno.test("a leader keeps the entries that a slow follower is receiving", async () => {
   const { cluster, others: [slow], replica, write } = await start(3);
   const { store } = cluster.replica(slow);

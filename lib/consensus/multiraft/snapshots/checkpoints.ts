@@ -329,8 +329,8 @@ export class Checkpoints {
     for (const meta of this.store.snapshots()) {
       if (ofThisLog.has(meta) || this.isBase(meta) || meta.last.index > last) continue;
       const { index } = meta.last;
-      // A follower that installs a snapshot always has older ones, which are only superseded.
-      if (index >= this.store.firstIndex() - 1) {
+      // The installation of a snapshot and an unfinished trim leave older ones, which are superseded.
+      if (index >= Math.max(this.store.firstIndex() - 1, this.durableBase?.index ?? 0)) {
         this.logger.warn("removing a snapshot that does not belong to this log", { index });
       }
       this.remove(meta);

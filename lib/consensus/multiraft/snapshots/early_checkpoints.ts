@@ -29,6 +29,8 @@ export interface EarlyCheckpointOptions extends EarlyCheckpointPolicy {
   readonly status: () => Pick<RaftStatus, "progress">;
   /** Returns whether every entry that the replica has received is in the log's files. */
   readonly isWritten: () => boolean;
+  /** Returns whether the syncs of a roll would block the process for long enough to lose a leader. */
+  readonly risksElections: () => boolean;
   /** Returns whether a leader may have to read the entries that followed a jump of the clocks. */
   readonly hasBackdatedEntries: () => boolean;
   readonly onFailed: (error: unknown) => void;
@@ -150,7 +152,8 @@ export class EarlyCheckpoints {
   }
 
   private mayRoll(): boolean {
-    const { checkpoints, isWritten } = this.options;
+    const { checkpoints, isWritten, risksElections } = this.options;
+    if (risksElections()) return false;
     return isWritten() && !checkpoints.isPaused && !checkpoints.keepsOnlyNewest();
   }
 

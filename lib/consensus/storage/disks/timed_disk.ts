@@ -6,6 +6,13 @@ import { Histogram } from "../../../base/metrics.ts";
 import type { Disk, DiskFile } from "./disk.ts";
 import { DiskLayer, FileLayer } from "./disk_layer.ts";
 
+/** Three such syncs in a row, as at the start of a segment, would put a leader's heartbeats at risk. */
+const LONG_SYNC_MS = 50;
+/** The weight of the latest sync in the moving share of long ones. */
+const LATEST_WEIGHT = 1 / 8;
+/** A late event loop makes some background syncs seem long, but rarely this share of them. */
+const MOSTLY_LONG_SHARE = 3 / 4;
+
 interface RunningSync {
   readonly startMs: number;
 }
@@ -18,6 +25,12 @@ export class SyncTimes extends Histogram {
   private readonly running: RunningSync[] = [];
   private slowMs = 0;
   private countedUntilMs = -Infinity;
+  private longShare = 0;
+
+  /** Whether the recent syncs have taken so long that the process should not block for optional ones. */
+  get areMostlyLong(): boolean {
+    return this.longShare > MOSTLY_LONG_SHARE;
+  }
 
   begin(startMs: number): RunningSync {
     const sync = { startMs };
@@ -27,6 +40,7 @@ export class SyncTimes extends Histogram {
 
   end(sync: RunningSync, nowMs: number, mode: "background" | "blocking"): void {
     const durationMs = nowMs - sync.startMs;
+    this.longShare += LATEST_WEIGHT * (Number(durationMs > LONG_SYNC_MS) - this.longShare);
     if (durationMs > limits.slowSyncMs) {
       this.countSlowTime(nowMs);
       if (mode === "blocking") this.blockedMs += durationMs;
