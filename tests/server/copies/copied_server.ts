@@ -26,6 +26,8 @@ export class CopiedServer {
   machine!: ServerMachine;
   cluster!: VirtualCluster;
   private readonly births = new WeakMap<object, number>();
+  /** The queues that the load has created between the moments, which only a part of a copy may know. */
+  private readonly oldQueues: string[] = [];
   private counter = 0;
 
   static async start(seed: number, overrides: Partial<DeploymentOptions> = {}, maxLevel?: number) {
@@ -121,8 +123,8 @@ export class CopiedServer {
     await cluster.run(1_000);
     for (let number = 0; number < count; number += 1) {
       moments.push(this.moment());
-      await cluster.settle(cluster.createTopic(`old-${number}`));
-      await cluster.settle(program.client.queue(`old-${number}`).add("old"));
+      await cluster.settle(runJob(program, `old-${number}`));
+      this.oldQueues.push(`old-${number}`);
       await cluster.settle(program.client.kv.set("key", String(number)));
       await cluster.run(cluster.random.between(200, 1_200));
     }
@@ -149,6 +151,7 @@ export class CopiedServer {
       await cluster.settle(cluster.createTopic(name));
       assertEquals(await cluster.settle(program.client.offset(name, 0, "latest")), 0, name);
     }
+    for (const name of this.oldQueues) await cluster.settle(runJob(program, name), 300_000);
     await cluster.settle(program.client.kv.set("key", round));
     const { brokers, topics } = this.machine.metadata.state;
     const partitions = [...topics.values()].flatMap((topic) => topic.partitions);
@@ -156,6 +159,13 @@ export class CopiedServer {
     assertEquals([brokers.size, this.exits], [1, []]);
     program.process.kill();
   }
+}
+
+/** Runs one job, which is ordered behind the earlier ones of its queue. */
+async function runJob({ client, name }: ClientProcess, queueName: string): Promise<void> {
+  const queue = client.queue<string, string>(queueName, { ordered: true });
+  queue.process(({ data }) => data, { onError() {} });
+  assertEquals(await (await queue.add(name, { key: "key" })).result(), name);
 }
 
 function startWorker({ client }: ClientProcess, ran: Set<string>) {

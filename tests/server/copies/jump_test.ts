@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import { COPY_JUMP_LEVEL } from "../../../lib/base/levels.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { rangeOf } from "../../../lib/protocol/mod.ts";
-import { readEvidence, serversOptions } from "../virtual_servers.ts";
+import { readEvidence, serversOptions, startServer } from "../virtual_servers.ts";
 import { CopiedServer } from "./copied_server.ts";
 import {
   addressesDoNotRepeat,
@@ -185,4 +185,40 @@ Deno.test("one of three servers neither jumps nor accepts recover", async () => 
   machine.start();
   await server.untilReady();
   assertEquals([server.offsetRange, await findingsOf(server)], [0, []]);
+});
+
+Deno.test("a server that has jumped grows to three, which continue without it", async () => {
+  const server = await CopiedServer.start(1);
+  const { machine, cluster } = server;
+  await startOnMixture(server, (path) => path.startsWith("broker/"));
+  for (const number of [2, 3]) startServer(cluster, number);
+  await cluster.until(
+    "every partition has three voters",
+    () =>
+      machine.metadata.state.sortedTopics()
+        .every(({ partitions }) => partitions.every(({ voters }) => voters.length === 3)),
+    300_000,
+  );
+  await cluster.run(5_000);
+  const { client } = server.newProgram();
+  machine.stop("kill");
+  for (const name of ["old-0", "old-2"]) {
+    await cluster.settle(client.queue(name).add("job", { key: "key" }));
+  }
+  await cluster.settle(client.kv.set("key", "value"));
+});
+
+Deno.test("recover works on the data of every earlier level that allows a lone server", async () => {
+  for (let level = 2; level < COPY_JUMP_LEVEL - 1; level += 1) {
+    const server = await CopiedServer.start(level, {}, level);
+    const { machine, cluster } = server;
+    await cluster.settle(cluster.createTopic("stream"));
+    await cluster.settle(server.newProgram().client.queue("mail").add("old"));
+    machine.stop("kill");
+    await server.recover();
+    machine.maxLevel = COPY_JUMP_LEVEL;
+    machine.start();
+    await server.untilReady();
+    await server.assertWorks();
+  }
 });
