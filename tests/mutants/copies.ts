@@ -24,7 +24,7 @@ export const copyMutants: readonly Mutant[] = [
     put: "before.epoch",
     breaks: "The messages of an older coordinator are dropped as repetitions.",
     killers,
-    filter: "a jump mends",
+    filter: "messages arrive in a topic",
   },
   {
     name: "jump-keeps-unknown-replicas",

@@ -47,6 +47,13 @@ Deno.test("a jump mends a queue, a coordinator, the managers or a broker that is
   }
 });
 
+Deno.test("messages arrive in a topic that is newer than their coordinator and its jobs", async () => {
+  const server = await CopiedServer.start(1);
+  const isOfLedger = isOfTopic(server, "ledger");
+  await startOnMixture(server, (path) => !isOfLedger(path));
+  await server.assertWorks();
+});
+
 Deno.test("segments that are older than their marks and the journal need no salvage", async () => {
   const server = await CopiedServer.start(1, { segmentBytes: 2 ** 24 });
   const [old, , recent] = await server.momentsUnderLoad(3);
