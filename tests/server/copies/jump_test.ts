@@ -1,7 +1,14 @@
 /** These tests start a simulated lone server on copies of its disk. The slow test has more seeds. */
 
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertRejects,
+  assertStringIncludes,
+  assertThrows,
+} from "@std/assert";
 import { COPY_JUMP_LEVEL } from "../../../lib/base/levels.ts";
+import { ServedPartition } from "../../../lib/broker/served_partition.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { rangeOf } from "../../../lib/protocol/mod.ts";
 import { readEvidence, serversOptions, startServer } from "../virtual_servers.ts";
@@ -117,6 +124,11 @@ Deno.test("a broker accepts nothing before its jump, and a later crash causes no
       () => Infinity,
     );
   }));
+  const broker = machine.broker!;
+  await cluster.until("the replica is open", () => broker.hosting.partitions().some(() => true));
+  const [{ raftGroupId }] = broker.hosting.partitions();
+  assertThrows(() => broker.requireReplica(raftGroupId, 1, ServedPartition), Error, "on a copy");
+  assertEquals(broker.servedReplica("mail", 0), undefined);
   const offsets = await cluster.settle(added, 300_000);
   assert(Math.min(...offsets) > 1e12 && Math.min(...offsets) < Infinity, offsets.join());
   machine.disk.setSlow(0);
