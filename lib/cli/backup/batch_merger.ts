@@ -1,5 +1,5 @@
 /**
- * PURE. Runs of small batches are merged, so that a backup and a restore handle a few large ones.
+ * Runs of small batches are merged, so that a backup and a restore handle a few large ones.
  * Offsets, timestamps, keys, values and headers stay as they are. Producer ids are dropped, because
  * a restored partition never reads them.
  */
