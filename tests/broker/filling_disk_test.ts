@@ -103,6 +103,25 @@ Deno.test("a runaway topic stays named through its own compaction, and beside a 
   assertMatch(await commandAfter(() => server.write(logs, MIB, 0)), /alter logs/);
 });
 
+Deno.test("a compacted topic is named if it gains keys, but not if it only updates them", async () => {
+  for (const gainsKeys of [false, true]) {
+    const server = new FillingServer(DISK_BYTES, 1);
+    const keptBytes = 500 * MIB;
+    const log = server.add("prices", 0, MIB);
+    Object.assign(log, { bytes: keptBytes, compactedBytes: keptBytes });
+    server.start();
+    await server.settle();
+    server.write(log, keptBytes, 0);
+    await server.settle();
+    server.rewrite(log, gainsKeys ? 2 * keptBytes : keptBytes);
+    await server.settle();
+    server.delete(log, 2 * keptBytes);
+    await server.settle();
+    const { grower } = server.spaces[0].decisions.current;
+    assertEquals(grower?.topic, gainsKeys ? "prices" : undefined);
+  }
+});
+
 Deno.test("a busy topic at its limit is not blamed for other files, but for a lifted limit", async () => {
   for (let seed = 1; seed <= SEEDS / 10; seed += 1) {
     const random = new Prng(seed);
@@ -121,7 +140,10 @@ Deno.test("a busy topic at its limit is not blamed for other files, but for a li
       await server.settle();
       return server.spaces[0].decisions.current.grower?.topic;
     };
-    for (let check = 0; check < 20; check += 1) await runTraffic(true);
+    for (let check = 0; check < 3; check += 1) await runTraffic(true);
+    // A new peak counts as growth, so the log reaches its highest one now.
+    server.write(log, segmentBytes, 0);
+    await runTraffic(true);
     server.otherBytes += 100 * MIB;
     await server.settle();
     for (let check = 0; check < 20; check += 1) {

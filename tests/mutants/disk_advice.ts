@@ -47,6 +47,14 @@ export const diskAdviceMutants: readonly Mutant[] = [
     killers,
   },
   {
+    name: "new-keys-of-compacted-topic-are-no-growth",
+    file: `${SPACE}/log_meter.ts`,
+    find: "log.uncountedBytes += ",
+    put: "log.uncountedBytes = ",
+    breaks: "A compacted topic whose producer invents keys is never named.",
+    killers,
+  },
+  {
     name: "old-messages-count-as-growth",
     file: "lib/partition/new_messages.ts",
     find: "ageMs <= Math.min(MAX_AGE_MS, openMs)",

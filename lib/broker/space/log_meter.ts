@@ -34,6 +34,8 @@ interface LogState {
   ceilingBytes: number;
   /** The size of its last fall. */
   fallBytes: number;
+  /** What producers have added since that fall without growth. Only this can become growth. */
+  uncountedBytes: number;
   /** Whether new messages explained the last rise, so that the next one may still be uncommitted. */
   isWritten: boolean;
 }
@@ -70,7 +72,7 @@ export class LogMeter {
 
 function firstStateOf(sample: LogSample, wasStored: boolean): LogState {
   const { sizeBytes, newBytes, rewrittenBytes, cycleBytes } = sample;
-  const unchanged = { fallBytes: 0, isWritten: false };
+  const unchanged = { fallBytes: 0, uncountedBytes: 0, isWritten: false };
   if (!wasStored) {
     return { ...unchanged, sizeBytes: 0, newBytes: 0, rewrittenBytes: 0, ceilingBytes: 0 };
   }
@@ -102,8 +104,11 @@ function advance(log: LogState, sample: LogSample, change: Writable<TopicChange>
     lowerCeiling(log, -riseBytes, cycleBytes());
   } else if (riseBytes > 0) {
     change.addedBytes += riseBytes;
-    const excessBytes = Math.max(0, sizeBytes - log.ceilingBytes);
-    change.grownBytes += Math.min(excessBytes, MAX_BYTES_PER_NEW_BYTE * producedBytes);
+    // New keys show only when a round of compaction copies more than the last one has kept.
+    log.uncountedBytes += Math.min(riseBytes, MAX_BYTES_PER_NEW_BYTE * producedBytes);
+    const grownBytes = Math.min(log.uncountedBytes, Math.max(0, sizeBytes - log.ceilingBytes));
+    log.uncountedBytes -= grownBytes;
+    change.grownBytes += grownBytes;
     log.ceilingBytes = Math.max(log.ceilingBytes, sizeBytes);
     log.isWritten = true;
   }
@@ -119,4 +124,5 @@ function lowerCeiling(log: LogState, fallBytes: number, cycleBytes: number): voi
   const peakBytes = Math.min(log.ceilingBytes, log.sizeBytes + MAX_CYCLES_TO_PEAK * seenCycleBytes);
   log.ceilingBytes = Math.max(log.sizeBytes + cycleBytes, peakBytes);
   log.fallBytes = fallBytes;
+  log.uncountedBytes = 0;
 }
