@@ -4,6 +4,8 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
+import { EIGHTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { limits } from "../../lib/base/limits.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 
@@ -70,3 +72,25 @@ Deno.test("a lock and a watch of a lone server survive its restarts", async () =
   const { changes } = await cluster.settle(kv.changes("", { after: token }));
   assertEquals(changes.map(({ revision }) => revision), written);
 });
+
+for (const level of [EIGHTH_LEVEL, HIGHEST_LEVEL]) {
+  Deno.test(`a watch of a quiet key passes evicted changes after a clean stop at level ${level}`, async () => {
+    const sizes = {
+      segmentBytes: 64 * 1024 * 1024,
+      journalBytes: 64 * 1024 * 1024,
+      limits: { checkpointLogBytes: 1024 * 1024 },
+    };
+    const cluster = await VirtualCluster.start(1, { ...LONE, ...sizes }, level);
+    const { deployment: { brokers: [machine] }, program: { client: { kv } } } = cluster;
+    const { revision } = await cluster.settle(kv.set("quiet", "1"));
+    const large = new Uint8Array(limits.valueBytes);
+    for (let count = 0; count < 10; count += 1) await cluster.settle(kv.set("busy", large));
+    await cluster.run(3_000);
+    await cluster.settle(machine.broker.stop());
+    machine.stop("kill");
+    machine.start();
+    await cluster.settle(kv.set("quiet", "2"));
+    const { changes } = await cluster.settle(kv.changes("quiet", { after: revision }));
+    assertEquals(changes.map((change) => change.text()), ["2"]);
+  });
+}

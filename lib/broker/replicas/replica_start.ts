@@ -6,6 +6,7 @@
 import type { Clock } from "../../base/time/clock.ts";
 import {
   COORDINATOR_LEVEL,
+  EVICTED_KEYS_LEVEL,
   QUIESCENT_COORDINATORS_LEVEL,
   QUIESCENT_WRITES_LEVEL,
 } from "../../base/levels.ts";
@@ -129,12 +130,13 @@ function startOfItsKind(
   const earlyCheckpoints = { minLogBytes: limits.checkpointLogBytes };
   if (isStorePartition(manifest)) {
     assert(options.keyValueStore !== undefined, "the broker can host the key-value store");
+    const policy = { ...earlyCheckpoints, minLevel: EVICTED_KEYS_LEVEL };
     return options.keyValueStore.start(
       manifest,
       (machine) =>
         openReplica(
           manifest,
-          { machine, store, compaction: "previous", earlyCheckpoints },
+          { machine, store, compaction: "previous", earlyCheckpoints: policy },
           options,
         ),
     );
