@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { emptyBatch } from "../../lib/protocol/batch/batch_header.ts";
+import { BatchBuilder } from "../../lib/protocol/batch/batch_writer.ts";
 import { BrokerMetrics } from "../../lib/broker/monitoring/broker_metrics.ts";
 import { ServedPartition } from "../../lib/broker/served_partition.ts";
 import { encodeCommand } from "../../lib/partition/commands.ts";
@@ -39,6 +40,22 @@ Deno.test("messages that were stored before a restart do not count as committed 
   for (let entry = 1; entry <= 3; entry += 1) world.appendBatch(batchOf(1));
   onApplied(3);
   assertEquals([0, 1, 2].map((offset) => trace.committedMs(offset)), [null, null, clock.wallMs()]);
+});
+
+Deno.test("the lag in seconds is that of the next message, not of the newest one in its batch", () => {
+  const world = new PartitionWorld();
+  Object.assign(world.replica.store, { bytes: () => 0 });
+  const clock = new VirtualClock();
+  // A restore merges messages that were produced at different times.
+  const builder = new BatchBuilder();
+  for (const ageMs of [900, 500, 100]) builder.add(null, null, clock.wallMs() - ageMs);
+  world.appendBatch(builder.finish());
+  const groups = [0, 1, 2].map((offset) => ({ group: `group-${offset}`, offset }));
+  const positions = new Map([["g", { groups, consumers: [], work: [] }]]);
+  const counts = { waiting: 0, leaderships: 0, rounds: 0, messages: 0 };
+  const { samples } = new BrokerMetrics(clock).families([world.partition], positions, counts)
+    .find(({ name }) => name === "trilog_group_lag_seconds")!;
+  assertEquals(samples.map(({ value }) => value), [0.9, 0.5, 0.1]);
 });
 
 Deno.test("after a restart, a batch without a timestamp does not count as a message of 1970", () => {

@@ -8,6 +8,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { metric, MetricCollector } from "../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../base/metrics.ts";
 import { field, readBatchHeader } from "../../protocol/batch/batch_header.ts";
+import { recordsAsStored } from "../../protocol/batch/batch_reader.ts";
 import { beyondEnd, lossesAhead, type ProduceResponse } from "../../protocol/mod.ts";
 import type { DequeueResponse } from "../../protocol/registrations/broker_methods.ts";
 import type { OffsetMetrics } from "./offset_metrics.ts";
@@ -237,6 +238,20 @@ const MAX_BATCH_READS = 32;
 const MIN_LIMITED_BYTES = 2 ** 20;
 /** The size of such a read, which suffices to skip dozens of empty batches. */
 const TIMESTAMP_READ_BYTES = 4_096;
+/** Up to this size, a batch is cheap enough to decode for a metric. */
+const MAX_DECODED_BYTES = 32 * 1024;
+
+/**
+ * Returns the timestamp of a batch's first message from `offset` on, because the merged batch of a
+ * restore can span days. For a batch that is costly to decode, it returns the latest timestamp.
+ */
+function timestampFrom(batch: Uint8Array, offset: number): number {
+  const { compression, maxTimestampMs } = readBatchHeader(batch);
+  if (compression !== "none" || batch.length > MAX_DECODED_BYTES) return maxTimestampMs;
+  const isNext = (record: { offset: number; timestampMs: number }) =>
+    record.offset >= offset && record.timestampMs >= 0;
+  return recordsAsStored(batch).find(isNext)?.timestampMs ?? maxTimestampMs;
+}
 
 /** Computes how long messages have been waiting to be consumed. */
 class MessageAges {
@@ -260,8 +275,8 @@ class MessageAges {
 
   /**
    * Returns the age of the message at `offset` in milliseconds, or null if it is unknown. For a
-   * message that was committed before the broker started, the timestamp of its batch is used, or
-   * else that of the next batch that has one.
+   * message that was committed before the broker started, its own timestamp or that of its batch is
+   * used, or else that of the next batch that has one.
    */
   ageMs(partition: ServedPartition, offset: number): number | null {
     const sinceMs = partition.trace.committedMs(offset) ?? this.batchTimestampMs(partition, offset);
@@ -282,7 +297,8 @@ class MessageAges {
         const reader = new BatchReader(partition, from, TIMESTAMP_READ_BYTES, "all");
         reader.readAvailable();
         const headers = reader.batches.map((batch) => readBatchHeader(batch));
-        const sinceMs = headers.find(({ maxTimestampMs }) => maxTimestampMs >= 0)?.maxTimestampMs;
+        const sinceMs = reader.batches.values().map((batch) => timestampFrom(batch, offset))
+          .find((timestampMs) => timestampMs >= 0);
         if (sinceMs !== undefined) {
           this.timestamps.set(key, sinceMs);
           return sinceMs;
