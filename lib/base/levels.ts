@@ -281,6 +281,9 @@ export const COPY_JUMP_LEVEL = NINTH_LEVEL;
 /** A restore can delete the first messages that it has sent to a partition. */
 export const RESTORED_STARTS_LEVEL = NINTH_LEVEL;
 
+/** A backup's cut need not wait for commits to reach the partitions that it omits. */
+export const OMITTED_PARTICIPANTS_LEVEL = NINTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 9;
 

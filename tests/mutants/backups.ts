@@ -126,11 +126,30 @@ export const backupMutants: readonly Mutant[] = [
   {
     name: "cut-before-commits-arrive",
     file: "lib/coordinator/transactions/commit_barrier.ts",
-    find: "this.isDelivered(id, ended!.decision.index)",
+    find: "this.isDelivered(id, ended!.decision.index, omitted)",
     put: "true",
     breaks: "A committed transaction is still open in one partition at the cut.",
     killers: [CUT],
     filter: "a decided commit",
+  },
+  {
+    name: "cut-waits-for-omitted-participant",
+    file: "lib/coordinator/transactions/coordinator.ts",
+    find: "closing.waiting.isSubsetOf(omitted)",
+    put: "false",
+    breaks:
+      "A commit that cannot reach a damaged topic stops even the backups that omit the topic.",
+    killers: ["tests/cli/backup/damage_test.ts"],
+    filter: "a commit that waits",
+  },
+  {
+    name: "restore-resumes-behind-skipped-batch",
+    file: "lib/cli/backup/restore_resumable.ts",
+    find: "if (skipped === null) return;",
+    put: "return;",
+    breaks: "A resumed restore reports success, but lacks a batch that an earlier stream had lost.",
+    killers: ["tests/cli/backup/direct_restore_test.ts"],
+    filter: "a truncated stream lacked",
   },
   {
     name: "cut-without-lease",

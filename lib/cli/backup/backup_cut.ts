@@ -19,7 +19,12 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 import { errorReason } from "../../base/async/failures.ts";
-import { JOB_STEPS_LEVEL, RESTORED_AGES_LEVEL, RESTORED_IDS_LEVEL } from "../../base/levels.ts";
+import {
+  JOB_STEPS_LEVEL,
+  OMITTED_PARTICIPANTS_LEVEL,
+  RESTORED_AGES_LEVEL,
+  RESTORED_IDS_LEVEL,
+} from "../../base/levels.ts";
 import { every } from "../../base/async/periodic.ts";
 import {
   clearTransactional,
@@ -251,6 +256,8 @@ export class ConsistentBackup {
     const { client: { clock }, limits: { maxDelayMs } } = this.context;
     const { backupId } = this;
     const terms = { leaseMs, maxDelayMs };
+    const canOmit = this.unavailable.size > 0 && this.level >= OMITTED_PARTICIPANTS_LEVEL;
+    const omitted = canOmit ? [...this.unavailable] : null;
     const endMs = clock.monotonicMs() + leaseMs;
     const remainingMs = () => Math.max(1, endMs - clock.monotonicMs());
     const release = () =>
@@ -269,7 +276,7 @@ export class ConsistentBackup {
       this.callCoordinator(
         coordinatorPartition,
         delayCommitsMethod,
-        { backupId, ...terms },
+        { backupId, ...terms, omitted },
         leaseMs,
       )
     ).concat(views?.pause(terms) ?? []);

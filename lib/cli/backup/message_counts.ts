@@ -7,6 +7,12 @@
 import { type BatchHeader, readBatchHeader } from "../../protocol/batch/batch_header.ts";
 import { clipBatch } from "./backup_batches.ts";
 
+/** `to` is exclusive. */
+export interface OffsetRange {
+  readonly from: number;
+  readonly to: number;
+}
+
 export class MessageCounts {
   private readonly runs: { readonly from: number; to: number; messages: number }[] = [];
 
@@ -32,6 +38,12 @@ export class MessageCounts {
     const run = this.runs.at(-1)!;
     run.to += offsets;
     run.messages += count;
+  }
+
+  /** Returns the ranges of offsets from `start` on that the batches cover. */
+  rangesFrom(start: number): OffsetRange[] {
+    return this.runs.filter(({ to }) => to > start)
+      .map(({ from, to }) => ({ from: Math.max(from, start), to }));
   }
 
   /** The result is an upper bound if `start` lies within a run that has offsets without messages. */

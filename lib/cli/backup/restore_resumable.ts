@@ -31,6 +31,7 @@ import { pagesOfKeys, sizeOfKeys } from "./backup_store.ts";
 import { mapConcurrently, Pipeline } from "./concurrency.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { BatchSender, LONG_TIMEOUT_MS } from "./restore_batches.ts";
+import { findSkippedOffset } from "./restore_gaps.ts";
 import { planRestore, RESTORE_LIMITS, type Step } from "./restore_plan.ts";
 import { type BackupSummary, restoreIdOf } from "./restore_summary.ts";
 import { deletionCommand } from "../shared/queue_client.ts";
@@ -151,6 +152,7 @@ export class ResumableRestore {
     await refuseExisting(client, summary, closedTopics, closedAmong(topicsOfAllRestores));
     const range = this.chooseRange(offsetRange);
     this.isResumed = restoreTopics.length > 0;
+    if (this.sent?.wasResumed ?? this.isResumed) await this.refuseSkipped(closedTopics);
     this.batches = new BatchSender(client, this.progress, this.isResumed);
     let isStarted = this.isResumed;
     let kind: Step["kind"] | null = null;
@@ -188,6 +190,15 @@ export class ResumableRestore {
       "invalid_argument",
       `Cannot restore ${summary.file}: ${reason}. ${advice}`,
     );
+  }
+
+  private async refuseSkipped(closedTopics: ReadonlySet<string>): Promise<void> {
+    const skipped = await findSkippedOffset(this.client, this.summary, closedTopics)
+      .catch((thrown) => Promise.reject(withAdvice(toTrilogError(thrown))));
+    if (skipped === null) return;
+    const reason = `an earlier run skipped offset ${skipped.offset}, which its input lacked. ` +
+      "Delete the unfinished restore by adding --abandon to the same command, and then repeat it";
+    throw new TrilogError("invalid_argument", `Cannot restore ${skipped.label}: ${reason}`);
   }
 
   /** Servers accept gaps, so the next step would hide that a partition has lost its batches. */

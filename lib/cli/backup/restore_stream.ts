@@ -87,8 +87,8 @@ export async function receiveBatches(
   } catch (thrown) {
     if (!await target?.stop()) throw thrown;
     const error = toTrilogError(thrown);
-    // Intact parts that do not fit together mean that batches may be missing. A resumed restore would
-    // skip them, because the partitions already end behind them.
+    // Intact parts that do not fit together mean that batches may be missing. A resumed restore could
+    // not add them, because the partitions already end behind them.
     if (isInconsistent) throw await abandoned(client, target!.restoreId, error);
     throw withAdvice(error, error.code === "corrupt" ? DAMAGE_ADVICE : undefined);
   }

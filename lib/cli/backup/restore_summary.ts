@@ -28,7 +28,7 @@ import {
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { decodeIdPage } from "../../partition/id_table.ts";
 import { areValidAges } from "../../base/time/message_ages.ts";
-import { MessageCounts } from "./message_counts.ts";
+import { MessageCounts, type OffsetRange } from "./message_counts.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;
 
@@ -56,6 +56,8 @@ export interface BackupSummary extends RestoreScope {
   readonly messagesByTopic: ReadonlyMap<string, number>;
   /** The partitions that have batches before their start offset, as `TOPIC/PARTITION`. */
   readonly overtaken: ReadonlySet<string>;
+  /** The offsets that the restored batches cover, by `TOPIC/PARTITION`. */
+  readonly covered: ReadonlyMap<string, readonly OffsetRange[]>;
   readonly cluster: PartOf<"cluster">;
   /** The key-value store, or null if the file has none. */
   readonly store: PartOf<"store"> | null;
@@ -156,16 +158,19 @@ export class SummaryReader {
     if (cluster === null) throwCorrupt(file, "it has no cluster header");
     const { topicsWithoutMessages, partitionsWithAges } = this;
     const [messagesByTopic, overtaken] = [new Map<string, number>(), new Set<string>()];
+    const covered = new Map<string, OffsetRange[]>();
     for (const [label, { topic, counts }] of this.counts) {
       const { start } = offsets.get(label)!;
       messagesByTopic.set(topic, (messagesByTopic.get(topic) ?? 0) + counts.messagesFrom(start));
       if (start > counts.from) overtaken.add(label);
+      covered.set(label, counts.rangesFrom(start));
     }
     return {
       file,
       outline: WHOLE_FILE,
       messagesByTopic,
       overtaken,
+      covered,
       cluster,
       store,
       topics: [...this.topics.values()],

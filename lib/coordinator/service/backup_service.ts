@@ -57,10 +57,11 @@ const PAGE_METADATA_CHARACTERS = 256 * 1024;
 export function serveCoordinatorBackups(options: BackupServiceOptions): void {
   const { access, handle, transactionCoordinatorOf } = options;
   const authorize = ({ principal }: Call) => access.authorize(principal, "admin", CLUSTER);
-  handle(delayCommitsMethod, async (coordinatorPartition, { backupId, ...terms }, call) => {
+  handle(delayCommitsMethod, async (coordinatorPartition, request, call) => {
     authorize(call);
+    const { backupId, omitted, ...terms } = request;
     const { commits } = await transactionCoordinatorOf(coordinatorPartition);
-    return { lease: await commits.acquireLease(backupId, terms) };
+    return { lease: await commits.acquireLease(backupId, terms, new Set(omitted)) };
   });
   handle(resumeCommitsMethod, async (coordinatorPartition, { backupId }, call) => {
     authorize(call);

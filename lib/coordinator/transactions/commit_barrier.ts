@@ -16,6 +16,8 @@ import { type CoordinatorLeadership, replicate } from "../leadership.ts";
 const WAIT_MS = 1_000;
 const POLL_MS = 5;
 
+type RaftGroupIds = ReadonlySet<string>;
+
 export class CommitBarrier {
   /** The leases, keyed by backup id. */
   readonly leases: BackupLeases;
@@ -25,11 +27,11 @@ export class CommitBarrier {
 
   /**
    * `isDelivered` returns whether all participants have acknowledged the decision at a log index
-   * for a transactional id.
+   * for a transactional id, apart from those whose Raft group ids are `omitted`.
    */
   constructor(
     private readonly leadership: CoordinatorLeadership,
-    private readonly isDelivered: (id: string, index: number) => boolean,
+    private readonly isDelivered: (id: string, index: number, omitted: RaftGroupIds) => boolean,
   ) {
     this.leases = new BackupLeases(leadership);
   }
@@ -53,14 +55,14 @@ export class CommitBarrier {
 
   /**
    * Acquires a lease, and returns its token once all earlier commits have reached their
-   * participants. Throws `unavailable` if that takes too long. The lease stays in effect after that
-   * error, so a retry continues to wait.
+   * participants, apart from the `omitted` ones. Throws `unavailable` if that takes too long. The
+   * lease stays in effect after that error, so a retry continues to wait.
    */
-  async acquireLease(backupId: string, terms: LeaseTerms): Promise<string> {
+  async acquireLease(backupId: string, terms: LeaseTerms, omitted: RaftGroupIds): Promise<string> {
     const { clock } = this.leadership;
     const nowMs = clock.monotonicMs();
     const lease = this.leases.acquire(backupId, terms);
-    while (!await this.isDrained()) {
+    while (!await this.isDrained(omitted)) {
       if (clock.monotonicMs() - nowMs >= WAIT_MS) {
         const reason = "a committed transaction has not reached all of its partitions yet";
         throw new TrilogError(
@@ -73,7 +75,7 @@ export class CommitBarrier {
     return lease.token;
   }
 
-  private async isDrained(): Promise<boolean> {
+  private async isDrained(omitted: RaftGroupIds): Promise<boolean> {
     if (this.commitsInFlight > 0) return false;
     if (this.isInDoubt) {
       // Replicate a no-op. Once it is applied, all earlier entries have been applied too.
@@ -83,7 +85,7 @@ export class CommitBarrier {
       this.isInDoubt = false;
     }
     return this.leadership.machine.transactions.unfinished.every(({ id, state, ended }) =>
-      state !== "ended" || !ended!.commit || this.isDelivered(id, ended!.decision.index)
+      state !== "ended" || !ended!.commit || this.isDelivered(id, ended!.decision.index, omitted)
     );
   }
 }

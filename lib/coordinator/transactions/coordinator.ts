@@ -75,9 +75,10 @@ export class TransactionCoordinator {
    */
   private idleSince = new Map<number, number>();
   /**
-   * The ids whose outcome is being sent to the participants, with the log index of the decision.
+   * The ids whose outcome is being sent to the participants, with the log index of the decision and
+   * the Raft group ids of the participants that have not acknowledged it.
    */
-  private readonly closing = new Map<string, number>();
+  private readonly closing = new Map<string, { index: number; waiting: Set<string> }>();
   /**
    * The ids whose outcome all participants have acknowledged, but for which the log does not record
    * that yet.
@@ -91,7 +92,7 @@ export class TransactionCoordinator {
   constructor(private readonly options: TransactionCoordinatorOptions) {
     const { clock, machine, logTimeMs } = options;
     this.markers = new Markers(options);
-    this.commits = new CommitBarrier(options, (id, index) => this.closed.get(id) === index);
+    this.commits = new CommitBarrier(options, this.isDelivered.bind(this));
     this.changes = new ChangeNotifier(clock);
     this.leaderSinceMs = logTimeMs();
     const isBusy = () =>
@@ -228,16 +229,23 @@ export class TransactionCoordinator {
   private sendOutcome({ id, state, partitionRefs, ended }: Transaction): void {
     if (state !== "ended") return;
     const { index } = ended!.decision;
-    if (this.closing.get(id) === index || this.closed.get(id) === index) return;
-    this.closing.set(id, index);
+    if (this.closing.get(id)?.index === index || this.closed.get(id) === index) return;
+    const waiting = new Set(partitionRefs.map(({ raftGroupId }) => raftGroupId));
+    this.closing.set(id, { index, waiting });
     const acknowledgements = partitionRefs.map((partitionRef) =>
-      this.markers.send(partitionRef, ended!)
+      this.markers.send(partitionRef, ended!).then(() => waiting.delete(partitionRef.raftGroupId))
     );
     void Promise.all(acknowledgements).then(() => {
       this.closing.delete(id);
       this.closed.set(id, index);
       this.changes.notify();
     });
+  }
+
+  private isDelivered(id: string, index: number, omitted: ReadonlySet<string>): boolean {
+    if (this.closed.get(id) === index) return true;
+    const closing = this.closing.get(id);
+    return closing?.index === index && closing.waiting.isSubsetOf(omitted);
   }
 
   private async abort({ id, producerId, producerEpoch }: Transaction): Promise<void> {

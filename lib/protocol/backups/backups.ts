@@ -15,6 +15,7 @@ import {
   CONSISTENT_BACKUPS_LEVEL,
   JOB_STEPS_LEVEL,
   OFFSET_RANGES_LEVEL,
+  OMITTED_PARTICIPANTS_LEVEL,
   RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
   RESTORED_STARTS_LEVEL,
@@ -75,7 +76,13 @@ export type LeaseTerms = {
 export const delayCommitsMethod = method(
   "transactions.delay_commits",
   harmlessBecause("the backup's lease ends by itself"),
-  { ...partitionFields, backupId: t.token, ...leaseFields },
+  {
+    ...partitionFields,
+    backupId: t.token,
+    ...leaseFields,
+    /** The Raft group ids of the participants that the response does not wait for, if any. */
+    omitted: t.since(OMITTED_PARTICIPANTS_LEVEL, t.nullable(t.list(t.token)), null),
+  },
   { lease: t.token },
   BACKUP,
 );

@@ -59,6 +59,21 @@ Deno.test("a damaged topic is named, and does not stop a backup that omits it", 
   assertEquals(await world.values("mail"), ["job"]);
 });
 
+Deno.test("a commit that waits for a damaged topic does not stop a backup that omits it", async () => {
+  const world = await worldWithLogs();
+  await damage(world, "logs");
+  world.leaderOf("logs").served.participant.close = () => new Promise(() => {});
+  await world.settle(world.client.transaction(async (transaction) => {
+    for (const topic of ["logs", "mail"]) await transaction.produce(topic, { value: "both" });
+  }));
+  // The broker notices the damage when it reads it.
+  await world.values("logs").catch(() => {});
+  const backup = world.startBackup({ withoutMessages: ["logs"] });
+  await world.settle(backup.done);
+  assertStringIncludes(backup.warnings[0], "logs/0 is unavailable");
+  assertEquals(await (await World.restored(backup.file)).values("mail"), ["job", "both"]);
+});
+
 Deno.test("a damaged coordinator partition is named", async () => {
   const world = await worldWithLogs();
   await damage(world, COORDINATOR_TOPIC, 3);

@@ -107,6 +107,33 @@ Deno.test("a stream that lacks a part is abandoned, because a resumed restore wo
   assertEquals(await world.values("t"), VALUES);
 });
 
+Deno.test("a restore does not resume behind batches that a truncated stream lacked", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  const file = smallBackup();
+  const bytes = Deno.readFileSync(file);
+  for (const offset of [0, 2]) {
+    const lacking = without(file, (part, at) => at === 2 + offset || part.kind === "end");
+    await rejectsWith("corrupt", () => restoreStream(world, lacking, { sizes }), "is truncated");
+    for (const resume of [() => restoreStream(world, bytes), () => world.restore(file)]) {
+      await rejectsWith("invalid_argument", resume, `t/0: an earlier run skipped offset ${offset}`);
+      assertEquals(await closedTopics(world), ["t"]);
+    }
+    await world.settle(abandonRestore(world.client, restoreIdOfFile(file)));
+  }
+  await restoreStream(world, bytes);
+  assertEquals(await world.values("t"), VALUES);
+});
+
+Deno.test("a restore resumes behind the gaps that its backup has", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  const batches = [1, 2, 4].map((offset) => BATCHES[offset]);
+  const file = backupFile(topicPart("t"), ...batches, partitionPart("t", 1, 6));
+  const truncated = without(file, ({ kind }) => kind === "end");
+  await rejectsWith("corrupt", () => restoreStream(world, truncated, { sizes }));
+  await restoreStream(world, Deno.readFileSync(file));
+  assertEquals(await world.values("t"), ["b", "c", "e"]);
+});
+
 Deno.test("topics that have lost their batches since they were sent are not opened", async () => {
   const world = await World.start(1, ONE_SERVER);
   const file = smallBackup();
