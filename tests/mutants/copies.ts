@@ -54,6 +54,15 @@ export const copyMutants: readonly Mutant[] = [
     filter: "no address repeats",
   },
   {
+    name: "jump-skips-a-fixed-number-of-topics",
+    file: COMMAND,
+    find: 'state.counters.get("topic")! + Math.floor(context.timeMs)',
+    put: 'state.counters.get("topic")!',
+    breaks: "After a second return to one copy, a running client's job reaches another queue.",
+    killers,
+    filter: "reaches its own queue",
+  },
+  {
     name: "jump-keeps-terms",
     file: BROKER,
     find: "leaderTerm) + SKIPPED_TERMS",
@@ -115,6 +124,15 @@ export const copyMutants: readonly Mutant[] = [
     breaks: "A member of a larger cluster jumps when it starts on a copy.",
     killers,
     filter: "one of three",
+  },
+  {
+    name: "copy-jumps-although-it-joins-others",
+    file: RUN,
+    find: " && !joinsOthers;",
+    put: ";",
+    breaks: "A copy from before the cluster grew jumps beside the other servers.",
+    killers,
+    filter: "whose --join names",
   },
   {
     name: "copy-raises-its-level-unasked",

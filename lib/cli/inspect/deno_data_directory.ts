@@ -59,6 +59,12 @@ export function hasIdentity(directory: string): boolean {
   return existsSync(directory, { isDirectory: true }) && existsSync(join(directory, IDENTITY_FILE));
 }
 
+/** Returns the id of the directory's owner if this process runs as root, and the owner is not root. */
+export function otherOwnerOf(directory: string): number | null {
+  const { uid } = Deno.statSync(directory);
+  return uid !== null && uid !== 0 && Deno.uid() === 0 ? uid : null;
+}
+
 /**
  * Throws `data_directory_locked` if servers are running in subdirectories of `parent`. Servers are
  * left running if the `trilog up` that started them was killed.

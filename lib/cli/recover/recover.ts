@@ -23,7 +23,7 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { existingDataDirectory } from "../inspect/deno_data_directory.ts";
-import { isServerDirectory, recoverServer } from "./recover_server.ts";
+import { isServerDirectory, loneServerLines, recoverServer } from "./recover_server.ts";
 
 const SEGMENT_BYTES = 16 * 2 ** 20;
 /** The Raft group id of the nodes of `trilog kv`. */
@@ -48,7 +48,10 @@ export async function recoverDirectory(
   const disk = existingDataDirectory(args.directory);
   if (!flags.acceptLoss) {
     const node = nodeObject(readStoredNode(disk));
-    await printResult(output, node, nodeLines(node));
+    await printResult(output, node, [
+      ...nodeLines(node),
+      ...loneServerLines(args.directory, node.members),
+    ]);
     return exitStatus.failed;
   }
   const { node, cluster, replicaId, setAside } = await recoverSingleNode(disk, {
@@ -57,7 +60,7 @@ export async function recoverDirectory(
     keepsCluster: (group) => group === MANAGERS_GROUP,
     commands: (stored, lastIndex) => inNewSession(lastIndex, skipCommand(stored)),
   });
-  const { name, group, last } = nodeObject(node);
+  const { name, group, last, members } = nodeObject(node);
   await printResult(output, { name, group, last, cluster, replicaId, setAside }, [
     `${name} is the only member of group ${group} now, as ${replicaId} in cluster ${cluster}`,
     `it has all entries up to index ${last.index}; entries that only the other nodes had ` +
@@ -65,6 +68,7 @@ export async function recoverDirectory(
     ...(group === STORE_GROUP ? [revisionsLine(node)] : []),
     `its old files are in ${setAside}; never start the other nodes on their old data again`,
     ...(group === MANAGERS_GROUP ? [OTHER_SURVIVORS_LINE] : []),
+    ...loneServerLines(args.directory, members),
   ]);
   return exitStatus.done;
 }

@@ -2,15 +2,26 @@
 
 import { join } from "@std/path";
 import { COPY_JUMP_LEVEL } from "../../base/levels.ts";
+import { shellWord } from "../../base/text/shell_words.ts";
 import { DenoDisk } from "../../consensus/storage/disks/deno_disk.ts";
 import { COPY_CONSEQUENCES } from "../../protocol/cluster/copy_consequences.ts";
 import { readLoneServer, recoverLoneServer } from "../../server/copies/copy_recovery.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printResult } from "../../terminal/terminal.ts";
-import { hasIdentity } from "../inspect/deno_data_directory.ts";
+import { hasIdentity, otherOwnerOf } from "../inspect/deno_data_directory.ts";
 
 export function isServerDirectory(directory: string): boolean {
   return !hasIdentity(directory) && hasIdentity(join(directory, "manager"));
+}
+
+/** The recovery of a lone server's `manager` alone leaves a copy inconsistent, so these lines say so. */
+export function loneServerLines(directory: string, members: readonly string[]): string[] {
+  const parent = join(directory, "..");
+  if (members.length !== 1 || !isServerDirectory(parent)) return [];
+  return [
+    "if this server is alone and its data is a copy or a snapshot, only this command makes it " +
+    `consistent: trilog recover ${shellWord(parent)} --accept-loss`,
+  ];
 }
 
 export async function recoverServer(
@@ -18,8 +29,11 @@ export async function recoverServer(
   acceptLoss: boolean,
   output: Parameters<typeof printResult>[0],
 ): Promise<number> {
-  const disk = new DenoDisk(join(directory, "manager"));
-  const { name, level } = acceptLoss ? await recoverLoneServer(disk) : readLoneServer(disk);
+  const manager = join(directory, "manager");
+  const disk = new DenoDisk(manager);
+  const { name, level } = acceptLoss
+    ? await recoverLoneServer(disk, otherOwnerOf(manager))
+    : readLoneServer(disk);
   const start = acceptLoss ? "its next start" : "after --accept-loss, its next start";
   const rise =
     `${start} also raises the feature level from ${level} to ${COPY_JUMP_LEVEL}, which ` +

@@ -24,6 +24,8 @@ export const jumpAfterCopy = change({
     // With a fixed step, a client that has seen an earlier start on this copy would ignore the metadata.
     state.version += Math.floor(context.timeMs);
     skipVersions.apply(state, { purposes: [...counterNames] }, context);
+    // That client also addresses partitions by their topic's number, which must not name another topic.
+    state.counters.set("topic", state.counters.get("topic")! + Math.floor(context.timeMs));
     const fraction = draw % JUMP_DRAWS / JUMP_DRAWS;
     state.offsetRange = laterRange(highestRangeOf(state), RANGE_CHOICES, fraction);
     for (const topic of state.sortedTopics()) jumpTopic(state, topic);

@@ -73,12 +73,14 @@ export class ServerRun {
     if (isMarkedAsCopied(manager)) return this.prepareJump();
     // Below this level, a release that does not know the file `run` may have used the directory.
     const hasOldSign = storedLevel < COPY_JUMP_LEVEL && signs.hasCopiedJournal();
-    if (joinsOthers || !(this.kind === "copy" || this.kind === "possible_copy" || hasOldSign)) {
-      return;
-    }
+    if (!(this.kind === "copy" || this.kind === "possible_copy" || hasOldSign)) return;
     const cluster = readStoredCluster(manager);
     if (cluster === null || cluster.others.length > 0) return;
-    if (this.kind === "copy" && cluster.level >= COPY_JUMP_LEVEL) return this.prepareJump();
+    // The log of a server that is still joining lists no members.
+    if (joinsOthers && cluster.membership.voters.length === 0) return;
+    // The servers in `--join` have either left the cluster, or joined it after the copy was made.
+    const isCertain = this.kind === "copy" && !joinsOthers;
+    if (isCertain && cluster.level >= COPY_JUMP_LEVEL) return this.prepareJump();
     this.isCopy = true;
     this.lastCopy = { atMs: Math.floor(clock.wallMs()), state: "suspected" };
     // A start that fails later, as on a port in use, has already removed the journal.

@@ -36,6 +36,8 @@ onLinux.test("a server with two cores jumps on a copy, but not after a crash or 
 
   const trial = await harness.run(["recover", data]);
   assertEquals([trial.code, trial.stdout.includes("nothing was changed")], [1, true]);
+  const ofManager = await harness.run(["recover", join(data, "manager")]);
+  assertStringIncludes(ofManager.stdout, `trilog recover ${data} --accept-loss`);
   await harness.runOk(["recover", data, "--accept-loss"]);
   assertEquals(await server.start(data), "jumps");
   await server.assertWorks();

@@ -88,8 +88,8 @@ export class CopiedServer {
     };
   }
 
-  recover(): Promise<unknown> {
-    return recoverLoneServer(new BlockingDisk(subDisk(this.machine.disk, "manager")));
+  recover(otherOwner: number | null = null): Promise<unknown> {
+    return recoverLoneServer(new BlockingDisk(subDisk(this.machine.disk, "manager")), otherOwner);
   }
 
   /** Starts the server, and applies the remedy if it refuses. Returns whether it has needed that. */

@@ -11,6 +11,7 @@ import { COPY_JUMP_LEVEL } from "../../../lib/base/levels.ts";
 import { ServedPartition } from "../../../lib/broker/served_partition.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { rangeOf } from "../../../lib/protocol/mod.ts";
+import { readAll } from "../../../lib/verify/sim/deployment/clients.ts";
 import { readEvidence, serversOptions, startServer } from "../virtual_servers.ts";
 import { CopiedServer } from "./copied_server.ts";
 import {
@@ -103,6 +104,29 @@ Deno.test("the next start completes the work after a crash in the middle of the 
 
 Deno.test("no address repeats after returns to one moment", () => addressesDoNotRepeat(1));
 
+Deno.test("a running client's job reaches its own queue after a second return to one copy", async () => {
+  const server = await CopiedServer.start(1);
+  const { machine, cluster } = server;
+  const [copy] = await server.momentsUnderLoad(1);
+  const returnToCopy = () => {
+    machine.stop("kill");
+    server.unpack(copy);
+    machine.start();
+    return server.untilReady();
+  };
+  await returnToCopy();
+  const mail = server.newProgram().client.queue("mail");
+  await cluster.settle(mail.add("first"));
+  await returnToCopy();
+  const { client } = server.newProgram();
+  await cluster.settle(client.queue("refunds").add("refund"));
+  await cluster.settle(mail.add("second"));
+  for (const [name, job] of [["refunds", "refund"], ["mail", "second"]]) {
+    const { values } = await cluster.settle(readAll(server.newProgram(), name, 0));
+    assertEquals([...values.values()], [JSON.stringify(job)]);
+  }
+});
+
 Deno.test("crashes and moves cause no jump, and end no lock", () => crashesAndMovesDoNotJump(1));
 
 Deno.test("a broker accepts nothing before its jump, and a later crash causes none", async () => {
@@ -160,6 +184,19 @@ Deno.test("on a file system without reliable stamps, the server only warns", asy
   assertEquals([server.offsetRange, await findingsOf(server)], [0, ["copy_suspected"]]);
 });
 
+Deno.test("a lone server whose --join names another server warns, and recover works", async () => {
+  const server = await CopiedServer.start(1);
+  const { machine, cluster } = server;
+  machine.join = [machine.address, "former:9001"];
+  await startOnMixture(server, isOfTopic(server, "invoices"));
+  assertEquals([server.offsetRange, await findingsOf(server)], [0, ["copy_suspected"]]);
+  await cluster.settle(machine.stopGracefully());
+  await server.recover();
+  machine.start();
+  await server.untilReady();
+  await server.assertWorks();
+});
+
 Deno.test("below the jump's level, the server warns until recover, and then raises the level", async () => {
   const server = await CopiedServer.start(1, {}, COPY_JUMP_LEVEL - 1);
   const { machine, cluster } = server;
@@ -188,6 +225,7 @@ Deno.test("recover salvages a managers' log whose oldest files vanished during t
   assert(snapshots.length > 1);
   files.delete(snapshots[0]);
   server.unpack(files);
+  await assertRejects(() => server.recover(999), Error, "sudo -u '#999'");
   assert(await server.startWithRemedy());
   await server.untilReady();
   await server.assertWorks();

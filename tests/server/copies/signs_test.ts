@@ -5,7 +5,12 @@ import { join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
+import {
+  isMarkedAsCopied,
+  markAsCopied,
+} from "../../../lib/consensus/storage/directory/copied_mark.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/disks/deno_disk.ts";
+import { DiskLayer } from "../../../lib/consensus/storage/disks/disk_layer.ts";
 import { QueueMessages } from "../../../lib/coordinator/jobs/service/queue_messages.ts";
 import { ClusterViews } from "../../../lib/manager/cluster_views.ts";
 import { LAST_RANGE, laterRange } from "../../../lib/protocol/topics/epoch_offsets.ts";
@@ -50,6 +55,17 @@ Deno.test("a stop on a full disk leaves no record of a running server", () => {
   };
   assert(!writeRun(disk, { state: "stopped", lastCopy: null }, refuse));
   assertEquals(readRun(disk), null);
+});
+
+Deno.test("a mark that another user has created is confirmed without being opened", () => {
+  const disk = new DenoDisk(temporaryDirectory());
+  markAsCopied(disk);
+  const unprivileged = new DiskLayer(disk);
+  unprivileged.open = () => {
+    throw new TrilogError("disk_failed", "Cannot open the file: test");
+  };
+  markAsCopied(unprivileged);
+  assert(isMarkedAsCopied(unprivileged));
 });
 
 Deno.test("an earlier release's copy has a journal, and an identity that is older than its file", () => {

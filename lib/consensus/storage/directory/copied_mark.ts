@@ -11,9 +11,12 @@ export function isMarkedAsCopied(disk: Disk): boolean {
   return disk.exists(COPIED_FILE);
 }
 
-/** Creates the file durably. Throws `disk_full`. */
+/**
+ * Creates the file durably. Throws `disk_full`. An existing file is not opened, because it belongs to
+ * root after `sudo trilog recover`.
+ */
 export function markAsCopied(disk: Disk): void {
-  withFile(disk, COPIED_FILE, "either", (file) => file.syncNow());
+  if (!isMarkedAsCopied(disk)) withFile(disk, COPIED_FILE, "either", (file) => file.syncNow());
   disk.syncDirectory("");
 }
 

@@ -154,7 +154,7 @@ export class ServerMachine extends BrokerMachine {
       manager: manager.disk,
       brokers: [broker.disk],
       signs: this.copySigns,
-      joinsOthers: false,
+      joinsOthers: this.join?.some((address) => address !== this.address) ?? false,
     });
     const started = startServer({
       ...options,
