@@ -8,7 +8,7 @@ import { defineCommand } from "../lib/terminal/command.ts";
 
 export const command = defineCommand({
   name: "recover",
-  summary: "let a node go on alone after most are lost, or a lone server start on a copy",
+  summary: "let a node go on alone after most are lost, or a server start on a copy",
   details: "For a manager, atm, kv or library node that has lost its majority:\n" +
     "This is a last resort, and it can lose data. The node must be stopped, and no\n" +
     "other node of its cluster may ever be started again. Choose the node with the\n" +

@@ -25,7 +25,9 @@ function withSubcommands(command: Command): Command[] {
  * logs"`.
  */
 function callsIn(example: string): string[][] {
-  return [...example.matchAll(/(?:^|[\s(])trilog((?:\s+(?:"[^"]*"|'[^']*'|[^\s|<>;&()"']+))*)/g)]
+  return [
+    ...example.matchAll(/(?:^|[\s(])trilog(?!\.)((?:\s+(?:"[^"]*"|'[^']*'|[^\s|<>;&()"']+))*)/g),
+  ]
     .map(([, words]) =>
       [...words.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map(([, double, single, plain]) =>
         double ?? single ?? plain

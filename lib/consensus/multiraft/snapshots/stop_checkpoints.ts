@@ -24,9 +24,9 @@ export class StopCheckpoints {
     private readonly timeoutMs: number,
   ) {
     this.startMs = clock.monotonicMs();
-    const logs = Iterator.from(replicas).filter(({ earlyCheckpoints }) => earlyCheckpoints !== null)
+    const logs = [...replicas].filter(({ earlyCheckpoints }) => earlyCheckpoints !== null)
       .map((replica) => ({ replica, bytes: replica.earlyCheckpoints!.bytesSavedByStop }))
-      .toArray().sort((left, right) => right.bytes - left.bytes);
+      .sort((left, right) => right.bytes - left.bytes);
     for (const { replica, bytes } of logs) {
       replica.earlyCheckpoints!.stop();
       if (bytes === 0 || this.preparationLeftMs <= 0) continue;
