@@ -78,6 +78,17 @@ Deno.test("a stored topic is not blamed for files that were written while the se
   assertMatch(await commandAfterRestart(), /topic describe orders/);
 });
 
+Deno.test("a runaway topic is not cut again after its limit has freed space", async () => {
+  const { server } = await startUnevenCores();
+  const logs = server.add("logs", 0);
+  server.write(logs, server.freeBytes - 100 * MIB, 0);
+  await server.settle();
+  assertMatch(explainServerMetrics(server.evidence())[0].command, /topic alter logs/);
+  server.delete(logs, logs.bytes / 2);
+  await server.settle();
+  assertMatch(explainServerMetrics(server.evidence())[0].command, /topic describe logs/);
+});
+
 Deno.test("a topic that a server of 0.9.0 reports as growing is named, but not cut", async () => {
   const { server } = await startUnevenCores();
   server.write(server.add("logs", 0), 100 * MIB, 0);

@@ -9,8 +9,8 @@ export const diskAdviceMutants: readonly Mutant[] = [
   {
     name: "largest-topic-gets-deleting-command",
     file: "lib/monitor/explain/remedies/disk_contents.ts",
-    find: "? withoutDeletion({ ...suspect, ...remedyFor(suspect, contact, evidence) })",
-    put: "? remedyFor(suspect, contact, evidence)",
+    find: ": withoutDeletion(suspect, enlarged !== undefined);",
+    put: ": remedy;",
     breaks: "An idle topic is cut because other files have filled the disk.",
     killers,
   },

@@ -18,7 +18,7 @@ import {
   type Writer,
   WRITERS,
 } from "../../protocol/cluster/disk_writers.ts";
-import type { BrokerUsage } from "../../protocol/cluster/shared_disk.ts";
+import type { BrokerUsage, Grower } from "../../protocol/cluster/shared_disk.ts";
 import { DiskDecisions, type DiskDecisionsOptions } from "./disk_decisions.ts";
 
 const MIB = 1024 * 1024;
@@ -242,11 +242,16 @@ export class DiskSpace {
       ...forecast === null
         ? []
         : [labelledMetric("trilog_disk_full_in_seconds", [[[forecast.topic], forecast.seconds]])],
-      ...grower === null ? [] : [
-        labelledMetric("trilog_disk_recent_growth_bytes", [[[grower.topic], grower.bytes]]),
-        labelledMetric("trilog_disk_growing_topic_info", [[[grower.topic], 1]]),
-      ],
+      ...grower === null ? [] : this.growthMetrics(grower),
     ];
+  }
+
+  /** Once a limit has freed space, `explain` must not offer to cut the topic again. */
+  private growthMetrics({ topic, bytes, freeBytes }: Grower): MetricFamily[] {
+    const growth = labelledMetric("trilog_disk_recent_growth_bytes", [[[topic], bytes]]);
+    const isRelieved = !this.isShort && this.freeBytes() > freeBytes;
+    if (isRelieved) return [growth];
+    return [growth, labelledMetric("trilog_disk_growing_topic_info", [[[topic], 1]])];
   }
 
   private exactUsedBytes(): number {

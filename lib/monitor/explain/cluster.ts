@@ -182,8 +182,11 @@ function explainClosedCluster({ status, ageMs }: Evidence): Finding[] {
     text: "The cluster is new, and closed to applications",
     fact: "its servers started on empty directories with --start-closed",
     ageMs,
-    advice: "If this is a first installation, run `trilog cluster open`. If it replaces a lost " +
-      "cluster, restore the latest backup (see docs/operations/after-a-fire.md#restore)",
+    advice: closedTopicsText(status) === null
+      ? "If this is a first installation, run `trilog cluster open`. If it replaces a lost " +
+        "cluster, restore the latest backup (see docs/operations/after-a-fire.md#restore)"
+      : "A restore has begun, and opens the cluster when it ends. If it was interrupted, run the " +
+        "same command again",
     command: clientCommand(status, "cluster restore FILE"),
   }];
 }
@@ -202,7 +205,7 @@ function explainRestore({ status, ageMs }: Evidence): Finding[] {
     fact: `${leaderName(status)}'s metadata shows this`,
     ageMs,
     advice:
-      "If the restore was interrupted, resume it with the same file and flags, or add --abandon",
+      "If the restore was interrupted, resume it with the same file or stream and the same flags, or add --abandon",
     command: clientCommand(status, "cluster restore FILE"),
   }];
 }

@@ -69,9 +69,10 @@ export function diskContentsOf(
   const growing = stored.find(({ name }) => name === growingTopic);
   const enlarged = growing ?? stored.find(({ name }) => name === contact.disk?.enlargedTopic);
   const suspect = enlarged ?? stored[0];
-  const { action, commands } = growing === undefined
-    ? withoutDeletion({ ...suspect, ...remedyFor(suspect, contact, evidence) })
-    : remedyFor(growing, contact, evidence);
+  const remedy = remedyFor(suspect, contact, evidence);
+  const { action, commands } = growing !== undefined || remedy.isReadOnly
+    ? remedy
+    : withoutDeletion(suspect, enlarged !== undefined);
   const cause = enlarged === undefined
     ? ", but no topic has been seen to take the last of its space"
     : enlarged === stored[0]
@@ -85,10 +86,12 @@ export function diskContentsOf(
   };
 }
 
-function withoutDeletion(suspect: StoredTopic & Remedy): Remedy {
-  return suspect.isReadOnly ? suspect : {
-    action: "enlarge the disk. Copies of replicas, a restore or other files may have filled it. " +
-      `To see the size and the limits of ${suspect.name}`,
+function withoutDeletion(suspect: StoredTopic, isEnlarged: boolean): Remedy {
+  const causes = isEnlarged
+    ? ""
+    : "Copies of replicas, a restore or other files may have filled it. ";
+  return {
+    action: `enlarge the disk. ${causes}To see the size and the limits of ${suspect.name}`,
     commands: [`topic describe ${argumentWord(suspect.name)}`],
   };
 }
