@@ -271,7 +271,8 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "Read the state and the last error, which the message names. A dead job can be retried.",
     ],
     forgotten: [
-      "The job is finished, but its result has expired, was evicted, or was never stored.",
+      "The job is finished, but its result has expired, was evicted, or was never stored. After a " +
+      "restore or a start on a copy, a job that was lost has this code too.",
       "Keep results for longer, or let the handler store what must last in your database.",
     ],
     results_not_kept: [
