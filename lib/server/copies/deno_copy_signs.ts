@@ -17,14 +17,17 @@ const CREATION_MS = 100;
 export function systemCopySigns(manager: string, brokers: readonly string[]): CopySigns {
   return {
     stampOfRunFile: () => stampOf(join(manager, RUN_FILE)),
-    hasCopiedJournal: () => brokers.some(hasCopiedJournal),
+    hasCopiedJournal: () =>
+      brokers.some((broker) => existsSync(join(broker, JOURNAL_DIRECTORY))) &&
+      // A broker rewrites its identity for each new partition, perhaps a moment before it is copied.
+      [manager, ...brokers].some(hasCopiedIdentity),
   };
 }
 
-/** A clean stop removes the journal, and `tar` and `rsync -a` restore the time of the last change. */
-function hasCopiedJournal(broker: string): boolean {
-  const identity = join(broker, IDENTITY_FILE);
-  if (!existsSync(join(broker, JOURNAL_DIRECTORY)) || !existsSync(identity)) return false;
+/** `tar` and `rsync -a` restore the time of a file's last change, but not that of its birth. */
+function hasCopiedIdentity(directory: string): boolean {
+  const identity = join(directory, IDENTITY_FILE);
+  if (!existsSync(identity)) return false;
   const info = Deno.statSync(identity);
   return (birthTimeOf(info) ?? 0) > (info.mtime?.getTime() ?? Infinity) + CREATION_MS;
 }

@@ -24,7 +24,10 @@ import { readStoredCluster } from "./stored_cluster.ts";
 /** What the file system knows beyond the content of the files. */
 export interface CopySigns {
   stampOfRunFile(): FileStamp;
-  /** Returns whether a broker has a journal, and an identity file that was born after its last change. */
+  /**
+   * Returns whether a broker has a journal, which a clean stop removes, and some identity file was
+   * born after its last change.
+   */
   hasCopiedJournal(): boolean;
 }
 

@@ -69,19 +69,22 @@ Deno.test("a mark that another user has created is confirmed without being opene
 });
 
 Deno.test("an earlier release's copy has a journal, and an identity that is older than its file", () => {
-  const broker = temporaryDirectory();
-  const [identity, journal] = [join(broker, "identity"), join(broker, "journal")];
-  const { hasCopiedJournal } = systemCopySigns(broker, [broker]);
-  Deno.writeTextFileSync(identity, "");
-  Deno.mkdirSync(journal);
-  Deno.utimeSync(identity, new Date(), new Date());
-  assert(!hasCopiedJournal());
-  Deno.utimeSync(identity, 1_000, 1_000);
-  const { birthtime, mtime } = Deno.statSync(identity);
-  // Some systems have no birth time, and macOS moves it back with the other one.
-  assertEquals(hasCopiedJournal(), birthtime !== null && birthtime > mtime!);
-  Deno.removeSync(journal);
-  assert(!hasCopiedJournal());
+  const [manager, broker] = [temporaryDirectory(), temporaryDirectory()];
+  const identities = [manager, broker].map((directory) => join(directory, "identity"));
+  const journal = join(broker, "journal");
+  const { hasCopiedJournal } = systemCopySigns(manager, [broker]);
+  // Either file may have been rewritten just before it was copied, so each is a sign by itself.
+  for (const identity of identities) {
+    for (const one of identities) Deno.writeTextFileSync(one, "");
+    Deno.mkdirSync(journal);
+    assert(!hasCopiedJournal());
+    Deno.utimeSync(identity, 1_000, 1_000);
+    const { birthtime, mtime } = Deno.statSync(identity);
+    // Some systems have no birth time, and macOS moves it back with the other one.
+    assertEquals(hasCopiedJournal(), birthtime !== null && birthtime > mtime!);
+    Deno.removeSync(journal);
+    assert(!hasCopiedJournal());
+  }
 });
 
 Deno.test("a drawn range is above the highest one, even when no choice is left", () => {
