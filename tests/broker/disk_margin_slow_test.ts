@@ -230,9 +230,9 @@ Deno.test("the topic that has filled a disk stays named after a limit has freed 
   await cluster.run(15_000);
   const { contacts } = await cluster.settle(readEvidence(client));
   assert(machines[0].broker.servedReplica("logs", 0).replica.store.bytes() < 3.5 * MIB);
-  assertEquals([...contacts.values()].flatMap(({ disk }) => disk?.growingTopic ?? []), [
-    "logs",
-  ]);
+  // The topic is named instead of the larger archive, but is no longer offered for deletion.
+  const { enlargedTopic, growingTopic } = contacts.get(machines[0].name).disk;
+  assertEquals([enlargedTopic, growingTopic], ["logs", undefined]);
 });
 
 Deno.test("the printed remedy spares the topic that was written last if another file has filled the disk", async () => {
