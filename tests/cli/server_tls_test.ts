@@ -9,6 +9,7 @@ import { tlsMetrics } from "../../lib/cli/server/deno_tls_reports.ts";
 import { issueCertificate, openAuthority } from "../../lib/cli/tls/certificate_authority.ts";
 import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { tcpSockets } from "../../lib/consensus/net/tcp.ts";
+import { TlsSockets } from "../../lib/consensus/net/tls/tls.ts";
 import { text } from "../../lib/gateways/http/message.ts";
 import { HttpService } from "../../lib/server/http_service.ts";
 import { until } from "../consensus/net/helpers.ts";
@@ -164,4 +165,22 @@ Deno.test("--allow-plaintext also applies to the separate HTTP address", async (
   const ask = async (scheme: string) => (await fetch(`${scheme}://${address}/`, { client })).text();
   assertEquals([await ask("http"), await ask("https")], ["false", "true"]);
   await service.stop();
+});
+
+Deno.test("a server refuses a CA's certificate as its own, at the start and in a reload", async () => {
+  const { tls } = await server();
+  const [tlsCert, tlsKey, tlsCa] = tls.files;
+  Deno.copyFileSync(join(root, "old", "ca.pem"), tlsCert);
+  Deno.copyFileSync(join(root, "old", "ca.key"), tlsKey);
+  assertThrows(() => ServerTls.from({ tlsCert, tlsKey, tlsCa }), TrilogError, "CA:FALSE");
+  await assertRejects(() => tls.reload(), TrilogError, "CA:FALSE");
+});
+
+Deno.test("a client trusts a CA whose text is indented, and has a byte order mark and CRLF", async () => {
+  const { tls } = await server({ host: "127.0.0.1" });
+  const saved = "\uFEFFca: |\r\n  " +
+    Deno.readTextFileSync(tls.files[2]).replaceAll("\n", "\r\n  ");
+  using listener = listening(tls.sockets);
+  const client = new TlsSockets({ certificateAuthorities: [saved], certificate: null });
+  assert(await usesTls(client, listener));
 });

@@ -41,6 +41,11 @@ export function dateProblemOf({ cert }: Certificate, nowMs: number): string | nu
   return nowMs < startMs ? `it is not valid before ${new Date(startMs).toISOString()}` : null;
 }
 
+/** Returns whether a server's own certificate is marked as that of a CA, which Deno's clients refuse. */
+export function isMarkedAsAuthority({ cert }: Certificate): boolean {
+  return certificatesIn([cert]).at(0)?.ca === true;
+}
+
 export function namesHost({ cert }: Certificate, host: string): boolean {
   const [own] = certificatesIn([cert]);
   const name = isIP(host) === 0 ? own.checkHost(host, { subject: "never" }) : own.checkIP(host);

@@ -6,6 +6,7 @@
 
 import { charactersOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { unindented } from "../../base/text/pem_blocks.ts";
 import { isUtf16 } from "../../base/text/text_encoding.ts";
 
 export type PemKind = "certificate" | "key";
@@ -30,14 +31,6 @@ export function pemText(bytes: Uint8Array, path: string, kind: PemKind): string 
     ? describeWrongBlock(labels[0], kind, path)
     : describeNonPem(bytes, kind, path);
   throw new TrilogError("usage", `Cannot use ${kind} file ${path}: ${reason}`);
-}
-
-/**
- * Removes whitespace around lines. Editors, email and YAML add such whitespace, and some parsers
- * reject it.
- */
-function unindented(block: string): string {
-  return block.split(/[\r\n]+/).map((line) => line.trim()).filter((line) => line !== "").join("\n");
 }
 
 /** Describes a PEM file whose first block is not of the requested kind. */

@@ -7,7 +7,14 @@ import { parseAddress } from "../../consensus/net/addresses/address.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { type Certificate, checkCertificate, TlsSockets } from "../../consensus/net/tls/tls.ts";
 import { MixedSockets } from "../../consensus/net/tls/tls_mixed.ts";
-import { dateProblemOf, type Expiry, expiryOf, namesHost, trustProblemOf } from "./certificates.ts";
+import {
+  dateProblemOf,
+  type Expiry,
+  expiryOf,
+  isMarkedAsAuthority,
+  namesHost,
+  trustProblemOf,
+} from "./certificates.ts";
 import { refuseReadable } from "./secrets.ts";
 import { authoritiesOf, readPem, type TlsFlags } from "./tls_files.ts";
 
@@ -102,5 +109,10 @@ function readCertificate(flags: TlsFlags): Certificate {
   const certificate = { cert: readPem(tlsCert, "certificate"), key: readPem(tlsKey, "key") };
   if (!insecure) refuseReadable(tlsKey, "key");
   checkCertificate(certificate);
+  if (isMarkedAsAuthority(certificate)) {
+    const reason = "it is a CA's certificate, which clients do not accept from a server. Create " +
+      "one with `trilog tls init`, or add `-addext basicConstraints=CA:FALSE` to `openssl req -x509`";
+    throw new TrilogError("usage", `Cannot use ${tlsCert}: ${reason}`);
+  }
   return certificate;
 }

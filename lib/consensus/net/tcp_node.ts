@@ -33,6 +33,8 @@ export function connectNode(
       resolve(new NodeStream(socket));
     };
     const ca = tls?.certificateAuthorities ?? null;
+    // Without the second option, OpenSSL refuses an intermediate CA that Deno accepts.
+    const trust = ca === null ? {} : { ca: [...ca], allowPartialTrustChain: true };
     // Node.js sends the server name (SNI) only for HTTPS, but a proxy needs it to find the server.
     const certificateHost = tls?.hostname ?? hostname;
     const name = {
@@ -44,7 +46,7 @@ export function connectNode(
     };
     const socket: NodeSocket = tls === undefined
       ? connect(options, connected)
-      : connectTls({ ...options, ...name, ...(ca === null ? {} : { ca: [...ca] }) }, connected);
+      : connectTls({ ...options, ...name, ...trust }, connected);
     socket.once("error", reject);
     signal?.addEventListener("abort", () => socket.destroy(), { once: true });
   });

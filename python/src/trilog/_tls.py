@@ -5,11 +5,14 @@ A web server may import the application, fork, and only then let gevent replace 
 """
 
 import os
+import re
 import ssl
 from pathlib import Path
 
 from ._connection import Connection
 from ._errors import invalid
+
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----")
 
 
 class TlsContexts:
@@ -25,18 +28,25 @@ class TlsContexts:
         process = os.getpid()
         if self._is_needed and process not in self._contexts:
             context = ssl.create_default_context(cafile=self._path, cadata=self._text)
+            if self._path or self._text:
+                # The command accepts an intermediate CA, and a CA without the extensions that
+                # Python requires from 3.13 on.
+                context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+                context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             self._contexts[process] = context
         return self._contexts.get(process)
 
     def _read(self, path: str) -> None:
         """Keeps the text, because a forked process may have another directory or another user."""
         try:
-            ssl.create_default_context(cafile=path)
             text = Path(path).read_text("ascii", errors="ignore")
+            blocks = _CERTIFICATE.findall(text)
+            # Only a file can hold OpenSSL's trusted certificates.
+            if blocks and "BEGIN TRUSTED CERTIFICATE" not in text:
+                lines = (line.strip() for block in blocks for line in block.splitlines())
+                self._text = "".join(f"{line}\n" for line in lines if line)
+            else:
+                self._path = os.path.abspath(path)
+            ssl.create_default_context(cafile=self._path, cadata=self._text)
         except OSError as error:
             raise invalid("use option tls_ca", f"{path} is no certificate: {error}") from error
-        # Only a file can hold OpenSSL's trusted certificates, and no text means the system's CAs.
-        if "BEGIN CERTIFICATE" in text and "BEGIN TRUSTED CERTIFICATE" not in text:
-            self._text = text
-        else:
-            self._path = os.path.abspath(path)

@@ -5,6 +5,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { connect } from "../../../base/platform/deno_connect.ts";
+import { certificateBlocksOf } from "../../../base/text/pem_blocks.ts";
 import { systemClock } from "../../../base/time/system_clock.ts";
 import { rejectionOf } from "../../../base/tls_rejection.ts";
 import { type Address, parseAddress } from "../addresses/address.ts";
@@ -51,7 +52,7 @@ export class TlsSockets implements Sockets {
   private certificate: Certificate | null;
 
   constructor(options: TlsOptions) {
-    this.certificateAuthorities = options.certificateAuthorities;
+    this.certificateAuthorities = options.certificateAuthorities?.map(certificateBlocksOf) ?? null;
     this.certificate = options.certificate;
   }
 
@@ -186,7 +187,10 @@ export function checkCertificate(certificate: Certificate): void {
   try {
     Deno.listenTls({ hostname: "127.0.0.1", port: 0, ...certificate }).close();
   } catch (thrown) {
-    const reason = thrown instanceof Error ? thrown.message : String(thrown);
+    const text = thrown instanceof Error ? thrown.message : String(thrown);
+    const reason = text.includes("UnsupportedCertVersion")
+      ? "it has version 1, which cannot name a host. Issue it again with a subjectAltName"
+      : text;
     throw new TrilogError("usage", `Cannot use TLS certificate: ${reason}`, { cause: thrown });
   }
 }
