@@ -31,6 +31,7 @@ export const CONSUMER_OPTIONS: FieldNames<ConsumerOptions> = {
   name: true,
   instanceId: true,
   until: true,
+  oldestFirst: true,
   onLoss: true,
   onAssigned: true,
   onRevoked: true,

@@ -69,7 +69,12 @@ export const consumeFlags = {
       "the end",
     former: { name: "onOutOfRange", words: { error: "fail" } },
   },
-  max: { type: "integer", min: 1, help: "stop after this many messages" },
+  max: {
+    type: "integer",
+    min: 1,
+    help:
+      "stop after this many messages; with --group, take them from the partitions whose messages are oldest",
+  },
   follow: followFlag,
   withMetadata: {
     type: "boolean",
@@ -204,6 +209,7 @@ function memberOptions(flags: ConsumeFlags, { kind: from }: LogPosition): Consum
     onBehind: flags.onBehind,
     sessionTimeoutMs: flags.sessionTimeout,
     name: "trilog-consume",
+    oldestFirst: flags.max !== undefined,
     ...(flags.instance === undefined ? {} : { instanceId: flags.instance }),
     patienceMs: flags.follow ? Infinity : UNAVAILABLE_TIMEOUT_MS,
   };

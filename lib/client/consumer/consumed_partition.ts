@@ -146,6 +146,11 @@ export class ConsumedPartition {
       this.nextRecord < this.records.length;
   }
 
+  /** The timestamp of the message that {@link take} would return first. It needs {@link hasMessages}. */
+  get nextTimestampMs(): number {
+    return this.records[this.nextRecord].timestampMs;
+  }
+
   /** Whether any delivered message has not been committed. */
   get uncommitted(): boolean {
     return this.committed < this.deliveredOffset;

@@ -31,6 +31,7 @@ import {
   byTopicPartition,
   type GroupAssignment,
 } from "../../protocol/mod.ts";
+import { OldestFirst } from "./oldest_first.ts";
 import { RebalanceListeners } from "./rebalance_listeners.ts";
 import { RepeatedExpulsions } from "./repeated_expulsions.ts";
 import { warnAboutUnknownFields, warnOnce } from "../warnings.ts";
@@ -95,6 +96,7 @@ export class Consumer implements AsyncIterable<Message> {
   private readonly ready = new Set<ConsumedPartition>();
   private readonly stopped = new AbortController();
   private readonly hasEnd: boolean;
+  private readonly oldestFirst: OldestFirst | null;
   private readonly settings: ConsumerSettings;
   private readonly listeners: RebalanceListeners;
   private readonly expulsions: RepeatedExpulsions;
@@ -135,7 +137,8 @@ export class Consumer implements AsyncIterable<Message> {
     for (const topic of topics) nameOption("topics", topic);
     this.hasEnd = options.until !== undefined;
     this.settings = consumerSettings(options);
-    const { revokeMs, sessionTimeoutMs } = this.settings;
+    const { revokeMs, sessionTimeoutMs, oldestFirst } = this.settings;
+    this.oldestFirst = oldestFirst ? new OldestFirst(access.clock, () => this.wakeUp()) : null;
     this.expulsions = new RepeatedExpulsions(group, sessionTimeoutMs);
     const onThrown = (thrown: unknown) => this.queueError(thrown);
     this.listeners = new RebalanceListeners(options, onThrown, access.clock, revokeMs);
@@ -430,7 +433,9 @@ export class Consumer implements AsyncIterable<Message> {
       if (this.stopping !== null) return null;
       if (this.pendingErrors.length > 0) throw this.pendingErrors.shift();
       if (this.failure !== null) throw this.failure;
-      const [partition] = this.ready;
+      const partition = this.oldestFirst === null
+        ? this.ready.values().next().value
+        : this.oldestFirst.choose(this.ready, this.partitions.values());
       if (partition === undefined || !this.membership.isConfirmed()) {
         this.isCaughtUp ||= this.settings.doneBy === "next" && this.membership.isConfirmed();
         if (!this.isFinished()) await this.nextUpdate();

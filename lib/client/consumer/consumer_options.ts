@@ -103,6 +103,13 @@ export interface ConsumerOptions {
    */
   readonly until?: (topic: string, partition: number) => number;
   /**
+   * Whether to deliver next from the partition whose next message is oldest. Set it in a program that
+   * stops after some messages, because each run would otherwise begin with the partition that
+   * responds first. The first message then waits up to half a second for the other partitions.
+   * Defaults to false.
+   */
+  readonly oldestFirst?: boolean;
+  /**
    * Called when the consumer reaches offsets whose messages were lost. It then continues after
    * them.
    */
@@ -160,6 +167,7 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     name: labelOption("name", options.name ?? ""),
     instanceId: instanceId === undefined ? null : nameOption("instanceId", instanceId),
     until: options.until ?? (() => Infinity),
+    oldestFirst: options.oldestFirst ?? false,
     onLoss: options.onLoss ?? (() => {}),
   };
 }
