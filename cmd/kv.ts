@@ -12,6 +12,7 @@ import {
   runClient,
   runClusterClient,
 } from "../lib/cli/kv/kv.ts";
+import { withValueFile } from "../lib/cli/kv/deno_value_file.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
 
 export const command = defineCommand({
@@ -39,6 +40,7 @@ export const command = defineCommand({
   ].join("\n"),
   examples: [
     "trilog kv set app/mode on",
+    "trilog kv set app/ca --value-file ca.pem",
     "trilog kv --id k1",
     "trilog kv --connect 127.0.0.1:6001,127.0.0.1:6002 set color blue --ttl 1h",
     "trilog kv --connect 127.0.0.1:6001 watch",
@@ -48,7 +50,8 @@ export const command = defineCommand({
     "before a word that looks like a flag",
   needsNoDashes: true,
   interruption: "server",
-  async run(context) {
+  async run(given) {
+    const context = await withValueFile(given);
     const bootstrap = clusterOf(context);
     if (bootstrap !== undefined) return await runClusterClient(context, bootstrap);
     const { connect } = context.flags;

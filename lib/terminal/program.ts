@@ -52,6 +52,9 @@ const NO_RESPONSE_CODES: ReadonlySet<ErrorCode> = new Set([
   "not_leader",
 ]);
 
+const REPLACED_BYTES = "an argument is used with the character U+FFFD, which replaces bytes that " +
+  "are not UTF-8. To keep such bytes, pass them in a file or on standard input";
+
 /** Returns the exit status for an error. */
 export function exitStatusOf(error: TrilogError): number {
   if (error instanceof OutputClosed) return exitStatus.outputClosed;
@@ -124,6 +127,10 @@ async function dispatch(
     const warning =
       `# is passed on as an argument. If it was meant as a comment, ${COMMENT_ADVICE}`;
     printError(options.terminal, `warning: ${warning}`);
+  }
+  // The runtime puts this character in the place of invalid bytes, but a user may also have meant it.
+  if (words.some((word) => word.includes("\uFFFD"))) {
+    printError(options.terminal, `warning: ${REPLACED_BYTES}`);
   }
   if (command.run === undefined) throw usageError(`Cannot run ${path.join(" ")}: see --help`);
   options.keepOnlyPermissions?.(command.permissions ?? []);

@@ -141,6 +141,8 @@ export interface KvReplOptions {
   readonly client: KvClient;
   /** Whether keys and values are in base64, in both input and output. */
   readonly base64: boolean;
+  /** If it is given, it replaces the value of a write. */
+  readonly value?: Uint8Array | undefined;
   /** Prints one change during a watch. */
   readonly show: (change: WatchedChange) => Promise<void> | void;
   /** Prints a line about an outage during a watch. */
@@ -151,9 +153,12 @@ export interface KvReplOptions {
 
 /** Returns the REPL for the store's commands. */
 export function kvRepl(
-  { client, base64, show, warn, signal }: KvReplOptions,
+  { client, base64, value, show, warn, signal }: KvReplOptions,
 ): AppRepl<typeof kvApp, boolean> {
   return new AppRepl(base64 ? base64Language : language, async (request) => {
+    if (value !== undefined && (request.op === "set" || request.op === "cas")) {
+      return await client.run({ ...request, value });
+    }
     if (request.op !== "watch") return await client.run(request);
     let remaining = request.max ?? Infinity;
     if (remaining === 0) return { ok: true, request, answer: { kind: "done" } };

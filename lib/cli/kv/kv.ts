@@ -70,9 +70,17 @@ export const flags = {
     help: "let a node read commands from standard input, and stop it at the end of the input",
   },
   base64: { type: "boolean", help: "use base64 for keys and values, in both commands and results" },
+  valueFile: {
+    type: "string",
+    placeholder: "FILE",
+    help:
+      "take the value of set, or the new value of cas, from this file, or from standard input " +
+      "if it is -",
+  },
 } as const;
 
-export type KvContext = Context<typeof flags>;
+/** `value` is the content of `--value-file`. */
+export type KvContext = Context<typeof flags> & { readonly value?: Uint8Array };
 
 const NODE_FLAGS = [...Object.keys(nodeOnlyFlags), "reads", "lease", "prompt"];
 
@@ -161,6 +169,7 @@ export function replOf(
   return kvRepl({
     client: history === null ? new KvClient(options) : new RecordedKvClient(options, history),
     base64,
+    value: context.value,
     show: (change) => terminal.print(formatChange(change, json, base64)),
     warn: (line) => printError(terminal, `trilog: ${line}`),
     signal,
