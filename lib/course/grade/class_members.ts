@@ -81,6 +81,17 @@ export function membersOf(folder: string, { out, starters }: Search): Submission
   });
 }
 
+/** Returns the paths of the files in the folder of a class that belong to none of its rows. */
+export function filesWithoutRow(folder: string, rows: readonly Submission[]): string[] {
+  const names = entriesOf(folder).filter(({ name, isFile }) => isFile && !isToolOutput(name))
+    .map(({ name }) => name);
+  const hasRow = (name: string) => rows.some(({ path }) => path === join(folder, name));
+  const uploaded = [...uploadsByStudent(folder, names).values()]
+    .map((uploads) => uploads.map(({ name }) => name)).filter((own) => own.some(hasRow)).flat();
+  return names.filter((name) => !hasRow(name) && !uploaded.includes(name))
+    .map((name) => join(folder, name));
+}
+
 /**
  * An entry module in a folder makes it one student's. If that module is not one of the TypeScript
  * starter, and TypeScript submissions lie beside it, it is only another student's single file.

@@ -6,10 +6,10 @@
  * This is one of the few files that may use `Deno`.
  */
 
-import { basename } from "@std/path";
+import { basename, relative } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
 import { languageOf, LANGUAGES } from "../languages/language.ts";
-import { isOneSubmission, membersOf } from "./class_members.ts";
+import { filesWithoutRow, isOneSubmission, membersOf } from "./class_members.ts";
 import { DEFINED_NAMES, definesRaft, ENTRY_NAMES, type Part, RAFT_FILE } from "./entry_modules.ts";
 import { inspect, type Submission, unclearReason } from "./inspection.ts";
 import { copySources, type SubmittedFile, unusableReason } from "./submission_files.ts";
@@ -18,8 +18,8 @@ import { isOneProject, isProjectPart, wrappedClass } from "./wrapped_class.ts";
 /**
  * Returns the submissions in a folder, sorted by file name. `out` is the folder for the results,
  * and `starters` are the texts of the starter files. `warn` receives a line if it is a guess whether
- * a folder holds one student or a class. Throws `invalid_argument` if no submission has an entry
- * module.
+ * a folder holds one student or a class, and one that lists the ignored files of a class. Throws
+ * `invalid_argument` if no submission has an entry module.
  */
 export function submissionsIn(
   folder: string,
@@ -28,15 +28,26 @@ export function submissionsIn(
   warn: (line: string) => void = () => {},
 ): Submission[] {
   const search = { out, starters, warn };
-  const found = isOneSubmission(folder)
+  const isOne = isOneSubmission(folder);
+  const found = isOne
     ? [{ ...inspect(basename(Deno.realPathSync(folder)), folder, starters), isFolder: true }]
     : membersOf(folder, search);
+  const listIgnored = (rows: readonly Submission[], innerFolders: readonly string[] = []) => {
+    const ignored = [...new Set([folder, ...innerFolders])]
+      .flatMap((one) => filesWithoutRow(one, rows)).map((path) => relative(folder, path));
+    if (ignored.length === 0) return;
+    warn(
+      `these files are ignored: ${ignored.join(", ")}; ` +
+        "if one is a student's, move it into a subfolder with that student's name",
+    );
+  };
   const wrapped = wrappedClass(found, search);
   if (wrapped !== null) {
     warn(
       `${wrapped.folder} is graded as a class, because it holds several solutions; ` +
         "if it is one student's, keep only one",
     );
+    listIgnored(wrapped.rows, wrapped.folders);
     return wrapped.rows;
   }
   if (found.length > 1 && isOneProject(folder, found)) {
@@ -46,6 +57,7 @@ export function submissionsIn(
       `${folder} is graded as a class; if it is one student's, name the subfolder with the solution`,
     );
   }
+  if (!isOne) listIgnored(found);
   if (found.some(({ path, problem }) => path === folder || problem === null)) return found;
   const example = found.length === 0 ? "" : ` (${found[0].name}: ${found[0].problem})`;
   const reason = `the folder contains no ${ENTRY_NAMES}, no subfolder or archive ` +

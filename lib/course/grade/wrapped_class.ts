@@ -19,6 +19,8 @@ const PROJECT_VARIANT = /^(starter|skeleton|template|solution|go|golang|py|pytho
 interface WrappedClass {
   /** The folder that holds the students' submissions. */
   readonly folder: string;
+  /** That folder and those that wrap it, the outermost first. */
+  readonly folders: readonly string[];
   /** Those submissions, and the entries around the folder, none of which can be graded. */
   readonly rows: Submission[];
 }
@@ -50,7 +52,9 @@ function classIn(wrapper: Submission, search: Search): WrappedClass | null {
     return null;
   }
   if (solutions.length > 1 && isOneProject(wrapper.path, solutions)) return null;
-  return solutions.length > 1 ? { folder: wrapper.path, rows } : wrappedClass(rows, search);
+  if (solutions.length > 1) return { folder: wrapper.path, folders: [wrapper.path], rows };
+  const inner = wrappedClass(rows, search);
+  return inner && { ...inner, folders: [wrapper.path, ...inner.folders] };
 }
 
 export function isProjectPart({ name, isFolder }: Submission): boolean {

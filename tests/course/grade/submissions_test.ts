@@ -268,7 +268,8 @@ Deno.test("a class inside wrapping folders has a row for each student", () => {
       "export.zip": zipOf("ann/raft.ts", "bob.ts"),
     });
     assertEquals(names, ["ann", "bob", "cyd"]);
-    assertMatch(warning, /^[^\n]*(export|lab 1) is graded as a class[^\n]*$/);
+    assertMatch(warning, /^[^\n]*(export|lab 1) is graded as a class[^\n]*\n[^\n]*$/);
+    assertMatch(warning, /ignored: export.zip, roster.csv;/);
   }
   const flat = { "export/ann_1_10_raft.ts": RAFT, "export/bob_2_11_raft.go": "func Make() {}" };
   assertEquals(classOf(flat)[0], ["ann_1_10_raft", "bob_2_11_raft"]);
@@ -354,6 +355,21 @@ Deno.test("neither a teacher's documents nor the folders of a project are studen
   assertEquals(classOf(variants), [["ann"], ""]);
   assertEquals(classOf({ "src/raft.ts": RAFT, "docs/a.md": "" }), [["src"], ""]);
   assertMatch(classOf({ "lab2/raft.ts": RAFT, "lab3/raft.ts": RAFT })[1], /name the subfolder/);
+});
+
+Deno.test("each file of a class that belongs to no row is listed as ignored", () => {
+  const ignoredIn = (files: Record<string, string>) =>
+    /these files are ignored: (.*);/.exec(classOf(files)[1])?.[1];
+  const skipped = { "student7_rubric.pdf": "", "marks.csv": "", "README.md": "", ".DS_Store": "" };
+  assertEquals(
+    ignoredIn({ "ann.ts": RAFT, "bob/raft.ts": RAFT, "bob/rubric.pdf": "", ...skipped }),
+    "README.md, marks.csv, student7_rubric.pdf",
+  );
+  const flat = { "ann_1_10_raft.ts": RAFT, "ann_1_11_rubric.pdf": "", "bob_2_12_trilog.d.ts": "" };
+  assertEquals(ignoredIn(flat), "bob_2_12_trilog.d.ts");
+  const wrapped = { "a/b/ann.ts": RAFT, "a/b/bob.ts": RAFT, "a/b/rubric.pdf": "", "a/x.csv": "" };
+  assertEquals(ignoredIn(wrapped), `${join("a", "x.csv")}, ${join("a", "b", "rubric.pdf")}`);
+  assertEquals(ignoredIn({ "raft.ts": RAFT, ...skipped }), undefined);
 });
 
 Deno.test("a zip file is not inflated beyond the size that it declares", () => {
