@@ -3,9 +3,14 @@
  * command.
  */
 
-import { check } from "./course_rules.ts";
+import { check, testing } from "./course_rules.ts";
 import { RaftCluster, SNAPSHOT_INTERVAL } from "./raft_cluster.ts";
 import { DirectedCluster } from "./directed_cluster.ts";
+import {
+  commitUntilSnapshot,
+  conflictingSnapshot,
+  lateSnapshotResponse,
+} from "./directed_snapshots.ts";
 import type { Scenario, World } from "./world.ts";
 
 /** The size that a server's persistent Raft state must stay below. */
@@ -114,10 +119,7 @@ async function voteAfterSnapshot(world: World): Promise<void> {
     await cluster.commitCommand(cluster.randomCommand(), 3, true);
     const [lagging] = cluster.others(await cluster.establishedLeader());
     cluster.disconnect(lagging);
-    let index = 1;
-    while (index % SNAPSHOT_INTERVAL !== 0) {
-      index = await cluster.commitCommand(cluster.randomCommand(), 2, true);
-    }
+    await commitUntilSnapshot(cluster);
     const leader = await cluster.establishedLeader(cluster.others(lagging));
     cluster.disconnect(leader);
     if (restarts) cluster.restart(...cluster.others(leader, lagging));
@@ -126,6 +128,8 @@ async function voteAfterSnapshot(world: World): Promise<void> {
     await cluster.commitCommand(cluster.randomCommand(), 2, true);
     cluster.connect(leader);
   }
+  await testing("snapshotLog", () => conflictingSnapshot(cluster));
+  await testing("staleResponses", () => lateSnapshotResponse(cluster));
 }
 
 const faults: Readonly<Record<string, Faults>> = {

@@ -108,6 +108,8 @@ export const RAFT_MISTAKES: readonly Mistake[] = [
     installed_snapshot_not_saved: ["durableSnapshot", "snapshots: crash"],
     snapshot_not_restored: ["durableSnapshot", "restart after snapshot"],
     snapshot_term_lost: ["durableSnapshot", "a vote after a snapshot"],
+    snapshot_keeps_conflicts: ["snapshotLog", "a vote after a snapshot"],
+    adopts_term_of_snapshot_response: ["staleResponses", "a vote after a snapshot"],
     installs_first_chunk: ["snapshotChunks", "snapshots: disconnect"],
     chunk_offset_ignored: ["snapshotChunks", "snapshots: unreliable"],
   }),
@@ -138,7 +140,6 @@ export const RAFT_MISTAKES: readonly Mistake[] = [
     installs_snapshot_of_old_leader: ["staleRequests", "rules: a snapshot"],
     snapshot_does_not_restart_timer: ["electionTimer", "rules: a snapshot"],
     snapshot_discards_suffix: ["snapshotLog", "rules: the log after a snapshot"],
-    snapshot_keeps_conflicts: ["snapshotLog", "rules: the log after a snapshot"],
     old_chunks_kept: ["snapshotChunks", "rules: a snapshot in chunks"],
   }),
 ];
@@ -151,6 +152,11 @@ export const MISTAKES_IN_VARIANTS: readonly Mistake[] = [
     .flatMap(beside("short_timeouts")),
   ...of("log", { commits_to_end_of_own_log: ["followerCommit", "a diverged follower"] })
     .flatMap(beside("small_batches", "empty_heartbeats")),
+  ...of("snapshots", {
+    snapshot_keeps_conflicts: ["snapshotLog", "a vote after a snapshot"],
+    adopts_term_of_snapshot_response: ["staleResponses", "a vote after a snapshot"],
+  }).flatMap(beside("no_ops", "pre_vote", "snapshot_chunks")),
+  ...of("rules", { snapshot_keeps_conflicts: ["snapshotLog", "rules: the log after a snapshot"] }),
 ];
 
 export const SERVICE_MISTAKES: readonly Mistake[] = of("key-value", {

@@ -378,6 +378,10 @@ class StudentRaft {
       ...{ lastIncludedIndex: index, lastIncludedTerm: this.termAt(index) },
       data: snapshotBytes.subarray(offset, end).toBase64(),
     });
+    if (response !== null && on.adopts_term_of_snapshot_response && response.term !== this.term) {
+      this.term = response.term;
+      this.stepDown();
+    }
     if (response === null || this.role !== "leader" || this.term !== term) return;
     this.confirmedMs[id] = Math.max(this.confirmedMs[id], sentMs);
     if (this.transfers[id] !== transfer || transfer.offset !== offset) return;
