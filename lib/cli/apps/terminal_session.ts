@@ -103,7 +103,7 @@ export class TerminalSession {
     const { signal } = this.context;
     const environment = (name: string) => this.terminal.environment(name);
     const history = new HistoryFile(historyPath(language, environment));
-    printError(this.terminal, "Type help to list the commands, and exit to leave.");
+    printError(this.terminal, "Type help to list the commands, and quit to leave.");
     this.reader = new LineReader(this.terminal, { complete, history: history.load(), signal });
     try {
       for (;;) {

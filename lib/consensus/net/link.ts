@@ -6,7 +6,7 @@
 
 import { Backoff } from "../../base/async/backoff.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
-import { isError, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
@@ -18,7 +18,7 @@ import type { NetCounters } from "./reports/counters.ts";
 import { DialHandshake } from "./handshake/dial_handshake.ts";
 import type { HandshakePolicy, RemoteIdentity } from "./handshake/handshake.ts";
 import type { Sockets } from "./socket.ts";
-import { isRefusal, tcpSockets } from "./tcp.ts";
+import { connectFailure, isRefusal, tcpSockets } from "./tcp.ts";
 import { isNotTls } from "../../base/tls_rejection.ts";
 import { phrase, sentence } from "../../base/text/sentence.ts";
 
@@ -141,7 +141,7 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
     }, (thrown) => {
       if (thrown instanceof TrilogError) return dial.fail(thrown);
       if (isNotTls(thrown)) return dial.fail(plaintextError(address));
-      const reason = isError(thrown) ? thrown.message : String(thrown);
+      const reason = connectFailure(thrown);
       dial.fail(unavailable(address, reason, thrown), isRefusal(thrown) ? "system" : null);
     });
     return dial;

@@ -80,6 +80,12 @@ export function isRefusal(thrown: unknown): boolean {
   return REFUSAL_NAMES.includes(name) || REFUSAL_CODES.includes(code);
 }
 
+/** Returns the runtime's description of a failed connect, without the number that Deno appends. */
+export function connectFailure(thrown: unknown): string {
+  const text = isError(thrown) ? thrown.message : String(thrown);
+  return text.replace(/ \(os error \d+\)$/, "");
+}
+
 /** The runtime's error names for a connection that ended before it was accepted. */
 const RESETS: readonly string[] = ["NotConnected", "ConnectionAborted", "ConnectionReset"];
 

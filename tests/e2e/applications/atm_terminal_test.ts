@@ -2,7 +2,7 @@
  * These tests check the ATM's prompt, completion, history, Ctrl-C and Ctrl-D on a real terminal.
  */
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { AtmCluster } from "../../../tools/harness/atm_cluster.ts";
 import {
   eventually,
@@ -118,9 +118,12 @@ withTerminal.test("the terminal of a lone ATM names the ATM that it waits for, a
   const peers = `a1=${own},a2=${other}`;
   const words = ["atm", "--id", "a1", "--listen", own, "--peers", peers, "--data", data];
   const person = Person.start(harness, words);
-  const reason = `waiting for a2 at ${other} (`;
+  const reason = `waiting for a2 at ${other} (Connection refused)`;
   await person.waitForText(`not in a cluster yet: ${reason}`);
   await person.types("deposit alice 5\r", `this node has not joined a cluster yet, ${reason}`);
+  const [, word] = /and (\w+) to leave/.exec(person.screen)!;
+  await person.types("help\r", "  leave");
+  assertMatch(person.screen, new RegExp(`${word} +leave`));
   await person.exitWith("\x04");
 });
 
