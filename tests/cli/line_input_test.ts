@@ -1,8 +1,14 @@
-/** These tests give `trilog produce` lines as the programs of Windows write them. */
+/** These tests give `trilog produce` lines as the programs of other systems write them. */
 
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { concatBytes, utf8 } from "../../lib/base/encoding/bytes.ts";
-import { onlyText, plainText, warningOfWindowsText } from "../../lib/cli/produce/line_input.ts";
+import {
+  onlyText,
+  plainText,
+  warningOfBareCr,
+  warningOfWindowsText,
+} from "../../lib/cli/produce/line_input.ts";
+import { readLineBatches } from "../../lib/terminal/lines.ts";
 import { utf16 } from "../support/utf16.ts";
 
 const read = async (chunks) => concatBytes(await Array.fromAsync(chunks));
@@ -43,4 +49,22 @@ Deno.test("raw lines stay unchanged, and those from Windows get one warning", as
       assertMatch(warnings.join("\n"), expected);
     }
   }
+});
+
+Deno.test("lines that end with CR alone stay unchanged, and get one warning", async () => {
+  const cases = { "a\rb\r": 1, "a\rb": 1, "a\r\nb\r": 0, "a\rb\n": 0, "a": 0 };
+  for (const [text, expected] of Object.entries(cases)) {
+    for (let at = 0; at <= text.length; at += 1) {
+      const warnings = [];
+      const chunks = warningOfBareCr(cut(utf8(text), at), (warning) => warnings.push(warning));
+      assertEquals([await read(chunks), warnings.length], [utf8(text), expected], text);
+    }
+  }
+});
+
+Deno.test("the warning about CR also explains an input that is too long for one line", async () => {
+  const warnings = [];
+  const chunks = warningOfBareCr(cut(utf8("a\r".repeat(50)), 20), (text) => warnings.push(text));
+  await assertRejects(() => Array.fromAsync(readLineBatches(chunks, 10)), Error, "longer than");
+  assertMatch(warnings.join("\n"), /^.* CR alone.*tr '\\r' '\\n'.*$/);
 });

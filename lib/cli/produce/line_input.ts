@@ -86,3 +86,28 @@ function warningOf(start: Uint8Array, hasCrlf: boolean): string | null {
   return `standard input has ${causes.join(", and ")}; use --input text to remove such bytes, ` +
     "or --input bytes to keep them without this warning";
 }
+
+/**
+ * Yields the chunks unchanged, and warns if they have a CR but no LF. The warning is also given if
+ * the reader stops early, as it does when such an input exceeds the limit for one line.
+ */
+export async function* warningOfBareCr(
+  input: AsyncIterable<Uint8Array>,
+  warn: (warning: string) => void,
+): AsyncGenerator<Uint8Array, void, void> {
+  let [hasCr, hasLf] = [false, false];
+  try {
+    for await (const chunk of input) {
+      hasLf ||= chunk.includes(NEWLINE);
+      hasCr ||= !hasLf && chunk.includes(CARRIAGE_RETURN);
+      yield chunk;
+    }
+  } finally {
+    if (hasCr && !hasLf) {
+      warn(
+        "the lines of standard input end with CR alone, so all of it is read as one line; " +
+          "convert it with tr '\\r' '\\n', or use --input bytes to send it without this warning",
+      );
+    }
+  }
+}

@@ -36,7 +36,7 @@ import {
   withSchedule,
 } from "./message_readers.ts";
 import { produceJobs } from "./job_lines.ts";
-import { onlyText, plainText, warningOfWindowsText } from "./line_input.ts";
+import { onlyText, plainText, warningOfBareCr, warningOfWindowsText } from "./line_input.ts";
 import { TopicLimit } from "./topic_limit.ts";
 import { produceUnique, readOnlyMessage } from "./unique_job.ts";
 
@@ -233,12 +233,11 @@ function inputOf(
 ): AsyncIterable<Uint8Array> {
   const { stdin } = terminal;
   if (input === "bytes") return stdin;
-  if (isJson(input)) return textChunks(stdin);
-  if (isText(input)) return plainText(stdin);
-  return warningOfWindowsText(
-    keySeparator === undefined ? stdin : textChunks(stdin),
-    (warning) => printError(terminal, `warning: ${warning}`),
-  );
+  const warn = (warning: string) => printError(terminal, `warning: ${warning}`);
+  const chunks = warningOfBareCr(stdin, warn);
+  if (isJson(input)) return textChunks(chunks);
+  if (isText(input)) return plainText(chunks);
+  return warningOfWindowsText(keySeparator === undefined ? chunks : textChunks(chunks), warn);
 }
 
 /** Returns the reader for the input format that the flags select. */

@@ -43,6 +43,15 @@ test("input that is piped into produce comes out of consume byte for byte", asyn
   }
 });
 
+test("produce warns about lines that end with CR alone, unless it is told to send bytes", async ({ cluster, topic }) => {
+  await cluster.createTopic(topic);
+  for (const input of ["lines", "text", "json", "jobs", "bytes"]) {
+    const lines = '{"value":"a"}\r{"value":"b"}\r';
+    const { stderr } = await cluster.run(["produce", topic, "--input", input], lines);
+    assertEquals(stderr.includes("end with CR alone"), input !== "bytes", stderr);
+  }
+});
+
 test("a line without a trailing newline stays a separate line when more messages follow", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
   await cluster.runOk(["produce", topic], "a\nb");
@@ -193,7 +202,10 @@ processes.test("a manager that waits for the others gives its clients the reason
   for (const command of [["cluster", "status"], ["topic", "list"]]) {
     const { code, stderr } = await harness.run([...command, ...bootstrap]);
     assertEquals(code, 3);
-    assertStringIncludes(stderr, "has not joined a cluster yet, waiting for m2 at 127.0.0.1:1");
+    assertStringIncludes(
+      stderr,
+      "has not joined a cluster yet, waiting for m2 at 127.0.0.1:1 (Connection refused)",
+    );
     assertStringIncludes(stderr, "(unavailable)");
   }
 });
