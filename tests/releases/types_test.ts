@@ -70,6 +70,13 @@ Deno.test(`strict programs that use all types of ${releases.join(", ")} still co
   assert(errors === "", errors);
 });
 
+Deno.test("wrappers of a step compile", async () => {
+  const program = join(import.meta.dirname!, "step_wrappers_program.ts");
+  const command = [Deno.execPath(), "check", "--quiet", program];
+  const { success, printed } = await execute(command, { cwd: ROOT, env: { NO_COLOR: "1" } });
+  assert(success, printed);
+});
+
 Deno.test("the program refuses new members of unions and new required fields, and nothing else", async () => {
   const patches = [
     insert(`${CLIENT}/jobs/job_types.ts`, "export type JobState =", '"new" |'),
