@@ -14,6 +14,7 @@ import type { Caller } from "../consensus/net/rpc_client.ts";
 import type { Method } from "../protocol/method.ts";
 import { type ClusterMetadata, originMethod, type TopicMetadata } from "../protocol/mod.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "./client_options.ts";
+import { withEnvironment } from "./system_options.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./connection/access.ts";
 import { AppendWindows } from "./connection/append_window.ts";
 import {
@@ -273,23 +274,24 @@ export class Client {
   }
 
   /**
-   * Returns a client that connects when it is first used. Throws `invalid_argument` for invalid
-   * options.
+   * Returns a client that connects when it is first used. It takes the same options and variables as
+   * {@link Client.connect}, and throws `invalid_argument` if they are invalid.
    */
-  static unconnected(options: ClientOptions): Client {
-    return new Client(options);
+  static unconnected(options: Partial<ClientOptions> = {}): Client {
+    return new Client(withEnvironment(options));
   }
 
   /**
    * Connects to a cluster and discovers its servers. Rejects with `unavailable` if no manager
    * answers within `deadlineMs`, `unauthorized` if the token is wrong, or `invalid_argument` for
-   * invalid options.
+   * invalid options. Without the option `bootstrap`, it reads the environment variables
+   * `TRILOG_BOOTSTRAP`, `TRILOG_TOKEN_FILE`, `TRILOG_TLS_CA`, `TRILOG_USER` and `TRILOG_PASSWORD_FILE`.
    */
   static async connect(
-    options: ClientOptions,
+    options: Partial<ClientOptions> = {},
     deadlineMs?: number,
   ): Promise<Client> {
-    const client = new Client(options);
+    const client = new Client(withEnvironment(options));
     try {
       deadlineMs ??= Math.min(REQUEST_TIMEOUT_MS, client.timeoutMs ?? Infinity);
       await client.link.metadata.fetchBestAvailable(deadlineMs);

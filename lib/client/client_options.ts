@@ -8,7 +8,7 @@ import type { Sockets } from "../consensus/net/socket.ts";
 import type { OpenTelemetryApi } from "./tracing/open_telemetry.ts";
 import type { FieldNames } from "./warnings.ts";
 
-/** Options for connecting to a cluster. Only `bootstrap` is required. */
+/** Options for connecting to a cluster. Without `bootstrap`, they come from the environment. */
 export interface ClientOptions {
   /** The addresses (`host:port` or `name=host:port`) of one or more managers. */
   readonly bootstrap: readonly string[];
