@@ -122,3 +122,31 @@ Deno.test("a reader of a recreated topic starts at its first message, even if th
   await reader.next();
   assertEquals(reader.offset, 0);
 });
+
+Deno.test("a reader's signal ends its loop at the first message that it has not delivered", async () => {
+  // The signal aborts before the loop, inside a fetched list, at its end, and during a wait.
+  for (const [abortAt, count] of [["start", 0], [1, 2], [3, 4], ["wait", 4]] as const) {
+    await using world = await filledWorld();
+    const controller = new AbortController();
+    const reader = readerOf(world, { from: 0, maxWaitMs: 20_000, signal: controller.signal });
+    if (abortAt === "start") controller.abort();
+    let [received, hasEnded] = [0, false];
+    const run = async () => {
+      for await (const { offset } of reader) {
+        received += 1;
+        if (offset === abortAt) controller.abort();
+      }
+      hasEnded = true;
+    };
+    const running = run();
+    await world.pass(1_000);
+    assertEquals(hasEnded, abortAt !== "wait");
+    controller.abort();
+    await world.pass(1);
+    assertEquals(hasEnded, true);
+    world.partition("t", 0).produce("e");
+    await world.pass(1_000);
+    await running;
+    assertEquals([abortAt, received, reader.offset], [abortAt, count, count]);
+  }
+});

@@ -3,6 +3,7 @@
  * processes the current ones. Leader changes and lost connections only cause a delay.
  */
 
+import { unlessAborted } from "../../base/async/abort.ts";
 import { awaitedLater } from "../../base/async/deferred.ts";
 import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
 import { readBatchHeader } from "../../protocol/batch/batch_header.ts";
@@ -32,7 +33,10 @@ export interface ReaderOptions {
    * 30,000.
    */
   readonly patienceMs?: number;
-  /** After this signal is aborted, failed attempts are not retried. */
+  /**
+   * Aborting this signal ends a loop over the reader without an error, and `offset` is then that of
+   * the first message that the loop has not received. `next` no longer retries failed attempts.
+   */
   readonly signal?: AbortSignal;
   /**
    * What to do if the topic was deleted and created again. `fail`, the default, rejects with
@@ -195,12 +199,21 @@ export class PartitionReader implements AsyncIterable<Message> {
     return code === "topic_replaced" && onReplaced === "restart" ? "earliest" : null;
   }
 
-  /** Iterates over single messages indefinitely. Rejects in the same cases as {@link next}. */
+  /** Iterates over single messages until `signal` aborts. Rejects in the same cases as {@link next}. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Message, void, undefined> {
     let stepsInSlice = 0;
-    for (;;) {
-      const { records } = await this.next();
+    const { signal } = this.options;
+    while (!signal?.aborted) {
+      const records = signal
+        ? await this.recordsUnlessAborted(signal)
+        : (await this.next()).records;
+      const end = this.position;
       for (const record of records) {
+        if (signal?.aborted) {
+          // A seek by the loop's body takes precedence.
+          if (this.position === end) this.seek(record.offset);
+          return;
+        }
         yield messageOf(this.topic, this.partition, record);
         stepsInSlice += 1;
         if (stepsInSlice > FAST_LOOP_STEPS && stepsInSlice % STEPS_PER_CHECK !== 0) continue;
@@ -209,6 +222,20 @@ export class PartitionReader implements AsyncIterable<Message> {
         await turn;
         stepsInSlice = 0;
       }
+    }
+  }
+
+  /** It abandons only the fetch, because an abandoned call of `next` would still move the position. */
+  private async recordsUnlessAborted(signal: AbortSignal): Promise<readonly BatchRecord[]> {
+    await unlessAborted(
+      Promise.allSettled([this.prefetched ??= this.fetch(this.position)]),
+      signal,
+    );
+    try {
+      return signal.aborted ? [] : (await this.next()).records;
+    } catch (thrown) {
+      if (signal.aborted) return [];
+      throw thrown;
     }
   }
 
