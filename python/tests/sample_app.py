@@ -1,6 +1,7 @@
 """The application that the tests of the worker command run."""
 
 import asyncio
+import builtins
 import ctypes
 import json
 import multiprocessing
@@ -62,9 +63,17 @@ def other(depth):
     return divide(depth)
 
 
+async def raise_built_in(name):
+    raise getattr(builtins, name)
+
+
 @asynchronous.handler
 async def run_async(job):
     job.progress("started")
+    if "pid" in job.data:
+        return os.getpid()
+    if "child_raises" in job.data:
+        await asyncio.gather(raise_built_in(job.data["child_raises"]))
     if "hold_loop" in job.data:
         time.sleep(job.data["hold_loop"])  # noqa: ASYNC251
     while "file" in job.data and not await asyncio.to_thread(os.path.exists, job.data["file"]):  # noqa: ASYNC110

@@ -2,14 +2,17 @@
 
 import asyncio
 import enum
+import logging
 import os
 import threading
 import urllib.request
+from unittest import mock
 
 import pytest
 from processes import PATIENCE, eventually, fails_with
 
 import trilog
+from trilog import outbox
 from trilog._worker.outcomes import complete
 from trilog.testing import run_job
 
@@ -341,3 +344,51 @@ def test_a_process_that_a_handler_has_forked_cannot_report_for_the_worker(client
 
     work(queue)
     assert queue.add(None).result(PATIENCE) == "of the parent"
+
+
+@pytest.mark.parametrize("caller", ["handler", "on_error", "on_dead"])
+def test_a_handler_or_a_hook_can_stop_its_worker_and_close_its_client(
+    server, client, name, form, caller
+):
+    own = trilog.Client(server.address)
+    queue = own.queue(name, retries=0)
+
+    def stop(*_):
+        worker.stop(PATIENCE)
+        own.close()
+
+    @queue.handler
+    @form
+    async def run(job):
+        return stop() if caller == "handler" else 1 / 0
+
+    if caller != "handler":
+        getattr(queue, caller)(stop)
+    job, worker = client.queue(name).add(None), trilog.Worker(queue)
+    worker.run()
+    assert job.status().state == ("done" if caller == "handler" else "dead")
+
+
+@pytest.mark.parametrize("caller", ["connect", "log"])
+def test_a_relay_can_be_stopped_from_its_own_threads(client, name, caller):
+    returned = threading.Event()
+
+    def stop(source):
+        if source == caller:
+            relay.stop()
+            returned.set()
+
+    def connect():
+        stop("connect")
+        raise OSError("the database is gone")
+
+    relay, log = outbox.Relay(connect, [client.queue(name)]), logging.getLogger("trilog")
+    with mock.patch.object(log, "filters", [lambda record: stop(source_of(record))]):
+        relay.start()
+        assert returned.wait(PATIENCE)
+        eventually(lambda: relay._thread is None)
+    relay.stop()
+
+
+def source_of(record):
+    return "log" if record.threadName == "trilog-relay" else None

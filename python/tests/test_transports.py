@@ -134,3 +134,15 @@ def test_a_refusal_that_comes_before_the_end_of_a_large_request_is_read(post):
     refusal = b"HTTP/1.1 413 Too Large\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
     with scripted([refusal, CLOSE]) as (url, *_):
         assert post(url, b"x" * 20_000_000).status == 413
+
+
+def test_the_proxy_of_the_environment_is_ignored(post, monkeypatch):
+    with socket.socket() as refusing, scripted([PLAIN]) as (url, heads, _):
+        refusing.bind(("127.0.0.1", 0))
+        for variable in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"):
+            for spelling in (variable, variable.lower()):
+                monkeypatch.setenv(spelling, f"http://127.0.0.1:{refusing.getsockname()[1]}")
+        for spelling in ("NO_PROXY", "no_proxy"):
+            monkeypatch.delenv(spelling, raising=False)
+        assert post(url).status == 200
+    assert heads[0].startswith(b"POST /topics ")

@@ -33,4 +33,15 @@ export const pythonMutants: readonly Mutant[] = [
     breaks: "A stopping Python worker gives a job back while its handler still runs.",
     ...pytest("test_pool.py", "test_a_stop_gives_a_job_back_only_when_nothing_runs_it_any_more"),
   },
+  {
+    name: "python-child-task-ends-the-loop",
+    file: `${SOURCE}/_worker/own_loop.py`,
+    find: "if is_own or not _is_from_task(error):",
+    put: "if True:",
+    breaks: "`sys.exit` in a child task of a handler ends the jobs beside it.",
+    ...pytest(
+      "test_exits.py",
+      "test_a_test_of_an_application_sees_the_failure_that_a_worker_would",
+    ),
+  },
 ];

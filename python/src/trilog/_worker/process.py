@@ -17,6 +17,7 @@ from .channel import Channel
 from .host import Host
 from .interpreter import read_setup
 from .options import WorkerOptions
+from .own_loop import run_in_own_loop
 from .protocol import Plan
 from .threads import HandlerExecutor, in_thread
 from .trilog_launcher import Setup
@@ -43,7 +44,7 @@ def main(text: str) -> None:
     channel.send(("signals", [int(one) for one in own_signals if callable(signal.getsignal(one))]))
     _leave_signals_to_supervisor()
     if host.needs_event_loop:
-        asyncio.run(_serve_beside_loop(host, channel, plans))
+        run_in_own_loop(_serve_beside_loop(host, channel, plans), (SystemExit, KeyboardInterrupt))
     else:
         _serve(host, channel, plans, None)
 

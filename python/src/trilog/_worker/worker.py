@@ -17,6 +17,7 @@ from .channel import Channel
 from .host import Host
 from .interpreter import start_interpreter
 from .options import WorkerOptions, default_name, grace_seconds_of
+from .own_loop import run_in_own_loop
 from .threads import HandlerExecutor, in_thread
 
 log = logging.getLogger("trilog")
@@ -62,7 +63,7 @@ class Worker:
     def run(self) -> None:
         """Blocks until the worker has stopped. Raises `TrilogError` if it cannot continue."""
         if self._host.needs_event_loop:
-            asyncio.run(self._run_in_own_loop())
+            run_in_own_loop(self._run_in_own_loop())
         else:
             self._run(None)
 

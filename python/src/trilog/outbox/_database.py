@@ -35,6 +35,12 @@ class Database:
         for _ in range(_MAX_CONNECTIONS):
             self._permits.put(None)
         self._calls: _Calls | None = None
+        self._own_threads = threading.local()
+
+    @property
+    def is_caller(self) -> bool:
+        """Whether the caller runs in a connection's thread, as `connect` does."""
+        return hasattr(self._own_threads, "is_marked")
 
     def run(self, action: str, statement: Callable[[Table], T]) -> T:
         """Runs a statement in a transaction of its own. One thread at a time may call it."""
@@ -82,6 +88,7 @@ class Database:
         return outcome
 
     def _serve(self, calls: _Calls) -> None:
+        self._own_threads.is_marked = True
         connection = None
         while call := calls.get():
             statement, outcome = call

@@ -90,10 +90,10 @@ class Relay:
         """
         if self._thread is not None:
             raise invalid("start the relay", "it is running already")
+        self._is_stopping = False
         with self._lock:
             self._database.check_driver()
         enable_worker_log()
-        self._is_stopping = False
         self._thread = threading.Thread(target=self._repeat, name="trilog-relay", daemon=True)
         self._thread.start()
 
@@ -114,16 +114,18 @@ class Relay:
         return count
 
     def stop(self) -> None:
-        """Waits for the current batch, and closes the connections. Other rows stay in the table."""
+        """Waits for the current batch, and closes the connections. Other rows stay in the table.
+
+        If `connect` or a log handler calls it from one of the relay's threads, it returns at once.
+        """
         self._is_stopping = True
         self._woken.set()
-        if self._thread is not None:
-            self._thread.join()
-        self._thread = None
-        with self._lock:
-            self._database.close()
-            for mover in self._movers.values():
-                mover.close()
+        thread = self._thread
+        if self._database.is_caller or thread is threading.current_thread():
+            return
+        if thread is not None:
+            thread.join()
+        self._close()
 
     def __enter__(self) -> Self:
         self.start()
@@ -131,6 +133,13 @@ class Relay:
 
     def __exit__(self, *exception: object) -> None:
         self.stop()
+
+    def _close(self) -> None:
+        with self._lock:
+            self._database.close()
+            for mover in self._movers.values():
+                mover.close()
+        self._thread = None
 
     def _repeat(self) -> None:
         while not self._is_stopping:
@@ -144,6 +153,7 @@ class Relay:
                 if task.due_at <= _clock.monotonic() and not self._is_stopping:
                     pause = self._run(task)
                     task.due_at = _clock.monotonic() + pause
+        self._close()
 
     def _sleep(self, seconds: float) -> bool:
         """Returns whether the relay was woken."""

@@ -13,6 +13,7 @@ from .._errors import invalid
 from .._options import Fields
 from .._requests import Operation, Pause, Request
 from .._transport import Transport
+from .._worker.own_loop import close_loop, outlast_exits
 from .._worker.runners import TaskRunner, ThreadRunner
 from .._worker.wrappers import Handler, awaitable_handler
 
@@ -58,16 +59,12 @@ def own_loop(action: str, alternative: str) -> Iterator[asyncio.AbstractEventLoo
         asyncio.get_running_loop()
         raise invalid(action, f"an event loop is running. Await {alternative} instead")
     loop = asyncio.new_event_loop()
+    outlast_exits(loop)
     try:
         yield loop
     finally:
         # A failed handler may have left a wait behind.
-        if tasks := asyncio.all_tasks(loop):
-            for task in tasks:
-                task.cancel()
-            loop.run_until_complete(asyncio.gather(*tasks, return_exceptions=True))
-        loop.run_until_complete(loop.shutdown_asyncgens())
-        loop.close()
+        close_loop(loop)
 
 
 def _parts_of(request: Request | Pause) -> tuple[str, Fields]:
